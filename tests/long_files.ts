@@ -8,7 +8,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/agent/dataplane/clients/nbd_connection.ts": 510,
   "src/agent/dataplane/data_plane.ts": 480,
   "src/agent/dataplane/peers/replica_link.ts": 490,
-  "src/agent/dataplane/peers/replication.ts": 435,
+  "src/agent/dataplane/peers/replication.ts": 415,
   "src/agent/volumes/volumes.ts": 430,
   "src/cluster/groups/lifecycle.ts": 440,
   "src/cluster/protocol/messages.ts": 480,

@@ -46,7 +46,7 @@ export const enum Detach {
 /** What all parts of one volume share. */
 export class VolumeContext {
   readonly io: VolumeIo;
-  readonly init: VolumeInit;
+  init: VolumeInit;
   /** Changes when the volume grows. */
   layout: Geometry;
   readonly superblock: SuperblockWriter;
@@ -170,6 +170,12 @@ export class VolumeContext {
   /** Whether anything is reported yet: before that a replica that lost its cache looks like a whole one. */
   get isTold(): boolean {
     return this.opened || this.failure !== null;
+  }
+
+  /** The other replica's node has another name. */
+  namePeer(node: string): void {
+    this.init = { ...this.init, peers: [node] };
+    this.changed = true;
   }
 
   /** This replica's id. */

@@ -286,6 +286,8 @@ export type VolumeOrder =
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
   /** The configuration gives the volume so many bytes now. */
   | { readonly type: "resize"; readonly size: number }
+  /** The other replica is on this node now. A name is for people: what is copied follows from replica ids. */
+  | { readonly type: "peer"; readonly node: string }
   /** Most bytes per second that resync and verify may take of what the node allows; null: no limit. */
   | { readonly type: "pace"; readonly ceiling: number | null }
   /** Clean stop of the agent: mark the superblock clean. Only after `demote`. */

@@ -114,11 +114,8 @@ export interface Volume {
  */
 export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume {
   if (init.peers.length > 1) {
-    throw new Error(
-      `volume ${init.name}: ${
-        init.peers.length + 1
-      } replicas; a volume has one or two, remove some`,
-    );
+    const count = init.peers.length + 1;
+    throw new Error(`volume ${init.name}: ${count} replicas; a volume has one or two, remove some`);
   }
   const found = readMetadata(metadata, { volume: init.name, size: init.size });
   const foreign = foreignReplica(found.superblock, init);
@@ -324,6 +321,7 @@ class VolumeMachine implements Volume {
   order(order: VolumeOrder): void {
     if (order.type === "operate") this.#operate(order.id, order.what);
     else if (order.type === "resize") this.#resizing.want(order.size);
+    else if (order.type === "peer") this.#context.namePeer(order.node);
     else if (order.type === "pace") this.#context.pace.ceiling = order.ceiling ?? Infinity;
     else this.#resizing.before(order, () => this.#roles.order(order));
     this.#tell();

@@ -32,7 +32,7 @@ import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
-import { diskPlaces, listenForPeers, opened, volumeInit } from "./volume_init.ts";
+import { diskPlaces, linkSettings, listenForPeers, opened, volumeInit } from "./volume_init.ts";
 
 /** Opens a volume; tests put their own in. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -99,16 +99,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.#buffersFreed = true;
     };
     const { disk } = this.#replica;
-    this.#links = new Replication(this, {
-      cluster: init.cluster,
-      node: init.node,
-      volume: init.volume,
-      keys: { active: init.activeKey, keys: init.keys },
-      peers: init.peers,
-      listeners,
-      encrypt: init.encrypt,
-      timeout: init.timeout,
-    }, this.#now);
+    this.#links = new Replication(this, linkSettings(init, listeners), this.#now);
     this.#disk = new DiskIo(
       engine,
       this.operations,
@@ -213,6 +204,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
         return this.#exports.occupy();
       case "keys":
         return this.#links.useKeys(message.active, message.keys);
+      case "peer":
+        return this.#links.usePeer(0, message.peer);
       case "order":
         if (message.order.type === "demote") this.#exports.leave();
         return this.#volume.order(message.order);

@@ -9,6 +9,7 @@ import type { VolumeInit } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { DiskPlaces } from "./disk_io.ts";
+import type { ReplicationSettings } from "./peers/replication.ts";
 
 /** Listens where peers connect. Throws an OsError that names the address. */
 export function listenForPeers(addresses: readonly ReplicationAddress[]): number[] {
@@ -23,6 +24,13 @@ export function listenForPeers(addresses: readonly ReplicationAddress[]): number
     for (const fd of listeners) closeQuietly(fd);
     throw error;
   }
+}
+
+/** What the replication links begin with. */
+export function linkSettings(init: WorkerInit, listeners: readonly number[]): ReplicationSettings {
+  const { cluster, node, volume, peers, encrypt, timeout } = init;
+  const keys = { active: init.activeKey, keys: init.keys };
+  return { cluster, node, volume, keys, peers, listeners, encrypt, timeout };
 }
 
 /** What the disk half of the volume's I/O works on. */

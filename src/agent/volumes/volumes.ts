@@ -18,8 +18,10 @@ import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
 import { Strangers } from "../../status/strangers.ts";
 import type { VolumeAsk, VolumeOperation, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import { diskless } from "./diskless_report.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
 import { KernelDevice } from "./kernel_device.ts";
+import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { VolumeOperations } from "./volume_operations.ts";
 
@@ -116,13 +118,27 @@ export class Volumes {
     }
   }
 
-  /** Another configuration runs: volumes grow to their size in it. All else waits for a restart. */
+  /** Another configuration runs: volumes grow to their size in it, and turn to its replicas. */
   follow(config: Config): void {
+    this.followPeers(config, true);
     for (const { name, size } of config.volumes) {
       const managed = this.#managed.get(name);
       if (managed === undefined || managed.config.size === size) continue;
       managed.config = { ...managed.config, size };
       this.order(name, { type: "resize", size });
+    }
+  }
+
+  /** Looks for the other replicas where a pushed configuration has them, whether it `runs` here or not. */
+  followPeers(config: Config, runs: boolean): void {
+    const { node } = this.#init;
+    for (const managed of this.#managed.values()) {
+      const peer = movedPeer(managed.config, config, node, runs);
+      if (peer === null) continue;
+      const replicas = managed.config.replicas.map((each) => each.node === node ? each : peer);
+      managed.config = { ...managed.config, replicas };
+      managed.worker?.usePeer(peer);
+      managed.worker?.useKeys(this.#keysOf(managed));
     }
   }
 
@@ -407,24 +423,4 @@ export class Volumes {
       known: { volume: managed.config.name },
     });
   }
-}
-
-/** The report of a replica that nobody can read. */
-function diskless(): VolumeReport {
-  return {
-    size: 0,
-    memory: { bitmap: 0, log: 0 },
-    replicaId: "",
-    disk: "Diskless",
-    generation: "",
-    epoch: 0,
-    unclean: false,
-    blank: "no",
-    role: "Secondary",
-    sole: null,
-    pending: null,
-    frozen: false,
-    throughPeer: false,
-    peers: [],
-  };
 }

@@ -148,6 +148,15 @@ export class VolumeWorker {
     if (!this.#over) this.#pipe.send({ type: "keys", active, keys: texts });
   }
 
+  /** The other replica is on another node, or has other addresses. */
+  usePeer(replica: ReplicaConfig): void {
+    const { node } = replica;
+    this.order({ type: "peer", node });
+    if (!this.#over) {
+      this.#pipe.send({ type: "peer", peer: { node, addresses: addressesOf(replica) } });
+    }
+  }
+
   /** A client from the Worker of another volume. */
   adopt(client: PassedClient): void {
     if (this.#over) closeQuietly(client.fd);
@@ -262,7 +271,8 @@ export class VolumeWorker {
   }
 }
 
-function addressesOf({ host, port, more }: ReplicaConfig): readonly ReplicationAddress[] {
+/** Where a replica listens, in order of preference. */
+export function addressesOf({ host, port, more }: ReplicaConfig): readonly ReplicationAddress[] {
   return [{ host, port }, ...more ?? []];
 }
 

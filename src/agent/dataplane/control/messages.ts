@@ -123,6 +123,8 @@ export type WorkerOrder =
     readonly active: number;
     readonly keys: Readonly<Record<string, string>>;
   }
+  /** Where the other replica is from now on. */
+  | { readonly type: "peer"; readonly peer: PeerAddress }
   /** All exports on the shared socket, this one included. */
   | { readonly type: "exports"; readonly exports: readonly NbdExport[] }
   | { readonly type: "client"; readonly client: PassedClient }

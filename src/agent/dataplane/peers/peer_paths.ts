@@ -21,10 +21,12 @@ export class PeerPaths {
   readonly #stalls: number[];
   readonly #stalledAt: number[];
   #left: number[] = [];
-  #current = 0;
+  #current: number;
 
-  /** Most wanted first; at least one. */
-  constructor(addresses: readonly ReplicationAddress[]) {
+  /** Most wanted first; at least one. `used`: the one that a link is made over already. */
+  constructor(addresses: readonly ReplicationAddress[], used?: ReplicationAddress) {
+    const at = addresses.findIndex(({ host, port }) => host === used?.host && port === used.port);
+    this.#current = Math.max(0, at);
     this.#addresses = addresses;
     this.#trouble = addresses.map(() => -Infinity);
     this.#stalls = addresses.map(() => 0);

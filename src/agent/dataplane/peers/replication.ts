@@ -13,8 +13,7 @@ import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { ReplicationEvents } from "./link_events.ts";
 import { PathProbe } from "./path_probe.ts";
-import { PathWidth } from "./path_width.ts";
-import { PeerPaths } from "./peer_paths.ts";
+import { createPeer, movePeer, type Peer } from "./peer.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 
 /** Connections at a time, those that are ending and those that have not proved anything included. */
@@ -42,34 +41,13 @@ export interface ReplicationSettings {
   readonly timeout: number;
 }
 
-/** A peer as seen from here. */
-interface Peer {
-  readonly node: string;
-  readonly paths: PeerPaths;
-  /** The connection that counts: dialing or open. */
-  link: ReplicaLink | null;
-  /** The volume asked for a connection that was not started yet. */
-  wanted: boolean;
-  /** The next address is to be tried for a connection that is wanted. */
-  another: boolean;
-  readonly probe: PathProbe;
-  probedAt: number;
-  /** By address. */
-  readonly widths: ReadonlyMap<ReplicationAddress, PathWidth>;
-  /** What is to be told to the volume, outside of its calls. */
-  lost: string | null;
-  openedAt: number;
-  /** Why connections were lost since one lasted. */
-  readonly reasons: Set<string>;
-}
-
 /** All links of one volume. */
 export class Replication implements Completion, ReplicationHost {
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
   keys: LinkKeys;
-  readonly names: LinkNames;
+  names: LinkNames;
   readonly #events: ReplicationEvents;
   readonly #settings: ReplicationSettings;
   readonly #slab = Slab.allocate(MAX_LINKS * LINK_BYTES);
@@ -100,19 +78,7 @@ export class Replication implements Completion, ReplicationHost {
     this.#settings = settings;
     this.#events = plane;
     this.#now = now;
-    this.#peers = settings.peers.map(({ node, addresses }) => ({
-      node,
-      paths: new PeerPaths(addresses),
-      link: null,
-      wanted: false,
-      another: false,
-      probe: new PathProbe(plane),
-      probedAt: now,
-      widths: new Map(addresses.map((address) => [address, new PathWidth(address.host)])),
-      lost: null,
-      openedAt: 0,
-      reasons: new Set(),
-    }));
+    this.#peers = settings.peers.map((peer) => createPeer(peer, new PathProbe(plane), now));
     this.#listeners = [...settings.listeners];
     this.#accepting = this.#listeners.map(() => false);
   }
@@ -128,6 +94,14 @@ export class Replication implements Completion, ReplicationHost {
       [Number(id), Uint8Array.fromHex(hex)] as const
     );
     this.keys = { active, keys: new Map(bytes) };
+  }
+
+  /** A peer is another node from now on, or has other addresses. */
+  usePeer(peer: number, place: PeerAddress): void {
+    movePeer(this.#peers[peer]!, place);
+    this.names = { ...this.names, peers: this.#peers.map(({ node }) => node) };
+    // A challenge that is under way would still let the former node in.
+    for (const link of this.#links) if (link !== null && !link.open) link.close();
   }
 
   /** Takes connections from now on. */

@@ -1,0 +1,22 @@
+/** What the cluster is told of a volume without a Worker. */
+import type { VolumeReport } from "../../volume/types.ts";
+
+/** The report of a replica that nobody can read. */
+export function diskless(): VolumeReport {
+  return {
+    size: 0,
+    memory: { bitmap: 0, log: 0 },
+    replicaId: "",
+    disk: "Diskless",
+    generation: "",
+    epoch: 0,
+    unclean: false,
+    blank: "no",
+    role: "Secondary",
+    sole: null,
+    pending: null,
+    frozen: false,
+    throughPeer: false,
+    peers: [],
+  };
+}
