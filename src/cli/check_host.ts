@@ -73,7 +73,7 @@ async function services({ groups }: Config, node: string): Promise<string[]> {
   for (const { name, candidates, resources } of groups) {
     if (!candidates.includes(node)) continue;
     for (const [index, resource] of resources.entries()) {
-      for (const text of await findingsOf(resource, resources.slice(0, index))) {
+      for (const text of await findingsOf(resource, resources.slice(0, index), node)) {
         found.push(`groups.${name}: ${resource.id}: on this machine, ${text}`);
       }
     }

@@ -127,7 +127,7 @@ function networkBytes(bytes: readonly number[], prefix: number): number[] {
 }
 
 /** Reads `ADDRESS/PREFIX` of a host, so not the address of the network or its broadcast. */
-export function parsePrefix(text: string): Read<IpPrefix> {
+export function parsePrefix(text: string, hasInterface = false): Read<IpPrefix> {
   const slash = text.indexOf("/");
   const ip = parseIp(slash < 0 ? text : text.slice(0, slash));
   if (ip === undefined) {
@@ -145,14 +145,20 @@ export function parsePrefix(text: string): Read<IpPrefix> {
       error: `prefix length ${quote(prefixText)} is not between 1 and ${bits} (IPv${ip.family})`,
     };
   }
-  const unusable = whyNoHost(ip) ?? whyNoHostIn(ip, prefix);
+  if (isLinkLocal(ip) && !hasInterface) {
+    const mend = `{ kind = "ip", address = "${ip.text}/${prefix}", interface = "eth0" }`;
+    return {
+      error: `${ip.text} is link-local, which means nothing without an interface; write ${mend}`,
+    };
+  }
+  const unusable = (isLinkLocal(ip) ? undefined : whyNoHost(ip)) ?? whyNoHostIn(ip, prefix);
   if (unusable !== undefined) return { error: `${ip.text} ${unusable}; choose a host's address` };
   return { value: { ip, prefix } };
 }
 
 /** Why no host can own this address anywhere, or nothing. */
 export function whyNoHost(ip: IpAddress): string | undefined {
-  const [first = 0, second = 0] = ip.bytes;
+  const [first = 0] = ip.bytes;
   if (isUnspecified(ip)) return "is the unspecified address";
   if (ip.bytes.every((byte) => byte === 255)) return "is the broadcast address";
   if (ip.family === 4) {
@@ -165,10 +171,15 @@ export function whyNoHost(ip: IpAddress): string | undefined {
   const mapped = ip.bytes.slice(0, 10).every((byte) => byte === 0) &&
     ip.bytes[10] === 0xff && ip.bytes[11] === 0xff;
   if (mapped) return `is an IPv4 address in disguise, ${ip.bytes.slice(12).join(".")}`;
-  if (first === 0xfe && (second & 0xc0) === 0x80) {
+  if (isLinkLocal(ip)) {
     return "is link-local, which means nothing without a zone";
   }
   return undefined;
+}
+
+/** In fe80::/10 (RFC 4291 §2.5.6). */
+function isLinkLocal({ family, bytes: [first, second = 0] }: IpAddress): boolean {
+  return family === 6 && first === 0xfe && (second & 0xc0) === 0x80;
 }
 
 /** Why no host can own this address in a network of that prefix (RFC 919, 3021, 4291 §2.6.1). */

@@ -5,6 +5,7 @@
  */
 
 import type { Claims } from "./claims.ts";
+import { checkInterfaces } from "./interfaces.ts";
 import { checkPlainName } from "./names.ts";
 import type { NodeSet } from "./nodes.ts";
 import type { Place, Problems } from "./problem.ts";
@@ -108,6 +109,7 @@ function readGroup(
     }
     const one = resource({
       volumes: context.volumes.declared,
+      nodes: context.nodes,
       claims: context.claims,
       problems,
       before: [],
@@ -118,6 +120,7 @@ function readGroup(
     if (resources !== undefined && candidates.length === 0) noCandidate(resources, context);
     checkPrefer(prefer, resources === undefined ? undefined : candidates, context);
     if (resources === undefined) return undefined;
+    checkInterfaces(resources, candidates, problems);
     return {
       name,
       prefer: prefer.map((field) => field.value),

@@ -1,6 +1,7 @@
 /** What the readers of resources share: what they are read from, and the times that every kind has. */
 import type { Claims } from "./claims.ts";
 import type { MountContext } from "./mounts.ts";
+import type { NodeSet } from "./nodes.ts";
 import type { Problems } from "./problem.ts";
 import type { ResourceBase } from "./types.ts";
 import type { VolumeDeclaration } from "./volumes.ts";
@@ -17,6 +18,7 @@ const DEFAULTS = {
 /** What resources are checked against: one for each group. */
 export interface ResourceContext extends MountContext {
   readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
+  readonly nodes: NodeSet;
   readonly claims: Claims;
   readonly problems: Problems;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { parsePrefix } from "./address.ts";
+import { interfaces } from "./interfaces.ts";
 import { mountResource, readMount } from "./mounts.ts";
 import { checkPlainName } from "./names.ts";
 import type { Place, Problems } from "./problem.ts";
@@ -182,7 +183,7 @@ function volumeResource(
 
 function readIp(reader: TableReader, context: ResourceContext): IpResource | undefined {
   const address = reader.required("address", text, `"192.0.2.3/24"`);
-  const device = reader.optional("interface", interfaceName);
+  const device = reader.optional("interface", interfaces(context.nodes));
   const base = readTimes(reader, true);
   if (address === undefined) return undefined;
   return ipResource(address, base, device && { interface: device.value }, context);
@@ -191,10 +192,10 @@ function readIp(reader: TableReader, context: ResourceContext): IpResource | und
 function ipResource(
   address: Field<string>,
   base: Times,
-  device: { readonly interface?: string } | undefined,
+  device: Pick<IpResource, "interface"> | undefined,
   { claims, problems }: ResourceContext,
 ): IpResource | undefined {
-  const read = parsePrefix(address.value);
+  const read = parsePrefix(address.value, device !== undefined);
   if ("error" in read) {
     problems.error(address.at, read.error);
     return undefined;
@@ -294,11 +295,3 @@ function readTimes(
     restartWindow: reader.optional("restart_window", duration())?.value ?? base.restartWindow,
   };
 }
-
-/** IFNAMSIZ is 16 with its NUL; the kernel's dev_valid_name() excludes these characters. */
-const interfaceName: Reader<string> = (value, problems) => {
-  const name = text(value, problems);
-  if (name === undefined) return undefined;
-  if (/^[^\s/:]{1,15}$/.test(name) && name !== "." && name !== "..") return name;
-  return fail(value, `${JSON.stringify(name)} cannot be an interface; see ip link`, problems);
-};

@@ -362,8 +362,8 @@ export interface IpResource extends ResourceBase {
   readonly address: string;
   readonly prefix: number;
   readonly family: 4 | 6;
-  /** Default: the interface that has an address in the same network. */
-  readonly interface?: string;
+  /** One name, or one by node. Default: the interface that has an address in the same network. */
+  readonly interface?: string | Readonly<Record<string, string>>;
 }
 
 /** `"systemd:UNIT"`. */

@@ -1,22 +1,22 @@
 /** What `bascule check` can say of services on the machine that it runs on. */
 
 import type {
-  CommandResource,
   IpResource,
   LsbResource,
   OcfResource,
-  ProcessResource,
   ResourceConfig,
   SystemdResource,
 } from "../config/types.ts";
 import { formatDuration } from "../config/units.ts";
 import { listAddresses } from "../os/netlink.ts";
+import { findAccount } from "./account.ts";
 import { findHeartbeatScript } from "./heartbeat.ts";
 import { interfaceOf } from "./ip.ts";
 import { checkMountPoint } from "./mount.ts";
 import { isWithin } from "./mount_table.ts";
 import { agentPath } from "./ocf.ts";
 import { readMetadata } from "./ocf_metadata.ts";
+import { missingPrograms, whyNoUnit } from "./prerequisites.ts";
 import { within } from "./process_group.ts";
 import { findProgram } from "./program.ts";
 import { strangePlaces } from "./service_address.ts";
@@ -31,10 +31,12 @@ const BY_NO_AGENT = 3600;
  * What keeps a resource from running here, or lets it run when it should not. Changes nothing.
  *
  * @param before the resources that are started first, and may bring what it needs
+ * @param node the one that this machine is
  */
 export async function findingsOf(
   resource: ResourceConfig,
   before: readonly ResourceConfig[] = [],
+  node = "",
 ): Promise<readonly string[]> {
   try {
     switch (resource.kind) {
@@ -54,10 +56,17 @@ export async function findingsOf(
         }
         return [];
       case "ip":
-        return ofAddress(resource);
+        return ofAddress(resource, node);
       case "process":
+        if (resource.user !== undefined) await findAccount(resource.user);
+        return await missingPrograms([resource.command, resource.health], before);
       case "command":
-        return ofPrograms(resource);
+        return [
+          ...new Set([
+            ...await missingPrograms([resource.start], before),
+            ...await missingPrograms([resource.stop, resource.status], [...before, resource]),
+          ]),
+        ];
       default:
         return [];
     }
@@ -73,9 +82,9 @@ export function missingAddresses(hosts: readonly string[]): string[] {
 }
 
 /** Where it would go, and whether the network configuration has put it up already. */
-function ofAddress(resource: IpResource): string[] {
+function ofAddress(resource: IpResource, node: string): string[] {
   const { address } = resource;
-  if (interfaceOf(resource).loopback && resource.interface === undefined) {
+  if (interfaceOf(resource, node).loopback && resource.interface === undefined) {
     return [`${address} is on the loopback, where no other machine reaches it; choose another one`];
   }
   return strangePlaces(address, BY_NO_AGENT).map((name) =>
@@ -84,22 +93,11 @@ function ofAddress(resource: IpResource): string[] {
   );
 }
 
-/** Programs that are not here. Those on a volume come with it, so that only the system's are looked for. */
-function ofPrograms(resource: ProcessResource | CommandResource): string[] {
-  const commands = resource.kind === "process"
-    ? [resource.command, resource.health]
-    : [resource.start, resource.stop, resource.status];
-  const programs = new Set(commands.flatMap((command) => command?.[0] ?? []));
-  return [...programs]
-    .filter((program) => /^\/(usr|bin|sbin|etc|opt)\//.test(program) && !isProgram(program))
-    .map((program) => `there is no executable ${program}; install it, or name the right one`);
-}
-
 async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
   const show = (name: string) => within(PATIENCE, (signal) => showUnit(name, signal));
   const { Id, LoadState, UnitFileState, Type, ConsistsOf, TriggeredBy } = await show(unit);
-  if (LoadState === "not-found") return [`there is no unit ${unit}; install what brings it`];
-  if (LoadState === "masked") return [`${unit} is masked; run systemctl unmask ${unit}`];
+  const why = whyNoUnit(unit, LoadState);
+  if (why !== null) return [why];
   const findings: string[] = [];
   if (Id !== unit) {
     findings.push(

@@ -154,13 +154,7 @@ export class IpKind implements ResourceKind {
   }
 
   #findInterface(): NetworkInterface {
-    const found = interfaceOf(this.#config);
-    if (!found.up) {
-      throw new Lacking(
-        `interface ${found.name} is down; bring it up with ip link set ${found.name} up`,
-      );
-    }
-    return found;
+    return usableInterface(this.#config, this.#context.node);
   }
 
   /** Waits until nobody answers for the address; rejects when the signal is aborted before. */
@@ -193,8 +187,10 @@ export class IpKind implements ResourceKind {
   }
 }
 
-/** The interface on which an address goes; throws with the mend when this machine has none. */
-export function interfaceOf({ address, prefix, interface: name }: IpResource): NetworkInterface {
+/** The interface on which an address goes at `node`; throws with the mend when this machine has none. */
+export function interfaceOf(resource: IpResource, node: string): NetworkInterface {
+  const { address, prefix, interface: named } = resource;
+  const name = typeof named === "object" ? named[node] : named;
   const found = name === undefined ? findInterfaceFor(address, prefix) : interfaceByName(name);
   if (found !== undefined) return found;
   throw new Lacking(
@@ -203,4 +199,15 @@ export function interfaceOf({ address, prefix, interface: name }: IpResource): N
         `name one with { kind = "ip", address = …, interface = … }`
       : `there is no interface ${name} on this node; see ip link`,
   );
+}
+
+/** The same, and throws also while it is down. */
+export function usableInterface(resource: IpResource, node: string): NetworkInterface {
+  const found = interfaceOf(resource, node);
+  if (!found.up) {
+    throw new Lacking(
+      `interface ${found.name} is down; bring it up with ip link set ${found.name} up`,
+    );
+  }
+  return found;
 }
