@@ -30,6 +30,7 @@ import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease.ts";
 import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
+import { driveMissedPush } from "./groups/missed_push.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
 import { driveCommands, handleCommand } from "./operator/commands.ts";
@@ -140,17 +141,23 @@ export function createCluster(init: ClusterInit): ClusterState {
     pushed: config,
     leaving: [],
     file: null,
+    lastPush: { seen: init.seenPush ?? null, missed: false, changed: null },
+    unready: {},
     reach: {},
     unfit: null,
-    voters: {
-      alternate: false,
-      laggardSince: null,
-      aheadSince: null,
-      repairedAt: -Infinity,
-      replacing: null,
-    },
+    voters: createVoters(),
     inbox: [],
     effects: maintenance ? [{ type: "maintenance", on: true }] : [],
+  };
+}
+
+function createVoters(): ClusterState["voters"] {
+  return {
+    alternate: false,
+    laggardSince: null,
+    aheadSince: null,
+    repairedAt: -Infinity,
+    replacing: null,
   };
 }
 
@@ -218,6 +225,9 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "unfit":
       state.unfit = event.reason;
       state.urgent = true;
+      return;
+    case "unready":
+      state.unready = event.groups;
       return;
     case "file":
       state.file = event.found;
@@ -325,6 +335,7 @@ function drive(state: ClusterState): void {
   drivePair(state);
   driveVoters(state);
   followPush(state);
+  driveMissedPush(state);
   followMaintenance(state);
   askNowAndThen(state);
   const have = hasQuorum(state);

@@ -1,7 +1,8 @@
 /** HEARTBEAT: what this node tells all others every keepalive, and what it learns from theirs. */
-import { ownReplicas, REASON_MOST, statedFailures } from "./groups/facts.ts";
+import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { statedPush } from "./groups/missed_push.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
 import { nextBetween } from "./protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
@@ -38,6 +39,8 @@ export function sendHeartbeat(state: ClusterState): void {
     known: knownVersions(state),
     configHash: state.config.hash,
     ...(state.file === null ? {} : { fileHash: state.file.config.hash }),
+    ...statedPush(state),
+    ...statedUnready(state),
     deadtime: state.timing.deadtime,
     voterId: state.acceptor.voterId,
     votersVersion: ownVotersVersion(state),

@@ -1,5 +1,5 @@
 /** The core as plain data, for `status`, the web page and tests. */
-import { gatherFacts, isComingUp, ownReplicas } from "./groups/facts.ts";
+import { gatherFacts, isComingUp, ownReplicas, statedUnready } from "./groups/facts.ts";
 import { ownerLostSince } from "./groups/lease.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
@@ -81,6 +81,10 @@ export interface GroupView {
   readonly failed: Readonly<Record<string, string>>;
   /** By node: the same with how often, and when it may try again. */
   readonly failures: Readonly<Record<string, GroupFailure>>;
+  /** Nodes that are heard, and do not take it since they missed a push. */
+  readonly oldFile: readonly string[];
+  /** By node that is heard: what it lacks to start the group. */
+  readonly unready: Readonly<Record<string, string>>;
   /** Most wanted first, each with what speaks against it now. */
   readonly candidates: readonly Ranked[];
 }
@@ -271,7 +275,13 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
   const record = knownGroup(state, group);
   const facts = gatherFacts(state, group);
   const failures: Record<string, GroupFailure> = {};
+  const unready: Record<string, string> = {};
   for (const { node, alive, failed } of facts.nodes) {
+    const said = node === state.self.node
+      ? statedUnready(state)
+      : state.membership.peers.get(node)?.heartbeat;
+    const lacks = said?.unready?.[name];
+    if (alive && typeof lacks === "string") unready[node] = lacks;
     if (alive && failed !== null) failures[node] = failed;
   }
   return {
@@ -286,6 +296,8 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
       Object.entries(failures).map(([node, { reason }]) => [node, reason]),
     ),
     failures,
+    oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
+    unready,
     candidates: rankCandidates(facts),
   };
 }

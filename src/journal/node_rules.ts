@@ -139,6 +139,19 @@ export const VOTER_RULES = {
     "The file differs from what runs, or is not valid any more.",
     "`bascule check` shows mistakes; `bascule config push` brings the file into force.",
   ),
+  "old-file": now(
+    "This node missed a push that changed a group's addresses or volumes, and does not take that group.",
+    "Copy the pushed file here, and restart the agent.",
+  ),
+  "outsider": soon(
+    "A machine with the cluster's key speaks under a name that the configuration of the others does not have.",
+    "If it was replaced, stop its agent; if it was renamed, give it the present file; if it is new, push.",
+  ),
+  "unready": soon(
+    "This machine lacks something that a group needs: a takeover would fail here.",
+    "Install or bring up what the line names.",
+  ),
+  "ready": news("This machine has again what a group needs."),
   "keys-read": news("The key file was read anew."),
   "keys-refused": soon(
     "The key file is not good, and the keys of before go on.",

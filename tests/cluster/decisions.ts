@@ -31,6 +31,7 @@ export function factsAbout(node: string, change: Partial<NodeFacts>): NodeFacts 
     reaches: 0,
     betterFor: 0,
     sameConfig: true,
+    oldFile: false,
     replicas: {},
     ...change,
   };

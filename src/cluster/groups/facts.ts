@@ -3,6 +3,7 @@ import type { NodeFacts, OwnershipInput, Standing } from "../ownership/input.ts"
 import type {
   GroupFailure,
   GroupRecord,
+  Heartbeat,
   ReplicaHealth,
   ReplicaReport,
 } from "../protocol/messages.ts";
@@ -89,15 +90,28 @@ const REASONS_MOST = 4096;
 /** The failures of all groups here, as the others are told: a heartbeat has to fit a datagram. */
 export function statedFailures(state: ClusterState): Record<string, GroupFailure> {
   const stated: Record<string, GroupFailure> = {};
-  const room = Math.min(REASON_MOST, Math.floor(REASONS_MOST / state.groups.size));
   for (const [name, group] of state.groups) {
     const failure = statedFailure(state, group);
     if (failure === null) continue;
-    const { reason } = failure;
-    const short = reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
-    stated[name] = { ...failure, reason: short };
+    stated[name] = { ...failure, reason: shortened(state, failure.reason) };
   }
   return stated;
+}
+
+/** What this machine lacks for groups that neither run nor have failed here: it takes a failure's room. */
+export function statedUnready(state: ClusterState): Pick<Heartbeat, "unready"> {
+  const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
+    const group = state.groups.get(name);
+    return group?.phase === "idle" && group.failed === null
+      ? [[name, shortened(state, reason)]]
+      : [];
+  });
+  return stated.length === 0 ? {} : { unready: Object.fromEntries(stated) };
+}
+
+function shortened({ groups }: ClusterState, reason: string): string {
+  const room = Math.min(REASON_MOST, Math.floor(REASONS_MOST / groups.size));
+  return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
 }
 
 /** What keeps the group off this node; null: nothing. */
@@ -198,6 +212,7 @@ function nodeFacts(
       reaches: reachOf(group.config.ping, state.reach),
       betterFor: 0,
       sameConfig: true,
+      oldFile: state.lastPush.changed?.groups.includes(group.config.name) ?? false,
       replicas: ownReplicas(state),
     };
   }
@@ -216,6 +231,7 @@ function nodeFacts(
     reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
     betterFor: heldFor(group.betterSince, node, state.now),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
+    oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
     replicas: peer.heartbeat?.replicas ?? {},
   };
 }

@@ -220,7 +220,12 @@ function push(state: ClusterState, pending: PendingCommand, hash: string): Progr
   // What needs a restart cannot be waited for.
   if (state.pushed !== config) return state.file?.live ? "waiting" : { done: true };
   pending.waitsFor = pushWaitsFor(state, record);
-  if (pending.waitsFor !== null) return "waiting";
+  if (pending.waitsFor !== null) {
+    // A server with a replica is set up after the push, as a rule.
+    const comesLater = config.volumes.flatMap(({ replicas }) => replicas)
+      .some(({ node }) => !record.voters.some((voter) => voter.node === node));
+    return comesLater && state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
+  }
   // The others look at their files now and then, too; who needs a restart is not waited for.
   return isRunByAll(state) || state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
 }

@@ -68,6 +68,9 @@ export function nodeObjection(facts: NodeFacts): string | null {
   if (facts.phase === "stopping") return "is stopping";
   if (facts.standby) return "is in standby";
   if (facts.unfit !== undefined) return `may run no group (${facts.unfit})`;
+  if (facts.oldFile) {
+    return "has an old file, with other addresses or volumes (copy the pushed one there, restart its agent)";
+  }
   if (facts.failed !== null) {
     const { reason, count, againIn } = facts.failed;
     const times = count > 1 ? ` ${count} times` : "";

@@ -30,6 +30,8 @@ export interface NodeFacts {
   readonly betterFor: number;
   /** It runs the same configuration as this node, or has not said which. */
   readonly sameConfig: boolean;
+  /** It missed a push that changed the group's addresses or volumes. */
+  readonly oldFile: boolean;
   /** By volume. */
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
 }

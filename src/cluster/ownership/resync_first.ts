@@ -65,7 +65,7 @@ export function resyncsFirst(
 function hasVolumes({ unfit: _unfit, ...facts }: NodeFacts): boolean {
   const { failed } = facts;
   return (failed === null || failed.againIn !== undefined || failed.released === true) &&
-    nodeObjection({ ...facts, standby: false, failed: null }) === null;
+    nodeObjection({ ...facts, standby: false, oldFile: false, failed: null }) === null;
 }
 
 /** The owner of a part keeps it until `best`, a node that may run the group, has all the newest data. */

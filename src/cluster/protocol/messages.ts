@@ -8,6 +8,7 @@
  * @module
  */
 import type { Config } from "../../config/types.ts";
+import type { ConfigHints } from "./config_hints.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -160,7 +161,7 @@ export interface SeenVotes {
 }
 
 /** HEARTBEAT. Sent every keepalive on every link, and at once when something changed. */
-export interface Heartbeat {
+export interface Heartbeat extends ConfigHints {
   readonly type: "HEARTBEAT";
   /** Newest frame heard of each peer. */
   readonly heard: Readonly<Record<string, { readonly incarnation: number; readonly seq: number }>>;
@@ -172,10 +173,6 @@ export interface Heartbeat {
   readonly known: Readonly<
     Record<string, { readonly version: number; readonly ballot: Ballot }>
   >;
-  /** Of the configuration that runs. */
-  readonly configHash: string;
-  /** Of the configuration that the file holds, where that is another and good one. */
-  readonly fileHash?: string;
   /** Milliseconds: leases of two lengths in one cluster would allow two owners. */
   readonly deadtime: number;
   readonly voterId: string;
@@ -357,6 +354,8 @@ export type ClusterEvent =
   | { readonly type: "voted"; readonly took: number }
   /** This node may run no group, for this reason; null: it may. */
   | { readonly type: "unfit"; readonly reason: string | null }
+  /** By group: what this machine lacks to start it. */
+  | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
   /** Which ping targets answer this node; those that were not measured yet are left out. */
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
   /**

@@ -44,6 +44,8 @@ export interface ClusterInit {
   readonly log: readonly VoterLogRecord[];
   /** How far the other voters were, as earlier runs have seen. */
   readonly seenVotes?: Readonly<Record<string, SeenVotes>>;
+  /** `lastPush.seen` of an earlier run with the same configuration. */
+  readonly seenPush?: string | null;
   /** Versions of the cluster protocol; default: what this program speaks. */
   readonly speaks?: ProtocolRange;
 }
@@ -127,6 +129,16 @@ export interface ClusterState {
   leaving: readonly NodeConfig[];
   /** What the configuration file holds, where that is not what runs. */
   file: { readonly config: Config; readonly live: boolean } | null;
+  /** See `groups/missed_push.ts`. */
+  readonly lastPush: {
+    /** Hash of the last push that this node did not miss; empty: before any; null: not known yet. */
+    seen: string | null;
+    missed: boolean;
+    /** Names of the groups that a missed push has changed; null: there is none, or nobody has told. */
+    changed: { readonly hash: string; readonly groups: readonly string[] } | null;
+  };
+  /** By group: what this machine lacks to start it. */
+  unready: Readonly<Record<string, string>>;
   /** Which ping targets answer this node. */
   reach: Readonly<Record<string, boolean>>;
   /** Why this node may run no group; null: it may. */

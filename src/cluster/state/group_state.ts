@@ -34,7 +34,7 @@ export interface SeenGrant {
 /** State of one group. */
 export interface Group {
   config: GroupConfig;
-  readonly volumes: readonly VolumeConfig[];
+  volumes: readonly VolumeConfig[];
   readonly register: RegisterName;
   phase: GroupPhase;
   /** Of the present life, or of the last one. No life ever continues an earlier one's. */

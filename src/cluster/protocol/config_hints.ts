@@ -1,0 +1,24 @@
+/** What a HEARTBEAT says about configurations: which one runs, and how the node stands to it. */
+
+/** A pushed configuration, as far as a node without it has to know it. */
+export interface PushedGroups {
+  readonly hash: string;
+  /** A digest for each group, see `groups/missed_push.ts`. */
+  readonly groups: readonly string[];
+}
+
+/** Those keys of a HEARTBEAT. */
+export interface ConfigHints {
+  /** Of the configuration that runs. */
+  readonly configHash: string;
+  /** Of the configuration that the file holds, where that is another and good one. */
+  readonly fileHash?: string;
+  /** Of what was pushed last, where this node has it and another one may not. */
+  readonly pushed?: PushedGroups;
+  /** Groups that this node does not take, since it missed a push that changed them. */
+  readonly oldFile?: readonly string[];
+  /** By group: what the machine lacks to start it. For people: it keeps no group away. */
+  readonly unready?: Readonly<Record<string, string>>;
+  /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
+  readonly outsider?: { readonly node: string; readonly incarnation: number };
+}

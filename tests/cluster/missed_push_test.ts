@@ -1,0 +1,103 @@
+/** A node that was away during a push, and one that comes by it. */
+import assert from "node:assert/strict";
+import type { Config } from "../../src/config/types.ts";
+import { checkMessage } from "../../src/wire/messages.ts";
+import { DEADTIME, makeConfig } from "./configs.ts";
+import { World } from "./world.ts";
+
+/** Group web has this address; group mail has none. */
+function at(address: string): Config {
+  const config = makeConfig({ hash: address, groups: ["mail"] });
+  const [web, mail] = config.groups;
+  const ip = {
+    ...web!.resources[0]!,
+    kind: "ip",
+    id: `ip:${address}/24`,
+    address,
+    prefix: 24,
+    family: 4,
+  } as const;
+  return { ...config, groups: [{ ...web!, resources: [...web!.resources, ip] }, mail!] };
+}
+
+const [OLD, NEW] = [at("192.0.2.50"), at("192.0.2.51")];
+
+function settled(): World {
+  const world = new World({
+    config: OLD,
+    wire: (frame) => ({ ...frame, body: checkMessage(frame.body) }),
+  });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(4 * DEADTIME);
+  return world;
+}
+
+function push(world: World, config: Config, to: readonly string[], live = true): void {
+  world.copy(config, to, live);
+  world.event("a", { type: "command", id: 1, command: { type: "push", hash: config.hash } });
+  world.until("it is pushed", () => world.node("a").commands.get(1) === null, 10 * DEADTIME);
+}
+
+function restart(world: World, node: string, config: Config): void {
+  world.crash(node);
+  world.copy(config, [node]);
+  world.start(node);
+  world.run(6 * DEADTIME);
+}
+
+function takesOver(world: World, group = "web"): void {
+  world.crash("a");
+  world.until(`b serves ${group}`, () => world.owner(group) === "b", 20 * DEADTIME);
+}
+
+Deno.test("who missed a push takes the groups whose addresses stayed, the others once it runs that file", () => {
+  // Breaks when an address of the past is served, or a group stays down for another one's change.
+  const world = settled();
+  world.cut("b", ["a", "w"]);
+  world.run(3 * DEADTIME);
+  push(world, NEW, ["a", "w"]);
+  world.heal();
+  world.run(6 * DEADTIME);
+  assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
+  takesOver(world, "mail");
+  world.copy(NEW, ["b"], false);
+  world.run(5 * DEADTIME);
+  assert.equal(world.owner(), null);
+  assert.match(world.view("w").groups[0]!.why.why.text, /b has an old file/);
+  restart(world, "b", NEW);
+  takesOver(world);
+});
+
+Deno.test("who had the file at the push takes over while it waits for its restart", () => {
+  const world = settled();
+  push(world, NEW, ["a", "b", "w"], false);
+  restart(world, "w", NEW);
+  takesOver(world);
+});
+
+Deno.test("a file that is newer than the last push is not taken for an old one", () => {
+  const world = settled();
+  push(world, OLD, []);
+  restart(world, "b", NEW);
+  takesOver(world);
+});
+
+Deno.test("a push that names a new server with a replica is done before that is up", () => {
+  const world = settled();
+  world.crash("b");
+  world.run(12 * DEADTIME);
+  push(world, makeConfig({ hash: "d", nodes: ["a", "d", "w"], groups: ["mail"] }), ["a", "w"]);
+  assert.match(world.view("a").config.waitsFor ?? "", /^d to come up/);
+});
+
+Deno.test("what a standby lacks is known to all, and keeps no group away", () => {
+  const world = settled();
+  world.event("b", { type: "unready", groups: { web: "no program" } });
+  world.run(DEADTIME);
+  for (const node of ["a", "b", "w"]) {
+    assert.deepEqual(world.view(node).groups[0]!.unready, { b: "no program" });
+  }
+  takesOver(world);
+  assert.deepEqual(world.view("b").groups[0]!.unready, {});
+});
