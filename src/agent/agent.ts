@@ -11,7 +11,7 @@
  */
 import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
-import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import type { Frame, GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/cluster.ts";
@@ -30,8 +30,10 @@ import { Groups } from "./groups.ts";
 import { KeyRing } from "./links/key_ring.ts";
 import { Links } from "./links/links.ts";
 import { Pinger } from "./pinger.ts";
+import { PushWatch } from "./push_watch.ts";
+import { Readiness } from "./readiness.ts";
+import { Reception } from "./reception.ts";
 import { recoverState } from "./recovery.ts";
-import { RefusedFrames } from "./refused_frames.ts";
 import { SeenVotesFile } from "./seen_votes_file.ts";
 import { SelfFences } from "./self_fences.ts";
 import { StateWatch } from "./state_watch.ts";
@@ -89,7 +91,9 @@ export class Agent {
   readonly #began = boottimeMs();
   readonly #commands = new Map<number, (error: string | null) => void>();
   #nextCommand = 1;
-  readonly #refused = new RefusedFrames();
+  readonly #reception: Reception;
+  readonly #pushes: PushWatch;
+  #readiness: Readiness | undefined;
   #failed = false;
 
   private constructor(init: AgentInit, api: (agent: Agent) => StatusApi) {
@@ -98,6 +102,7 @@ export class Agent {
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
     this.#stateWatch = new StateWatch(config.paths.state, (...said) => this.#note(...said));
+    this.#pushes = new PushWatch(config.paths.state, (it) => this.#volumes.followPeers(it, false));
     let serving: StatusApi | null = null;
     try {
       // First of all: it finds an agent that runs already, and nothing of that one is to be touched.
@@ -131,8 +136,9 @@ export class Agent {
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, this.#volumeEvents());
+      this.#reception = new Reception(state, this.#keys, init.note);
       this.#links = new Links(config, node, {
-        received: (link, datagram) => this.#received(link, datagram),
+        received: (link, ...came) => this.#received(link, this.#reception.open(...came)),
         state: (link, error) => this.#linkState(link, error),
       });
       this.#pinger = new Pinger({
@@ -170,6 +176,10 @@ export class Agent {
       agent.#dispatch({ type: "failedBefore", ...past });
     }
     void agent.#groups.sweep(agent.#known.promise);
+    agent.#readiness = new Readiness(config, node.name, {
+      unready: (groups) => agent.#dispatch({ type: "unready", groups }),
+      note: init.note,
+    });
     const { quorum, bootAlone } = config.cluster;
     if (quorum === "survivor") agent.#note("warning", "survivor-mode", SURVIVOR_RISK);
     if (bootAlone) agent.#note("warning", "boot-alone", BOOT_ALONE_RISK);
@@ -240,12 +250,10 @@ export class Agent {
     const watchdog = this.#watchdog.status;
     const { problem } = this.#stateWatch;
     return {
-      ...document,
+      ...this.#reception.described(document),
       scheduling,
       ...(watchdog && { watchdog }),
       ...(problem !== null && { stateDirectory: problem }),
-      frames: { ...document.frames, ...this.#refused.counts },
-      ...(this.#refused.hasOtherKey(boottimeMs()) && { otherKey: true as const }),
     };
   }
 
@@ -345,6 +353,7 @@ export class Agent {
     if (this.#failed) return;
     try {
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
+      this.#pushes.look(this.#shell.state);
       const isLate = boottimeMs() - this.#began > RECORD_PATIENCE;
       const { registers } = this.#shell.state;
       if (isLate || registers.get("cluster")?.known != null) this.#known.resolve();
@@ -429,20 +438,8 @@ export class Agent {
     return this.#volumes.promote(volume, record, lineage, entry);
   }
 
-  #received(link: number, datagram: Uint8Array): void {
-    const opened = this.#keys.open(datagram);
-    if (opened.error === undefined) {
-      this.#dispatch({ type: "frame", link, frame: opened.frame });
-      return;
-    }
-    if (!this.#refused.add(opened.error, boottimeMs())) return;
-    this.#init.note({
-      level: "warning",
-      rule: "frames-refused",
-      node: this.#init.node.name,
-      text: `refused datagrams that are none of this cluster's (${opened.error}: ${opened.detail})`,
-      known: this.#refused.counts,
-    });
+  #received(link: number, frame: Frame | null): void {
+    if (frame !== null) this.#dispatch({ type: "frame", link, frame });
   }
 
   #linkState(link: number, error: string | null): void {
@@ -462,6 +459,7 @@ export class Agent {
     this.#watchdog.close();
     await this.#fences.close();
     this.#pinger.close();
+    this.#readiness?.close();
     void this.#stateWatch.close();
     this.#file.close();
     this.#keys.close();

@@ -11,6 +11,7 @@ import type { Config, NodeConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { inDirectory } from "./agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
+import { readSeenPush } from "./push_watch.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
 
@@ -53,5 +54,6 @@ export function recoverState(
     seed: crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
     log: votedLog(records),
     seenVotes: seenVotes.read(),
+    seenPush: readSeenPush(config),
   });
 }

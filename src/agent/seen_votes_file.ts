@@ -6,6 +6,7 @@
  */
 import type { SeenVotes } from "../cluster/protocol/messages.ts";
 import { count, map, object, optional, ShapeError, text } from "../wire/shape.ts";
+import { LazyFile } from "./lazy_file.ts";
 
 const FILE = "seen-votes.json";
 const shape = map(
@@ -16,12 +17,12 @@ const shape = map(
 /** The file, written behind the agent's back. */
 export class SeenVotesFile {
   readonly #path: string;
-  #next: string | null = null;
-  #writing = false;
+  readonly #file: LazyFile;
 
   /** In this state directory. */
   constructor(directory: string) {
     this.#path = `${directory}/${FILE}`;
+    this.#file = new LazyFile(this.#path);
   }
 
   /** What earlier runs have seen; nothing where that cannot be read. */
@@ -37,28 +38,6 @@ export class SeenVotesFile {
 
   /** Writes it when the last one is written; only the newest counts. */
   keep(seen: Readonly<Record<string, SeenVotes>>): void {
-    this.#next = JSON.stringify(seen);
-    if (!this.#writing) void this.#write();
-  }
-
-  async #write(): Promise<void> {
-    this.#writing = true;
-    for (let text = this.#next; text !== null; text = this.#next) {
-      this.#next = null;
-      try {
-        using file = await Deno.open(`${this.#path}.new`, {
-          write: true,
-          create: true,
-          mode: 0o600,
-        });
-        await file.truncate();
-        await file.write(new TextEncoder().encode(text));
-        await file.syncData();
-        await Deno.rename(`${this.#path}.new`, this.#path);
-      } catch {
-        // A full disk is named where it matters; what was kept before still finds most.
-      }
-    }
-    this.#writing = false;
+    this.#file.keep(JSON.stringify(seen));
   }
 }

@@ -80,6 +80,7 @@ export function statusDocument(
       file: file.found?.hash ?? null,
       problem: file.problem,
       ...file.differences,
+      ...(state.lastPush.missed && { missed: true }),
       leaving: seen.config.leaving,
       waitsFor: seen.config.waitsFor,
       voters: seen.config.voters,
@@ -107,6 +108,8 @@ function groupStatus(
     reason: why.text,
     failed,
     failures,
+    ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
+    ...(Object.keys(group.unready).length > 0 && { unready: group.unready }),
     why: { action, ...(to !== undefined && { to }), ...why },
     candidates: candidates.map((candidate) => ({ ...candidate, of: ping.length })),
   };

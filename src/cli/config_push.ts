@@ -7,6 +7,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import type { ConfigStatus, StatusDocument } from "../status/types.ts";
+import { restartOrder } from "../status/warnings.ts";
 import { askAgent, runtimeDirectory } from "./ask_agent.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -49,12 +50,13 @@ export function differenceLines(config: ConfigStatus): string[] {
 }
 
 /** Who runs what was pushed, and who has to be restarted. */
-export function outcomeLines({ nodes, config }: StatusDocument, hash: string): string[] {
+export function outcomeLines({ nodes, config, groups }: StatusDocument, hash: string): string[] {
   const voters = nodes.filter(({ voter }) => voter === true).map(({ name }) => name);
   const heard = nodes.filter((node) => node.state !== "offline" && node.config !== null);
   const late = heard.filter((node) => node.config !== hash).map(({ name }) => name)
     .filter((name) => !(config?.leaving ?? []).includes(name));
   const lines = [`configuration ${hash.slice(0, 12)} is in force; voters: ${voters.join(", ")}`];
+  if (config?.waitsFor) lines.push(`it waits for ${config.waitsFor}`);
   if (late.length > 0) {
     lines.push(
       `${late.join(", ")} still ${
@@ -63,5 +65,9 @@ export function outcomeLines({ nodes, config }: StatusDocument, hash: string): s
         "needs a restart of the agent, one node after the other (its groups are handed over)",
     );
   }
-  return lines;
+  const order = restartOrder(
+    { nodes: nodes.filter(({ name }) => late.includes(name)), groups },
+    hash,
+  );
+  return order === null ? lines : [...lines, order];
 }

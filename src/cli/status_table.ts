@@ -14,12 +14,12 @@ import type {
 import { formatTable } from "./output.ts";
 import { formatBytes } from "../status/amounts.ts";
 import { progressLines } from "../status/progress.ts";
-import { barredWarnings, clusterWarnings } from "../status/warnings.ts";
+import { barredWarnings, clusterWarnings, isOutside } from "../status/warnings.ts";
 
 /** The lines of a document. */
 export function statusLines(document: StatusDocument): string[] {
   const { cluster, node, quorum } = document;
-  const have = quorum.have ? "quorum" : "NO QUORUM";
+  const have = quorum.have ? "quorum" : isOutside(document) ? "NOT A MEMBER" : "NO QUORUM";
   return [
     `cluster ${cluster}, seen from ${node}: ${have}, ` +
     `${quorum.votes} of ${quorum.expected} votes (${quorum.mode})`,

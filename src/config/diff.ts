@@ -64,6 +64,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   const sizeIn = ({ volumes }: Config, name: string) =>
     volumes.find((volume) => volume.name === name)?.size ?? 0;
   named("volumes", running.volumes, next.volumes, (name, part, text) => {
+    if (part === "replicas") return add(wayOfReplicas(running, next, name, node), text);
     if (part !== "size") return add("restart", text);
     const grows = sizeIn(next, name) > sizeIn(running, name);
     add(grows ? "live" : { refused: SHRINKS }, text);
@@ -79,6 +80,21 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     found.restart.push(`nodes.${node}: it is this node, and it is not named any more`);
   }
   return found;
+}
+
+/**
+ * A running data plane turns to other addresses of its peer, or to the node that replaces it. Not away from one
+ * that stays in the cluster: that may be the Primary, and has to hand over first.
+ */
+function wayOfReplicas(running: Config, next: Config, volume: string, node: string): Way {
+  const replicasIn = ({ volumes }: Config) => volumes.find(({ name }) => name === volume)!.replicas;
+  const [before, after] = [replicasIn(running), replicasIn(next)];
+  const [was, is] = [before, after].map((all) => all.find((replica) => replica.node === node));
+  const givesUp = next.nodes.some(({ name }) =>
+    before.some(({ node }) => node === name) && !after.some(({ node }) => node === name)
+  );
+  const isSame = JSON.stringify(was) === JSON.stringify(is) && before.length === after.length;
+  return isSame && !givesUp ? "live" : "restart";
 }
 
 /** `[status]` as it is written. */

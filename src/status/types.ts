@@ -37,6 +37,8 @@ export interface StatusDocument {
   readonly watchdog?: WatchdogStatus;
   /** Somebody who names this cluster seals with a key that the answering node does not have. */
   readonly otherKey?: true;
+  /** Nodes whose configuration does not name the one that answers, as they tell it; absent: none. */
+  readonly unknownTo?: readonly string[];
   /** What is wrong with the state directory there, and the mend; absent: nothing. */
   readonly stateDirectory?: string;
   /**
@@ -69,6 +71,8 @@ export interface ConfigStatus {
   readonly running: string;
   /** Hash of what was pushed last; null: nothing was yet. */
   readonly pushed: string | null;
+  /** That push came while this node was away: what runs here is older. */
+  readonly missed?: true;
   /** Hash of what the file holds, where that is another and good one. */
   readonly file: string | null;
   /** What is wrong with the file, if something is. */
@@ -167,6 +171,10 @@ export interface GroupStatus {
   readonly failed?: Readonly<Record<string, string>>;
   /** By node: the same with how often, and in how many milliseconds it may try again by itself. */
   readonly failures?: Readonly<Record<string, GroupFailure>>;
+  /** Nodes that do not take it, since they missed a push that changed it; absent: none. */
+  readonly oldFile?: readonly string[];
+  /** By node: what it lacks to start the group, though it would try; absent: none lacks anything. */
+  readonly unready?: Readonly<Record<string, string>>;
   /** The newest decision about it: what is done, which rule applied, what was known. */
   readonly why?: DecisionStatus;
   /** Most wanted first. */

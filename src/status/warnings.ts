@@ -21,7 +21,7 @@ export function warningsOf(document: StatusDocument): Warning[] {
   const { quorum: { have, votes, expected }, nodes, groups, volumes, node } = document;
   const offline = nodes.filter(({ state }) => state === "offline").map(({ name }) => name);
   const all = [
-    ...(have
+    ...(have || isOutside(document)
       ? []
       : [error(`NO QUORUM: ${votes} of ${expected} votes, ${node} takes nothing over`)]),
     ...clusterWarnings(document),
@@ -41,13 +41,29 @@ export function warningsOf(document: StatusDocument): Warning[] {
 /** About quorum, maintenance, configuration and watchdogs. */
 export function clusterWarnings(document: StatusDocument): Warning[] {
   return [
-    ...quorumWarnings(document),
+    ...(document.unknownTo === undefined
+      ? []
+      : [error(outsideText(document.node, document.unknownTo))]),
+    ...(isOutside(document) ? [] : quorumWarnings(document)),
     ...keyWarnings(document),
     ...(document.stateDirectory === undefined ? [] : [error(document.stateDirectory)]),
     ...watchdogWarnings(document),
     ...voteWarnings(document),
     ...configWarnings(document),
   ];
+}
+
+/** Whether the node has no quorum because the others do not count it as one of them. */
+export function isOutside({ quorum, unknownTo }: StatusDocument): boolean {
+  return !quorum.have && unknownTo !== undefined;
+}
+
+/** What a node is told that the configuration of `others` does not name. */
+export function outsideText(node: string, others: readonly string[]): string {
+  return `${node} IS NOT IN THE CONFIGURATION of ${
+    others.join(", ")
+  }: if it was replaced, stop its agent; ` +
+    "if it was renamed, give it their file and its new name; if it is new, see bascule config push there";
 }
 
 function keyWarnings({ otherKey, nodes, node }: StatusDocument): Warning[] {
@@ -109,7 +125,7 @@ function quorumWarnings({ quorum }: StatusDocument): Warning[] {
   return found;
 }
 
-function configWarnings({ maintenance, config, nodes }: StatusDocument): Warning[] {
+function configWarnings({ maintenance, config, nodes, groups }: StatusDocument): Warning[] {
   const found = maintenance ? [warning("MAINTENANCE: nothing is started, stopped or moved")] : [];
   if (config === undefined) return found;
   const { running, pushed, file, problem, restart, refused, leaving, waitsFor, voters } = config;
@@ -129,11 +145,13 @@ function configWarnings({ maintenance, config, nodes }: StatusDocument): Warning
   const others = nodes.filter(({ state, config: its }) =>
     state !== "offline" && its !== target && its
   )
-    .map(({ name }) => name).filter((name) => !leaving.includes(name));
+    .map(({ name }) => name).filter((name) => !leaving.includes(name))
+    // Of those the groups say more.
+    .filter((name) => !groups.some(({ oldFile }) => oldFile?.includes(name)));
   if (others.length > 0) {
     const alone = others.length === 1;
     // Started with a file that nobody has pushed.
-    const mend = file === null && running !== target
+    const mend = file === null && running !== target && !config.missed
       ? "; bascule config push brings the one that runs here into force"
       : `, and ${
         alone ? "serves" : "serve"
@@ -144,9 +162,27 @@ function configWarnings({ maintenance, config, nodes }: StatusDocument): Warning
         (pushed === null ? "this node" : "the one that was pushed") + mend,
     ));
   }
+  const order = pushed === null ? null : restartOrder({ nodes, groups }, pushed);
+  if (order !== null && (file ?? running) === pushed) found.push(warning(order));
   if (voters) found.push(warning(`${voters}: bascule config push`));
   if (waitsFor) found.push(warning(`the pushed configuration waits for ${waitsFor}`));
   return found;
+}
+
+/** In which order agents are restarted for a configuration; null: in any. */
+export function restartOrder(
+  { nodes, groups }: Pick<StatusDocument, "nodes" | "groups">,
+  hash: string,
+): string | null {
+  const late = nodes.filter(({ state, config }) => state !== "offline" && config && config !== hash)
+    .map(({ name }) => name);
+  const owners = late.filter((name) => groups.some(({ owner }) => owner === name));
+  if (owners.length === 0 || late.length === 1) return null;
+  const order = [...late.filter((name) => !owners.includes(name)), ...owners];
+  return `restart the standby first: ${
+    order.join(", then ")
+  }; each when the one before is online and all ` +
+    "replicas are UpToDate";
 }
 
 /** About one group: that it does not run, or may not run everywhere. */
@@ -172,10 +208,18 @@ function groupWarnings(group: GroupStatus): Warning[] {
 }
 
 /** Where a group could not go: a pair without a spare looks well otherwise. */
-export function barredWarnings({ name, failed = {} }: GroupStatus): Warning[] {
-  return Object.entries(failed).map(([node, reason]) =>
-    warning(`${name} CANNOT GO TO ${node}, where it failed: ${reason}; see bascule explain ${name}`)
-  );
+export function barredWarnings(group: GroupStatus): Warning[] {
+  const { name, failed = {}, oldFile = [], unready = {} } = group;
+  return [
+    ...Object.entries(failed).map(([node, reason]) =>
+      `${name} CANNOT GO TO ${node}, where it failed: ${reason}; see bascule explain ${name}`
+    ),
+    ...oldFile.map((node) =>
+      `${name} CANNOT GO TO ${node}, whose old file gives it other addresses or volumes: copy the pushed ` +
+      "file there, and restart its agent"
+    ),
+    ...Object.entries(unready).map(([node, lacks]) => `${name} WOULD FAIL ON ${node}: ${lacks}`),
+  ].map(warning);
 }
 
 /** About one volume: its disk, its connections, its history. */

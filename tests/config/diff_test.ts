@@ -126,3 +126,20 @@ Deno.test("a pair's nodes do not change while it runs", () => {
     /nodes\.b is taken out: a pair .*give the new machine the old one's name/,
   );
 });
+
+Deno.test("a replica's place needs a restart at its own node, and everywhere if its node stays without it", () => {
+  const moved: Edit = ["192.0.2.2:6941", "192.0.2.2:6951"];
+  assert.deepEqual(["a", "b", "w"].map((node) => differences([moved], node).restart.length), [
+    0,
+    1,
+    0,
+  ]);
+  const given = differences([
+    ["[nodes.w]", '[nodes.d]\nlinks = ["udp://192.0.2.4:6940"]\n[nodes.w]'],
+    [
+      'b = { disk = "/dev/sdb", address = "192.0.2.2',
+      'd = { disk = "/dev/sdb", address = "192.0.2.4',
+    ],
+  ]);
+  assert.match(given.restart.join(), /^volumes\.data\.replicas/);
+});

@@ -17,6 +17,8 @@ const STOP_PATIENCE = 60_000;
 export class Node {
   readonly name: string;
   readonly directory: string;
+  /** Its configuration; by itself the one that all read. */
+  file: string;
   readonly #network: Network;
   readonly #executable: string;
   #agent: Deno.ChildProcess | null = null;
@@ -27,6 +29,7 @@ export class Node {
     this.#network = network;
     this.#executable = executable;
     this.directory = `${network.directory}/${name}`;
+    this.file = `${network.directory}/bascule.toml`;
     Deno.mkdirSync(this.directory);
   }
 
@@ -66,7 +69,7 @@ export class Node {
       this.#executable,
       ...args,
       "--config",
-      `${this.#network.directory}/bascule.toml`,
+      this.file,
       "--node",
       this.name,
       "--state-dir",

@@ -11,10 +11,13 @@ export interface Carrier {
   close(): void;
 }
 
+/** Sends a datagram back to where one came from. */
+export type Reply = (datagram: Uint8Array) => void;
+
 /** What a carrier tells; never from within its opening. */
 export interface CarrierEvents {
   /** From the other end, or from anybody. */
-  received(datagram: Uint8Array): void;
+  received(datagram: Uint8Array, reply?: Reply): void;
   /** It can send from now on. */
   opened(): void;
   /** It is of no use any more, and is to be closed. */

@@ -8,7 +8,7 @@
  * @module
  */
 import type { Config, NodeConfig } from "../../config/types.ts";
-import type { Carrier, CarrierEvents } from "./carrier.ts";
+import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
 import { openSerial } from "./serial_link.ts";
 import { openUdp } from "./udp_link.ts";
 
@@ -18,7 +18,7 @@ const REOPEN_INTERVAL = 1000;
 /** What the links call. */
 export interface LinkEvents {
   /** A datagram came in over link number `link`. */
-  received(link: number, datagram: Uint8Array): void;
+  received(link: number, datagram: Uint8Array, reply?: Reply): void;
   /** The link was opened, or could not be: `error` says why. Called on changes only. */
   state(link: number, error: string | null): void;
 }
@@ -88,8 +88,8 @@ export class Links {
     let carrier: Carrier | null = null;
     const current = () => !this.#closed && this.#carriers[link] === carrier;
     const events: CarrierEvents = {
-      received: (datagram) => {
-        if (current()) this.#events.received(link, datagram);
+      received: (datagram, reply) => {
+        if (current()) this.#events.received(link, datagram, reply);
       },
       opened: () => {
         if (current()) this.#report(link, null);

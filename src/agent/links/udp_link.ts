@@ -22,7 +22,11 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
     // One that asks for pieces may have started before this node has sent anything.
     if (path === undefined && isPiece(datagram)) return;
     const whole = path === undefined ? datagram : path.join(datagram, monotonicMs());
-    if (whole !== null) events.received(whole);
+    if (whole === null) return;
+    events.received(whole, (answer) => {
+      // Port 0 means that no answer is expected (RFC 768).
+      if (port !== 0) socket.send(answer, port, address, () => {});
+    });
   });
   // With this lookup a bind has its answer at once: too early for who has no carrier yet.
   socket.on("error", (error) => queueMicrotask(() => events.failed(error.message)));

@@ -1,0 +1,86 @@
+/**
+ * Machines that have the cluster's key and no place in its configuration: one that was replaced or renamed, and
+ * is switched on again. Nobody sends to it, so it would take all others for dead. It gets an answer that says
+ * so. That answer is for people and decides nothing: its number is 0, which no core takes.
+ */
+import { sameRun } from "../../cluster/protocol/ballot.ts";
+import type { Frame, Heartbeat, NodeRun, Note } from "../../cluster/protocol/messages.ts";
+import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
+import { outsideText } from "../../status/warnings.ts";
+
+/** Between two answers to one node, milliseconds. */
+const PAUSE = 1000;
+/** For so long an answer holds, beyond a deadtime; milliseconds. */
+const VALID = 5000;
+
+/** Both sides of it. Times are monotonic milliseconds. */
+export class Outsiders {
+  readonly #state: ClusterState;
+  readonly #note: (note: Note) => void;
+  /** By node: when it was answered last. */
+  readonly #answered = new Map<string, number>();
+  /** By node: when it said last that it does not know this one. */
+  readonly #told = new Map<string, number>();
+
+  /** The core is only looked at. */
+  constructor(state: ClusterState, note: (note: Note) => void) {
+    this.#state = state;
+    this.#note = note;
+  }
+
+  /** Takes a genuine frame; gives whether it is one for the core. */
+  handle({ node, incarnation, body }: Frame, now: number, reply: (frame: Frame) => void): boolean {
+    if (body.type !== "HEARTBEAT") return true;
+    const { self, membership: { peers } } = this.#state;
+    if (body.outsider !== undefined) {
+      if (!sameRun(body.outsider, self)) return false;
+      if (this.#told.size === 0) this.#say(self.node, outsideText(self.node, [node]));
+      this.#told.set(node, now);
+      return false;
+    }
+    if (this.#told.has(node)) this.#told.set(node, -Infinity);
+    const last = this.#answered.get(node) ?? -Infinity;
+    if (peers.has(node) || node === self.node || now - last < PAUSE) return true;
+    if (last === -Infinity) {
+      this.#say(
+        node,
+        `${node} speaks for this cluster, and the configuration here does not name it`,
+      );
+    }
+    this.#answered.set(node, now);
+    const protocol = protocolInForce(this.#state);
+    reply({ ...self, seq: 0, protocol, body: answerTo({ node, incarnation }, this.#state) });
+    return true;
+  }
+
+  /** Who says, just now, that this node is not in their configuration. */
+  unknownTo(now: number): string[] {
+    const since = now - VALID - this.#state.timing.deadtime;
+    return [...this.#told].filter(([, at]) => at > since).map(([node]) => node).sort();
+  }
+
+  #say(node: string, text: string): void {
+    this.#note({ level: "warning", rule: "outsider", node, text, known: {} });
+  }
+}
+
+function answerTo(outsider: NodeRun, { timing, speaks, phase }: ClusterState): Heartbeat {
+  return {
+    type: "HEARTBEAT",
+    outsider,
+    deadtime: timing.deadtime,
+    speaks,
+    phase,
+    heard: {},
+    asks: {},
+    grants: {},
+    known: {},
+    configHash: "",
+    voterId: "",
+    lacks: 0,
+    holds: 0,
+    replicas: {},
+    failed: {},
+    reach: {},
+  };
+}

@@ -1,0 +1,52 @@
+/** What comes in over the heartbeat links, before the core sees it. */
+import type { ClusterState } from "../cluster/cluster.ts";
+import type { Frame, Note } from "../cluster/protocol/messages.ts";
+import { boottimeMs } from "../os/clock.ts";
+import type { StatusDocument } from "../status/types.ts";
+import type { Reply } from "./links/carrier.ts";
+import type { KeyRing } from "./links/key_ring.ts";
+import { Outsiders } from "./links/outsiders.ts";
+import { RefusedFrames } from "./refused_frames.ts";
+
+/** Opens datagrams, and tells of senders who do not belong here. */
+export class Reception {
+  readonly #keys: KeyRing;
+  readonly #note: (note: Note) => void;
+  readonly #refused = new RefusedFrames();
+  readonly #outsiders: Outsiders;
+
+  constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
+    this.#keys = keys;
+    this.#note = (said) => note({ node: state.self.node, ...said });
+    this.#outsiders = new Outsiders(state, note);
+  }
+
+  /** The frame in a datagram; null: there is none for the core. */
+  open(datagram: Uint8Array, reply?: Reply): Frame | null {
+    const opened = this.#keys.open(datagram);
+    if (opened.error === undefined) {
+      const { frame } = opened;
+      const answer = (own: Frame) => reply?.(this.#keys.sealer(own)(frame.node));
+      return this.#outsiders.handle(frame, boottimeMs(), answer) ? frame : null;
+    }
+    if (!this.#refused.add(opened.error, boottimeMs())) return null;
+    this.#note({
+      level: "warning",
+      rule: "frames-refused",
+      text: `refused datagrams that are none of this cluster's (${opened.error}: ${opened.detail})`,
+      known: this.#refused.counts,
+    });
+    return null;
+  }
+
+  /** A status document with what is known here. */
+  described(document: StatusDocument): StatusDocument {
+    const unknownTo = this.#outsiders.unknownTo(boottimeMs());
+    return {
+      ...document,
+      frames: { ...document.frames, ...this.#refused.counts },
+      ...(this.#refused.hasOtherKey(boottimeMs()) && { otherKey: true as const }),
+      ...(unknownTo.length > 0 && { unknownTo }),
+    };
+  }
+}

@@ -1,0 +1,121 @@
+/** Pushes that servers miss, come by, or are moved by; and what `status` says of a standby. */
+import assert from "node:assert/strict";
+import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+
+function shows(cluster: Cluster, node: Node, text: RegExp): Promise<void> {
+  return cluster.until(
+    `${node.name} shows ${text}`,
+    async () => text.test((await node.bascule("status")).stdout),
+  );
+}
+
+/** Beta is switched off, and keeps the file that it has now. */
+async function forgetBeta(cluster: Cluster): Promise<void> {
+  const { alpha, beta } = cluster;
+  beta.file = `${beta.directory}/old.toml`;
+  Deno.copyFileSync(cluster.configuration, beta.file);
+  await beta.stop();
+  await shows(cluster, alpha, /beta +offline/);
+  await cluster.until(
+    "it has left the in-sync set",
+    async () => (await alpha.volume())?.upToDate.length === 1,
+  );
+}
+
+async function push(node: Node): Promise<string> {
+  const { code, stdout, stderr } = await node.bascule("config", "push");
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+e2eTest(
+  "a server that returns with its old file does not get the group, and all say why",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha, beta } = cluster;
+      await cluster.start();
+      await forgetBeta(cluster);
+      cluster.reconfigure([`ip:${VIRTUAL_ADDRESS}`, "ip:10.88.0.11"]);
+      await push(alpha);
+      beta.start();
+      for (const node of [alpha, beta]) {
+        await shows(cluster, node, /web CANNOT GO TO beta, whose old file/);
+      }
+      assert.match((await alpha.bascule("move", "web", "beta")).stderr, /has an old file/);
+    }),
+);
+
+e2eTest(
+  "a new server gets its replica without a restart, and the replaced one is told",
+  [],
+  () =>
+    withCluster({ spare: true }, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const spare = cluster.spare!;
+      await cluster.start();
+      await forgetBeta(cluster);
+      cluster.reconfigure(
+        ["beta", "spare"],
+        [network.address("beta", 0), network.address("spare", 0)],
+        [network.address("beta", 1), network.address("spare", 1)],
+      );
+      assert.match(await push(alpha), /it waits for spare to come up/);
+      await must(spare.command("volume", "create", "data"));
+      spare.start();
+      await shows(cluster, alpha, /3 of 3 votes[^]*Connected +spare +UpToDate/);
+      beta.start();
+      await shows(
+        cluster,
+        beta,
+        /NOT A MEMBER.*\nbeta IS NOT IN THE CONFIGURATION of alpha, witness/,
+      );
+      await alpha.stop();
+      await cluster.waitForOwner(spare);
+    }),
+);
+
+e2eTest(
+  "replicas stay together while their agents are restarted for other addresses",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha, beta } = cluster;
+      await cluster.start();
+      cluster.reconfigure([":6941", ":6951"]);
+      assert.match(await push(alpha), /restart the standby first: beta,.* then alpha;/);
+      await beta.stop();
+      beta.start();
+      await cluster.waitInSync(alpha);
+      await alpha.stop();
+      await cluster.waitForOwner(beta);
+    }),
+);
+
+e2eTest(
+  "a standby that lacks its card shows before the takeover, until it has it",
+  [],
+  () =>
+    withCluster({
+      resources: [
+        `{ kind = "ip", address = "fe80::1/64", interface = { alpha = "eth0", beta = "ens3" } }`,
+      ],
+    }, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      await cluster.start();
+      await shows(
+        cluster,
+        alpha,
+        /web WOULD FAIL ON beta: ip:fe80::1\/64: there is no interface ens3/,
+      );
+      const ip = (words: string) => must(network.on("beta", ["ip", ...words.split(" ")]));
+      await ip("link add ens3 up type veth peer name ens4");
+      await ip("link set ens4 up");
+      await cluster.until("that is over", async () => (await alpha.group())?.unready === undefined);
+      await must(alpha.command("move", "web", "beta"));
+      await cluster.waitForOwner(beta);
+      assert.match(await ip("address show dev ens3"), /fe80::1\/64/);
+    }),
+);
