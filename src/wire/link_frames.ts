@@ -154,5 +154,7 @@ export type ControlMessage =
   /** Replica → Primary: it does, durably, or what stands against it. */
   | { readonly type: "RESIZED"; readonly session: number; readonly problem: string | null }
   | { readonly type: "PING" | "PONG"; readonly session: number }
+  /** Replica → Primary, from one data plane to the other: its disk would write a TRIM as zeroes. */
+  | { readonly type: "NO_HOLES" }
   /** Primary → replica, from one data plane to the other: its clients over TCP. */
   | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] };

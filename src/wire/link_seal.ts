@@ -10,10 +10,12 @@
  *
  * The nonce is the number of the record in its direction, from 0, in 12 bytes: with keys that are made
  * for this connection and one direction only (link_auth.ts) none is ever used twice, and a record
- * that is repeated, left out or moved does not open.
+ * that is repeated, left out or moved does not open. Both ends count, so both go on to the next key at
+ * the same record, without a message.
  */
 
-import { createCipheriv, createDecipheriv } from "node:crypto";
+import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+import { RENEWAL_SINCE } from "./link_versions.ts";
 
 /** Most bytes of plain text in a record. */
 export const SEAL_BYTES = 16 * 1024;
@@ -66,28 +68,42 @@ export const PLAIN_GCM: Gcm = {
   },
 };
 
-/** Counts the records of one direction. */
-class Nonce {
-  readonly #bytes = new Uint8Array(12);
-  readonly #view = new DataView(this.#bytes.buffer);
-  #next = 0n;
+/** Records under one key on a link of this version: within the 2^24.5 of RFC 8446 §5.5, 128 GiB at most. */
+export function recordsPerKey(version: number): number {
+  return version >= RENEWAL_SINCE ? 2 ** 23 : Infinity;
+}
 
-  next(): Uint8Array {
-    this.#view.setBigUint64(4, this.#next++);
-    return this.#bytes;
+/** Key and nonce of the records of one direction. */
+class KeySchedule {
+  key: Uint8Array;
+  readonly nonce = new Uint8Array(12);
+  readonly #view = new DataView(this.nonce.buffer);
+  readonly #perKey: number;
+  #next = 0;
+
+  constructor(key: Uint8Array, perKey: number) {
+    this.key = key;
+    this.#perKey = perKey;
+  }
+
+  /** Goes on to the next record. */
+  advance(): this {
+    if (this.#next > 0 && this.#next % this.#perKey === 0) {
+      this.key = createHmac("sha256", this.key).update("bascule link 5 next key").digest();
+    }
+    this.#view.setBigUint64(4, BigInt(this.#next++));
+    return this;
   }
 }
 
 /** The sending end of one direction. */
 export class Sealer {
-  readonly #key: Uint8Array;
-  readonly #nonce = new Nonce();
-
+  readonly #keys: KeySchedule;
   readonly #gcm: Gcm;
 
-  /** `key`: 32 bytes. */
-  constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM) {
-    this.#key = key;
+  /** `key`: 32 bytes; `perKey`: see {@linkcode recordsPerKey}. */
+  constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM, perKey = Infinity) {
+    this.#keys = new KeySchedule(key, perKey);
     this.#gcm = gcm;
   }
 
@@ -97,21 +113,20 @@ export class Sealer {
     const length = record.subarray(0, LENGTH_BYTES);
     new DataView(record.buffer).setUint32(0, plain.length + TAG_BYTES);
     const into = record.subarray(LENGTH_BYTES);
-    this.#gcm.seal(this.#key, this.#nonce.next(), length, plain, into);
+    const { key, nonce } = this.#keys.advance();
+    this.#gcm.seal(key, nonce, length, plain, into);
     return record;
   }
 }
 
 /** The receiving end of one direction. */
 export class Opener {
-  readonly #key: Uint8Array;
-  readonly #nonce = new Nonce();
-
+  readonly #keys: KeySchedule;
   readonly #gcm: Gcm;
 
-  /** `key`: 32 bytes. */
-  constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM) {
-    this.#key = key;
+  /** `key`: 32 bytes; `perKey`: see {@linkcode recordsPerKey}. */
+  constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM, perKey = Infinity) {
+    this.#keys = new KeySchedule(key, perKey);
     this.#gcm = gcm;
   }
 
@@ -129,6 +144,17 @@ export class Opener {
   /** The plain text of a whole record; null: it is not what the peer sealed. */
   open(record: Uint8Array): Uint8Array | null {
     const length = record.subarray(0, LENGTH_BYTES);
-    return this.#gcm.open(this.#key, this.#nonce.next(), length, record.subarray(LENGTH_BYTES));
+    const { key, nonce } = this.#keys.advance();
+    return this.#gcm.open(key, nonce, length, record.subarray(LENGTH_BYTES));
   }
+}
+
+/** Both directions of a link of this version. `gcm`: null where the system has none. */
+export function sealsOf(
+  keys: { readonly send: Uint8Array; readonly receive: Uint8Array },
+  version: number,
+  gcm: Gcm | null,
+): { readonly sealer: Sealer; readonly opener: Opener } {
+  const how = [gcm ?? PLAIN_GCM, recordsPerKey(version)] as const;
+  return { sealer: new Sealer(keys.send, ...how), opener: new Opener(keys.receive, ...how) };
 }

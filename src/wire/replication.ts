@@ -370,6 +370,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
   }, "drop"),
   PING: object({ type: oneOf("PING"), session: count }, "drop"),
   PONG: object({ type: oneOf("PONG"), session: count }, "drop"),
+  NO_HOLES: object({ type: oneOf("NO_HOLES") }, "drop"),
   CLIENTS: object({
     type: oneOf("CLIENTS"),
     clients: list(object({ local: endpoint, peer: endpoint }, "drop")),

@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { Opener, SEAL_BYTES, SEAL_OVERHEAD, Sealer } from "../../src/wire/link_seal.ts";
+import {
+  Opener,
+  PLAIN_GCM,
+  recordsPerKey,
+  SEAL_BYTES,
+  SEAL_OVERHEAD,
+  Sealer,
+} from "../../src/wire/link_seal.ts";
 
 const KEY = new Uint8Array(32).fill(9);
 
@@ -40,4 +47,15 @@ Deno.test("a length that no record has ends the connection at once", () => {
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(0, 0, 0, 15)), -1);
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(1, 0, 0, 0)), -1);
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(0, 0)), 0);
+});
+
+Deno.test("both ends go on to the next key at the same record, where both know of that", () => {
+  const [sealer, opener] = [new Sealer(KEY, PLAIN_GCM, 3), new Opener(KEY, PLAIN_GCM, 3)];
+  const withFirstKey = new Opener(KEY);
+  for (let count = 0; count < 10; count++) {
+    const record = sealer.seal(new Uint8Array([count]));
+    assert.equal(opener.open(record)?.[0], count);
+    assert.equal(withFirstKey.open(record) !== null, count < 3);
+  }
+  assert.deepEqual([4, 5].map(recordsPerKey), [Infinity, 2 ** 23]);
 });

@@ -60,6 +60,7 @@ const MESSAGES: readonly ControlMessage[] = [
   { type: "RECORD", session: 9, epoch: 7, generation: "a1", upToDate: ["q", "r"] },
   { type: "PING", session: 9 },
   { type: "PONG", session: 9 },
+  { type: "NO_HOLES" },
   {
     type: "CLIENTS",
     clients: [{ local: { host: "::1", port: 10809 }, peer: { host: "::2", port: 4711 } }],

@@ -4,16 +4,16 @@ import { NBD_STATE, type NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { createEngine } from "../../os/create_engine.ts";
 import type { Engine } from "../../os/engine.ts";
-import type {
+import {
   RequestKind,
-  VolumeAsk,
-  VolumeInit,
-  VolumeIo,
-  VolumeReport,
+  type VolumeAsk,
+  type VolumeInit,
+  type VolumeIo,
+  type VolumeReport,
 } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import { type ClientEnds, type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
-import { CLIENTS_SINCE } from "../../wire/link_versions.ts";
+import { CLIENTS_SINCE, NO_HOLES_SINCE } from "../../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
 import { allocationOf } from "../disk/disk.ts";
 import { openReplicaDisk, type ReplicaDisk } from "../disk/replica_disk.ts";
@@ -32,7 +32,14 @@ import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
-import { diskPlaces, linkSettings, listenForPeers, opened, volumeInit } from "./volume_init.ts";
+import {
+  diskPlaces,
+  exportSettings,
+  linkSettings,
+  listenForPeers,
+  opened,
+  volumeInit,
+} from "./volume_init.ts";
 
 /** Opens a volume; tests put their own in. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -69,6 +76,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #report: VolumeReport | null = null;
   #buffersFreed = false;
   #volumeStarved = false;
+  #peerMakesHoles = true;
   #keptAt = 0;
   /** Set by an order to end: when patience is over. */
   #endBy: number | null = null;
@@ -98,7 +106,6 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.pool.onFree = () => {
       this.#buffersFreed = true;
     };
-    const { disk } = this.#replica;
     this.#links = new Replication(this, linkSettings(init, listeners), this.#now);
     this.#disk = new DiskIo(
       engine,
@@ -109,13 +116,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       (tag, errno) => this.#volume.done(tag, errno),
     );
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
-    this.#exports = new ExportServer(this, {
-      ...init.export,
-      name: init.volume,
-      size: this.#replica.size,
-      replicated: init.peers.length > 0,
-      rotational: disk.rotational,
-    });
+    this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#orders = new OrderInlet(engine, this.operations, init.orders, {
       order: (order) => this.#ordered(order),
       closed: () => this.#ordered({ type: "end" }),
@@ -402,6 +403,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     buffer: number,
     fua: boolean,
   ): void {
+    // TRIM is a hint. It is followed by all replicas or by none, so that they stay the same.
+    const makeHoles = this.#disk.makesHoles && this.#peerMakesHoles;
+    if (kind === RequestKind.Trim && !makeHoles) return this.answer(request, 0);
     this.#volume.request(request, kind, offset, length, fua, buffer, 0);
   }
 
@@ -448,11 +452,13 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   // What links tell.
 
   connected(peer: number, version: number): void {
+    this.#peerMakesHoles = true;
     this.#volume.connected(peer, version);
     this.#exports.network.tellAnew();
   }
 
   accepted(peer: number): void {
+    if (!this.#disk.makesHoles) this.#links.sendControl(peer, { type: "NO_HOLES" }, NO_HOLES_SINCE);
     this.#volume.accepted(peer);
   }
 
@@ -468,6 +474,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   control(peer: number, message: ControlMessage): void {
     if (message.type === "CLIENTS") this.#exports.network.learn(message.clients);
+    else if (message.type === "NO_HOLES") this.#peerMakesHoles = false;
     else this.#volume.control(peer, message);
   }
 }

@@ -170,6 +170,11 @@ export class DiskIo {
       offset % zeroUnit === 0 && length % zeroUnit === 0;
   }
 
+  /** Whether a discard gives room back; else it would be written as zeroes. */
+  get makesHoles(): boolean {
+    return this.#canDiscard && this.#places.fastZero;
+  }
+
   /** The file, if a range can be sent from its page cache, and that is worth it; otherwise -1. */
   lend(offset: number, length: number): number {
     const { dataFd, buffered } = this.#places;

@@ -7,6 +7,7 @@ import { closeQuietly } from "../../os/libc.ts";
 import { listenTcp } from "../../os/sockets.ts";
 import type { VolumeInit } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
+import type { ExportSettings } from "./clients/export_server.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { DiskPlaces } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/replication.ts";
@@ -31,6 +32,12 @@ export function linkSettings(init: WorkerInit, listeners: readonly number[]): Re
   const { cluster, node, volume, peers, encrypt, timeout } = init;
   const keys = { active: init.activeKey, keys: init.keys };
   return { cluster, node, volume, keys, peers, listeners, encrypt, timeout };
+}
+
+/** What the export begins with. */
+export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): ExportSettings {
+  const replicated = init.peers.length > 0;
+  return { ...init.export, name: init.volume, size, replicated, rotational: disk.rotational };
 }
 
 /** What the disk half of the volume's I/O works on. */

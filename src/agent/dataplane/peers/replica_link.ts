@@ -13,7 +13,7 @@ import {
   NONCE_BYTES,
 } from "../../../wire/link_auth.ts";
 import type { ControlMessage } from "../../../wire/link_frames.ts";
-import { Opener, PLAIN_GCM, Sealer } from "../../../wire/link_seal.ts";
+import { type Opener, sealsOf } from "../../../wire/link_seal.ts";
 import {
   carriesData,
   CONTROL_KIND,
@@ -399,9 +399,9 @@ export class ReplicaLink implements Completion {
       this.#end = step.rest.length;
       this.#slab.bytes.set(step.rest, this.#base);
     } else {
-      const gcm = systemGcm() ?? PLAIN_GCM;
-      this.#sender.encrypt(new Sealer(step.seal.send, gcm));
-      this.#opener = new Opener(step.seal.receive, gcm);
+      const { sealer, opener } = sealsOf(step.seal, step.version, systemGcm());
+      this.#sender.encrypt(sealer);
+      this.#opener = opener;
       this.#sealedEnd = step.rest.length;
       this.#slab.bytes.set(step.rest, this.#sealed);
     }
