@@ -217,13 +217,13 @@ function metrics(document: StatusDocument): Response {
   return new Response(metricsText(document), { headers: { "content-type": METRICS_TYPE } });
 }
 
-function answerEvents({ url, provider }: Asked): Response {
+async function answerEvents({ url, provider }: Asked): Promise<Response> {
   const after = url.searchParams.get("after") ?? "0";
   if (!/^\d{1,15}$/.test(after)) {
     return refusal(400, `after=${after} is no entry's id; write a whole number`);
   }
   const { journal } = provider;
-  return Response.json({ events: journal.after(Number(after)), last: journal.last });
+  return Response.json({ events: await journal.after(Number(after)), last: journal.last });
 }
 
 async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {

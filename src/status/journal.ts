@@ -35,6 +35,8 @@ const OLD_FILE = "journal.1.jsonl";
 const MAX_BYTES = 4 * 1024 * 1024;
 /** Entries kept in memory, for those who follow. */
 const RECENT = 1_000;
+/** Bytes that are parsed at a time for an old page: heartbeats are sent in between. */
+const PIECE = 64 * 1024;
 /** Most entries in one answer. */
 export const PAGE = 1_000;
 
@@ -107,10 +109,16 @@ export class Journal {
   }
 
   /** Entries with an id above `after`, oldest first, at most `limit` and {@linkcode PAGE}. */
-  after(after: number, limit: number = PAGE): JournalEntry[] {
+  async after(after: number, limit: number = PAGE): Promise<JournalEntry[]> {
     const first = this.#recent[0]?.id ?? this.#nextId;
-    const entries = after + 1 >= first ? this.#recent : readJournal(this.#dir);
-    return entries.filter(({ id }) => id > after).slice(0, Math.min(limit, PAGE));
+    const most = Math.min(limit, PAGE);
+    if (after + 1 >= first) return this.#recent.filter(({ id }) => id > after).slice(0, most);
+    for (;;) {
+      const file = this.#file;
+      const page = await readPage(this.#dir, after, most);
+      // A rotation between the two files would leave a gap.
+      if (file === this.#file) return page;
+    }
   }
 
   /** The newest entries, oldest first, out of memory: at most {@linkcode RECENT}. */
@@ -188,6 +196,26 @@ export class Journal {
 /** The journal of a state directory, oldest first, whether an agent writes to it or not. */
 export function readJournal(dir: string): JournalEntry[] {
   return [...readEntries(`${dir}/${OLD_FILE}`), ...readEntries(`${dir}/${FILE}`)];
+}
+
+/** Entries above `after` from the files, without holding up the thread that asks. */
+async function readPage(dir: string, after: number, most: number): Promise<JournalEntry[]> {
+  const page: JournalEntry[] = [];
+  for (const name of [OLD_FILE, FILE]) {
+    const bytes = await Deno.readFile(`${dir}/${name}`).catch((error) => {
+      if (error instanceof Deno.errors.NotFound) return new Uint8Array();
+      throw error;
+    });
+    for (let at = 0; at < bytes.length;) {
+      const end = bytes.indexOf(0x0a, at + PIECE) + 1 || bytes.length;
+      const last = page.at(-1)?.id ?? after;
+      page.push(...parseJournal(bytes.subarray(at, end)).filter(({ id }) => id > last));
+      if (page.length >= most) return page.slice(0, most);
+      at = end;
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+  }
+  return page;
 }
 
 function readEntries(path: string): JournalEntry[] {

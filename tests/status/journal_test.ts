@@ -4,8 +4,8 @@ import { note, withDirectory } from "./fixtures.ts";
 
 const OPTIONS = { node: "a" };
 
-function texts(journal: Journal, after = 0): string[] {
-  return journal.after(after).map(({ id, text }) => `${id} ${text}`);
+async function texts(journal: Journal, after = 0): Promise<string[]> {
+  return (await journal.after(after)).map(({ id, text }) => `${id} ${text}`);
 }
 
 withDirectory("what was decided is there after a restart, and ids go on", async (dir) => {
@@ -26,9 +26,9 @@ withDirectory("what was decided is there after a restart, and ids go on", async 
   await first.close();
   const second = Journal.open(dir, OPTIONS);
   second.append(note("released"));
-  assert.deepEqual(texts(second), ["1 taken", "2 about b", "3 released"]);
-  assert.deepEqual(texts(second, 2), ["3 released"]);
-  assert.deepEqual(texts(second, 99), []);
+  assert.deepEqual(await texts(second), ["1 taken", "2 about b", "3 released"]);
+  assert.deepEqual(await texts(second, 2), ["3 released"]);
+  assert.deepEqual(await texts(second, 99), []);
   assert.equal(second.last, 3);
   await second.close();
 });
@@ -39,7 +39,7 @@ withDirectory("what services write does not push decisions out", async (dir) => 
   for (let line = 0; line < 100; line++) {
     assert.equal(journal.append({ ...note("output"), fleeting: true }), undefined);
   }
-  assert.deepEqual(journal.after(0), [taken]);
+  assert.deepEqual(await journal.after(0), [taken]);
   await journal.close();
   assert.deepEqual(readJournal(dir), [taken]);
 });
@@ -62,11 +62,11 @@ withDirectory("a line torn at any byte is dropped, all before it stay", async (d
   for (let cut = line; cut < whole.length; cut++) {
     Deno.writeFileSync(path, whole.subarray(0, cut));
     const journal = Journal.open(dir, OPTIONS);
-    assert.deepEqual(texts(journal), ["1 one"]);
+    assert.deepEqual(await texts(journal), ["1 one"]);
     journal.append(note("next"));
     await journal.close();
     const again = Journal.open(dir, OPTIONS);
-    assert.deepEqual(texts(again), ["1 one", "2 next"]);
+    assert.deepEqual(await texts(again), ["1 one", "2 next"]);
     await again.close();
   }
 });
@@ -79,7 +79,7 @@ withDirectory("damaged lines are passed over", async (dir) => {
     [good(1), "{", "null", "[]", '{"id":"2"}', good(1), good(5), ""].join("\n"),
   );
   const journal = Journal.open(dir, OPTIONS);
-  assert.deepEqual(texts(journal), ["1 x", "5 x"]);
+  assert.deepEqual(await texts(journal), ["1 x", "5 x"]);
   assert.equal(journal.append(note("next"))?.id, 6);
   await journal.close();
 });
@@ -91,8 +91,8 @@ withDirectory("the journal is bounded, and followers find what is still there", 
     Deno.statSync(`${dir}/${name}`).size
   );
   assert.ok(sizes.every((size) => size <= 400_000), `${sizes}`);
-  assert.deepEqual(texts(journal, 7998), ["7999 note 7999", "8000 note 8000"]);
-  const oldest = journal.after(0);
+  assert.deepEqual(await texts(journal, 7998), ["7999 note 7999", "8000 note 8000"]);
+  const oldest = await journal.after(0);
   assert.equal(oldest.length, PAGE);
   assert.ok(oldest[0]!.id > 1 && oldest[0]!.id < 7000, "from the files, not from memory");
   assert.equal(oldest.at(-1)!.id, oldest[0]!.id + PAGE - 1);
@@ -115,12 +115,24 @@ withDirectory("a disk that refuses is told once and stops nobody", async (dir) =
   journal.append(note("three"));
   assert.equal(told.length, 1);
   assert.match(told[0]!, /cannot be written: .*; free space there/);
-  assert.deepEqual(texts(journal), ["1 one", "2 two", "3 three"]);
+  assert.deepEqual(await texts(journal), ["1 one", "2 two", "3 three"]);
   Deno.mkdirSync(`${dir}/state`);
   Deno.writeTextFileSync(`${dir}/state/journal.jsonl`, "");
   journal.append(note("four"));
   await journal.close();
   const again = Journal.open(`${dir}/state`, OPTIONS);
-  assert.deepEqual(texts(again), ["4 four"]);
+  assert.deepEqual(await texts(again), ["4 four"]);
   await again.close();
+});
+
+withDirectory("timers run while an old page is read", async (dir) => {
+  // Breaks when a look at the past holds heartbeats up.
+  const journal = Journal.open(dir, OPTIONS);
+  for (let n = 1; n <= 5000; n++) journal.append(note(`note ${n}`));
+  let hasRun = false;
+  setTimeout(() => hasRun = true, 0);
+  const page = await journal.after(2000);
+  assert.ok(hasRun);
+  assert.deepEqual([page.length, page[0]!.id, page.at(-1)!.id], [PAGE, 2001, 2000 + PAGE]);
+  await journal.close();
 });
