@@ -56,7 +56,10 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
   if (line.slice(0, error.column).trim() === "") {
     const endOfPrevious = { line: error.lineNumber - 1, column: previous.length + 1, key: "" };
     if (/=\s*(#.*)?$/.test(previous)) {
-      return { at: endOfPrevious, message: "the value after the equals sign is missing" };
+      const message = /^\s*["'{][^=]*(,|$)/.test(line)
+        ? "a value begins on the line of its equals sign; join this line and the next"
+        : "the value after the equals sign is missing";
+      return { at: endOfPrevious, message };
     }
     if (/^\s*\[[^\]]*$/.test(previous) && OPEN_HEADER.includes(error.message)) {
       return { at: endOfPrevious, message: "this table header has no closing ]" };
