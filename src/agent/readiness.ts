@@ -3,8 +3,10 @@
  * before the takeover. It keeps no group away: only a start can tell for certain.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
+import { volumesOf } from "../cluster/state/group_state.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { lackOf } from "../resource/prerequisites.ts";
+import { unknownOwners } from "./volumes/export_access.ts";
 
 /** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
@@ -20,14 +22,16 @@ export interface ReadinessPorts {
 /** The looks of one agent; the first one is at once. */
 export class Readiness {
   readonly #groups: readonly GroupConfig[];
+  readonly #volumes: Config["volumes"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
   readonly #lacks = new Map<string, string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  constructor({ groups }: Config, node: string, ports: ReadinessPorts) {
+  constructor({ groups, volumes }: Config, node: string, ports: ReadinessPorts) {
     this.#groups = groups.filter(({ candidates }) => candidates.includes(node));
+    this.#volumes = volumes;
     this.#node = node;
     this.#ports = ports;
     void this.#look();
@@ -40,8 +44,10 @@ export class Readiness {
   }
 
   async #look(): Promise<void> {
-    for (const { name, resources } of this.#groups) {
-      const lack = await lackOf(resources, this.#node);
+    for (const group of this.#groups) {
+      const { name, resources } = group;
+      const [unknown] = await unknownOwners(volumesOf(group, this.#volumes));
+      const lack = unknown ?? await lackOf(resources, this.#node);
       if (this.#closed) return;
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }

@@ -20,6 +20,7 @@ import {
   text,
   whyNotAbsolute,
 } from "./schema.ts";
+import { readAccess } from "./socket_access.ts";
 import type { TomlTable, TomlValue } from "./toml.ts";
 import type { ExportConfig, IpNetwork, TcpExportConfig, TlsConfig } from "./types.ts";
 
@@ -86,7 +87,15 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
     const tls = reader.optional("tls", tlsValue);
     const allow = reader.optional("allow", array(network, 1, "networks"));
     const connections = reader.optional("connections", integer(1, MAX_CONNECTIONS));
+    const access = readAccess(reader);
     if (address === undefined) return undefined;
+    if (address.value.endpoint !== undefined && access.access !== undefined) {
+      return fail(
+        value,
+        "owner, group and mode are those of a unix socket; over TCP, tls and allow say who may connect",
+        problems,
+      );
+    }
     if (address.value.endpoint === undefined) {
       for (const [key, found] of [["tls", tls], ["allow", allow]] as const) {
         if (found === undefined) continue;
@@ -99,7 +108,7 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
     // What could not be read is said already; no word about its absence is due.
     if (value.entries.has("tls") && tls === undefined) return undefined;
     if (value.entries.has("allow") && allow === undefined) return undefined;
-    return assemble(
+    const config = assemble(
       address.value,
       value,
       tls?.value,
@@ -107,6 +116,7 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
       connections?.value,
       problems,
     );
+    return config && { ...config, ...access };
   });
 };
 
@@ -247,6 +257,12 @@ function claimSocket(config: ExportConfig, at: Place, context: ExportContext): v
       at,
       `${what} is shared with ${first.at.key} (line ${first.at.line}), whose tls, allow and ` +
         `connections differ; write the same for both`,
+    );
+  } else if (JSON.stringify(first.config.access) !== JSON.stringify(config.access)) {
+    problems.error(
+      at,
+      `${what} is shared with ${first.at.key} (line ${first.at.line}), whose owner, group and ` +
+        `mode differ; write the same for both`,
     );
   }
 }

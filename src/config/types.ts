@@ -219,6 +219,8 @@ export interface ExportConfig {
   readonly address: string;
   /** Path of the unix socket; empty for TCP. */
   readonly path: string;
+  /** Who may connect to the unix socket; absent: the agent's user alone. */
+  readonly access?: { readonly owner?: string; readonly group?: string; readonly mode: number };
   /** Over TCP in place of a unix socket. */
   readonly tcp?: TcpExportConfig;
   /** Clients at a time; default {@link DEFAULT_CONNECTIONS}. */

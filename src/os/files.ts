@@ -20,9 +20,11 @@ const O_RDONLY = 0;
 const O_RDWR = 2;
 const O_CREAT = 0o100;
 const O_EXCL = 0o200;
+const O_PATH = 0o10000000;
 const O_CLOEXEC = 0o2000000;
 // These two differ between the architectures (asm-generic/fcntl.h, arch/arm64's own).
 const O_DIRECT = Deno.build.arch === "x86_64" ? 0o40000 : 0o200000;
+const O_NOFOLLOW = Deno.build.arch === "x86_64" ? 0o400000 : 0o100000;
 const O_DIRECTORY = Deno.build.arch === "x86_64" ? 0o200000 : 0o40000;
 const F_GETFL = 3;
 const LOCK_EX = 2;
@@ -132,6 +134,27 @@ export function extentAt(fd: number, position: number, end: number): Extent {
 
 function isPlainFile(fd: number): boolean {
   return libc.ioctl(fd, BLKGETSIZE64, new BigUint64Array(1)) < 0;
+}
+
+/**
+ * Gives a socket an owner, a group and a mode; null leaves one as it is. Its directory may be a client's, who
+ * must get no other file by putting a link in its place.
+ */
+export function setSocketAccess(
+  path: string,
+  uid: number | null,
+  gid: number | null,
+  mode: number,
+): void {
+  const fd = check(libc.open(cString(path), O_PATH | O_NOFOLLOW | O_CLOEXEC, 0), "open", path);
+  try {
+    const held = `/proc/self/fd/${fd}`;
+    if (Deno.statSync(held).isSocket !== true) throw new Error(`${path} is no socket`);
+    Deno.chownSync(held, uid, gid);
+    Deno.chmodSync(held, mode);
+  } finally {
+    libc.close(fd);
+  }
 }
 
 /** Make the names in a directory (new, renamed, removed) durable. */

@@ -16,9 +16,19 @@ export interface Account {
 export async function findAccount(user: string): Promise<Account> {
   const local = parsePasswd(await Deno.readTextFile("/etc/passwd"), user);
   if (local !== undefined) return local;
-  const named = await askGetent(user);
+  const named = parsePasswd(await askGetent("passwd", user), user);
   if (named !== undefined) return named;
   throw new Lacking(`user ${user} does not exist on this node; create it or change user`);
+}
+
+/** The number of a group's name, looked up as an account is. Rejects when there is none. */
+export async function findGroup(group: string): Promise<number> {
+  const numberIn = (text: string) =>
+    text.split("\n").map((line) => line.split(":")).find(([name]) => name === group)?.[2];
+  const gid = numberIn(await Deno.readTextFile("/etc/group")) ??
+    numberIn(await askGetent("group", group));
+  if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
+  throw new Lacking(`group ${group} does not exist on this node; create it or change group`);
 }
 
 /** Whether an account may enter a directory, by the modes of all directories on the way. */
@@ -43,17 +53,17 @@ export function parsePasswd(text: string, user: string): Account | undefined {
   return undefined;
 }
 
-async function askGetent(user: string): Promise<Account | undefined> {
+async function askGetent(database: "passwd" | "group", key: string): Promise<string> {
   try {
     const { stdout } = await new Deno.Command("getent", {
-      args: ["passwd", user],
+      args: [database, key],
       stdin: "null",
       stderr: "null",
       signal: AbortSignal.timeout(5_000),
     }).output();
-    return parsePasswd(new TextDecoder().decode(stdout), user);
+    return new TextDecoder().decode(stdout);
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
+    if (error instanceof Deno.errors.NotFound) return "";
     throw error;
   }
 }

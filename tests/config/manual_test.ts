@@ -99,6 +99,10 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
 ];
 
+/** Keys of an export that only a unix socket takes. */
+const OF_UNIX = ["owner", "group", "mode"];
+const UNIX = ["export", "volumes data export", { address: '"unix:/run/data.sock"' }] as const;
+
 /** What is wrong with a configuration that has `change` in a table of the manual. */
 function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value): string[] {
   const resource = RESOURCES[path];
@@ -145,7 +149,10 @@ Deno.test("each table of the manual has the keys that the program takes there, a
 Deno.test("the program takes every example in the manual's tables", () => {
   for (const [index, { heading, examples }] of TABLES.entries()) {
     for (const [key, example] of examples) {
-      const errors = errorsWith(PLACES[index]!, { [key]: example });
+      const errors = errorsWith(
+        heading === "export" && OF_UNIX.includes(key) ? UNIX : PLACES[index]!,
+        { [key]: example },
+      );
       assert.deepEqual(errors, [], `${heading}: ${key} = ${example}`);
     }
   }

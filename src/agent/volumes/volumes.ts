@@ -19,6 +19,7 @@ import type { Health } from "../../resource/kind.ts";
 import { Strangers } from "../../status/strangers.ts";
 import type { VolumeAsk, VolumeOperation, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import { diskless } from "./diskless_report.ts";
+import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
 import { KernelDevice } from "./kernel_device.ts";
 import { movedPeer } from "./moved_peer.ts";
@@ -214,7 +215,9 @@ export class Volumes {
     record: VolumeRecord,
   ): Promise<void> {
     await this.#promote(volume, group, lineage, record);
-    await this.#managed.get(volume)?.device?.attach();
+    const { config, device } = this.#managed.get(volume)!;
+    await device?.attach();
+    await grantAccess(config.export);
   }
 
   #promote(

@@ -1,0 +1,40 @@
+/** Lets those to an export's unix socket whom the configuration names. Until then it has mode 0600. */
+import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
+import { setSocketAccess } from "../../os/files.ts";
+import { findAccount, findGroup } from "../../resource/account.ts";
+
+/** Of a socket that is there. Rejects with the reason. */
+export async function grantAccess({ path, access }: ExportConfig): Promise<void> {
+  if (access === undefined) return;
+  setSocketAccess(path, ...await idsOf(access), access.mode);
+}
+
+/** Owners and groups of these volumes' exports that this machine does not know, each with the mend. */
+export async function unknownOwners(volumes: readonly VolumeConfig[]): Promise<string[]> {
+  const unknown: string[] = [];
+  for (const { name, export: { access } } of volumes) {
+    if (access === undefined) continue;
+    await idsOf(access).catch((error: Error) =>
+      unknown.push(`volumes.${name}.export: ${error.message}`)
+    );
+  }
+  return unknown;
+}
+
+async function idsOf(
+  { owner, group }: NonNullable<ExportConfig["access"]>,
+): Promise<[uid: number | null, gid: number | null]> {
+  return [
+    await idOf(owner, async (name) => (await findAccount(name)).uid),
+    await idOf(group, findGroup),
+  ];
+}
+
+/** A number needs no account: it may be one within a container. */
+async function idOf(
+  name: string | undefined,
+  find: (name: string) => Promise<number>,
+): Promise<number | null> {
+  if (name === undefined) return null;
+  return /^\d+$/.test(name) ? Number(name) : await find(name);
+}

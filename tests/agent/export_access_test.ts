@@ -1,0 +1,41 @@
+/** Owner, group and mode of an export's socket. */
+import assert from "node:assert/strict";
+import { grantAccess, unknownOwners } from "../../src/agent/volumes/export_access.ts";
+import { configOf, edited, problemsOf } from "../config/sample.ts";
+import { withDirectory } from "../status/fixtures.ts";
+
+function exported(keys: string, address = "unix:/run/data.sock"): string {
+  return edited(['"20GiB"', `"20GiB"\nexport = { address = "${address}", ${keys} }`]);
+}
+
+withDirectory(
+  "a group may use the socket, and a link in its place is not followed",
+  async (dir) => {
+    const path = `${dir}/data.sock`;
+    using _listener = Deno.listen({ transport: "unix", path });
+    const config = configOf(exported(`group = "${Deno.gid()}"`, `unix:${path}`)).volumes[0]!.export;
+    await grantAccess(config);
+    assert.equal(Deno.statSync(path).mode! & 0o777, 0o660);
+    Deno.symlinkSync(path, `${dir}/link`);
+    await assert.rejects(grantAccess({ ...config, path: `${dir}/link` }), /is no socket/);
+  },
+);
+
+Deno.test("an owner or a group that the machine does not know is named", async () => {
+  const unknown = async (keys: string) =>
+    (await unknownOwners(configOf(exported(keys)).volumes)).join();
+  assert.equal(await unknown('owner = "root", group = "root"'), "");
+  assert.match(await unknown('owner = "no-such"'), /^volumes\.data\.export: user no-such does not/);
+  assert.match(await unknown('group = "no-such"'), /group no-such does not exist/);
+});
+
+Deno.test("modes that are wrong, open to all, or not a socket's own are named", () => {
+  const said = (keys: string, address?: string) => problemsOf(exported(keys, address)).join();
+  assert.match(said("mode = 660"), /write mode = "0660"/);
+  assert.match(said('mode = "666"'), /warning: every user/);
+  assert.match(said('mode = "0660"', "tcp://127.0.0.1:10809"), /those of a unix socket/);
+  assert.match(
+    said('mode = "0660"', "unix:/run/bascule/logs.sock"),
+    /owner, group and mode differ/,
+  );
+});

@@ -1,0 +1,15 @@
+/** Local clients that are not root. */
+import assert from "node:assert/strict";
+import { withCluster } from "./cluster.ts";
+import { e2eTest } from "./network.ts";
+
+e2eTest("an export has its owner, group and mode when the group runs", [], () =>
+  withCluster({
+    second: "logs",
+    export: ({ directory }) =>
+      `{ address = "unix:${directory}/nbd.sock", owner = "4711", group = "4712" }`,
+  }, async (cluster) => {
+    await cluster.start();
+    const { uid, gid, mode } = Deno.statSync(`${cluster.network.directory}/nbd.sock`);
+    assert.deepEqual([uid, gid, mode! & 0o777], [4711, 4712, 0o660]);
+  }));
