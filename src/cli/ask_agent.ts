@@ -23,7 +23,8 @@ export function runtimeDirectory(options: GlobalOptions): string {
   }
 }
 
-function hasSocket(directory: string): boolean {
+/** Whether an agent has its socket in a runtime directory. */
+export function hasSocket(directory: string): boolean {
   try {
     return Deno.statSync(`${directory}/${SOCKET}`).isSocket === true;
   } catch {

@@ -47,7 +47,11 @@ export async function runCheck(
     return EXIT.usage;
   }
   if (options.host || options.node !== undefined) localNode(config, options);
-  const trust = distrusted({ "the configuration": options.config });
+  const trust = distrusted({
+    "the configuration": options.config,
+    ...(findLocalNode(config, options) &&
+      { "the agent's state": config.paths.state, "the agent's sockets": config.paths.runtime }),
+  });
   for (const { severity, text } of trust) {
     printError(severity === "error" ? text : `warning: ${text}`);
   }

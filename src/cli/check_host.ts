@@ -1,9 +1,12 @@
 /** What the machine on which `bascule check` runs lacks of a configuration. */
 import { whyNoLine } from "../agent/links/serial_link.ts";
+import { takenPorts } from "../agent/taken_ports.ts";
+import { unknownOwners } from "../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../agent/volumes/nbd_module.ts";
 import { NO_DEVICE } from "../agent/watchdog.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { findingsOf, missingAddresses } from "../resource/findings.ts";
+import { hasSocket } from "./ask_agent.ts";
 
 /** Each with what would fail here, and the mend. `node`: the one that this machine is; undefined: none. */
 export async function hostFindings(
@@ -11,10 +14,20 @@ export async function hostFindings(
   node: NodeConfig | undefined,
 ): Promise<string[]> {
   const anywhere = [...fencePrograms(config), ...alertProgram(config)];
-  if (node === undefined) return anywhere;
+  if (node === undefined) {
+    const text =
+      `this host, ${Deno.hostname()}, is no node of the file, so disks, addresses and services ` +
+      "were not looked for; if it is one, name it with --node";
+    return [...anywhere, text];
+  }
+  const own = config.volumes.filter(({ replicas }) =>
+    replicas.some((one) => one.node === node.name)
+  );
   return [
     ...anywhere,
     ...addresses(config, node),
+    ...(hasSocket(config.paths.runtime) ? [] : await takenPorts(config, node)),
+    ...await unknownOwners(own),
     ...disks(config, node.name),
     ...kernelDevices(config, node.name),
     ...serialLines(node),

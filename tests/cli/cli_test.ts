@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { edited, SAMPLE } from "../config/sample.ts";
+import { NO_NODE } from "./program.ts";
 
 const MAIN = new URL("../../main.ts", import.meta.url).pathname;
 const EXAMPLE = new URL("../../config/bascule.toml", import.meta.url).pathname;
@@ -52,7 +53,7 @@ test("check of a good file with its key says so and exits 0", async (directory) 
   assert.deepEqual([made.code, made.err], [0, ""]);
   assert.equal((await Deno.stat(`${directory}/key`)).mode! & 0o777, 0o600);
   const { code, out, err } = await bascule("check", "-c", file);
-  assert.deepEqual([code, err], [0, ""]);
+  assert.deepEqual([code, err], [0, NO_NODE]);
   assert.match(
     out,
     /bascule\.toml: good; cluster web, 3 nodes, 2 volumes, 1 group, hash [0-9a-f]{12}\n$/,
@@ -66,7 +67,7 @@ test("check names the key file that it could not check, and exits 0", async (dir
   assert.equal(
     err,
     `warning: key file ${directory}/key does not exist here; ` +
-      `make one with bascule config key ${directory}/key\n`,
+      `make one with bascule config key ${directory}/key\n${NO_NODE}`,
   );
 });
 
@@ -93,7 +94,7 @@ test("check looks at the certificates of exports, once each", async (directory) 
     absent.err,
     ["cert", "key"].map((name) =>
       `warning: ${directory}/${name}.pem does not exist here; nodes that serve the volume need it\n`
-    ).join(""),
+    ).join("") + NO_NODE,
   );
   await Deno.writeTextFile(`${directory}/cert.pem`, "no certificate\n");
   const bad = await bascule("check", "-c", file);
@@ -126,7 +127,7 @@ test("without OpenSSL a node that would need it is told by check, and not starte
     /OpenSSL/,
   );
   const elsewhere = await basculeIn(without, "check", "-c", file);
-  assert.deepEqual([elsewhere.code, elsewhere.err], [0, `warning: ${told}`]);
+  assert.deepEqual([elsewhere.code, elsewhere.err], [0, `warning: ${told}${NO_NODE}`]);
   assert.doesNotMatch((await bascule("check", "-c", file, "--node", "a")).err, /OpenSSL/);
 });
 

@@ -19,3 +19,8 @@ export async function bascule(...args: string[]): Promise<[number, string, strin
   const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
   return [code, decode(stdout), decode(stderr)];
 }
+
+/** What `check` says on a machine that the file does not name. */
+export const NO_NODE =
+  `warning: this host, ${Deno.hostname()}, is no node of the file, so disks, ` +
+  "addresses and services were not looked for; if it is one, name it with --node\n";
