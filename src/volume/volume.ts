@@ -274,7 +274,8 @@ class VolumeMachine implements Volume {
   accepted(peer: number): void {
     this.#check(peer);
     this.#source.replaced();
-    this.#target.accepted();
+    if (this.#roles.closed) this.#context.io.hangUp(peer);
+    else this.#target.accepted();
     this.#tell();
   }
 

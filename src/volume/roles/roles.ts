@@ -55,6 +55,11 @@ export class Roles {
     this.#parts = parts;
   }
 
+  /** The clean mark is written, or on its way: no session may begin behind it. */
+  get closed(): boolean {
+    return this.#closed;
+  }
+
   /** Whether completions of operations are of no more interest. */
   get ending(): boolean {
     return this.#ending;
