@@ -101,3 +101,18 @@ Deno.test("what a standby lacks is known to all, and keeps no group away", () =>
   takesOver(world);
   assert.deepEqual(world.view("b").groups[0]!.unready, {});
 });
+
+Deno.test("a renamed server's replica is no copy of the one under its former name", () => {
+  const world = settled();
+  const replica = world.node("b").state!.replicas.get("data")!;
+  world.crash("b");
+  world.run(12 * DEADTIME);
+  const renamed = makeConfig({ hash: "d", nodes: ["a", "d", "w"], groups: ["mail"] });
+  push(world, renamed, ["a", "w"]);
+  world.addNode("d", renamed);
+  world.start("d");
+  world.event("d", { type: "replica", volume: "data", report: replica });
+  world.run(DEADTIME / 2);
+  const { against } = world.view("a").groups[0]!.candidates[1]!;
+  assert.equal(against, "has no up-to-date replica of data");
+});

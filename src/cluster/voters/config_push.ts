@@ -65,6 +65,11 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
   state.leaving = leaving;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
+  for (const { name } of leaving) {
+    // A renamed server says the same replicas as it did under this name: they are no copies.
+    const peer = state.membership.peers.get(name);
+    if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
+  }
   for (const group of state.groups.values()) {
     group.config = config.groups.find(({ name }) => name === group.config.name) ?? group.config;
     group.volumes = volumesOf(group.config, config.volumes);
