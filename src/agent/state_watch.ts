@@ -6,7 +6,7 @@
 
 import type { Rule } from "../journal/rules.ts";
 /** Milliseconds between two looks. */
-const INTERVAL = 30_000;
+const INTERVAL = 3000;
 /** As much as a page of the journal. */
 const PROBE = new Uint8Array(4096);
 
