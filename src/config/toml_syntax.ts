@@ -74,6 +74,12 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
 function typedFault(
   line: string,
 ): { readonly column: number; readonly message: string } | undefined {
+  if (line.trimStart().startsWith("```")) {
+    return {
+      column: line.indexOf("`"),
+      message: "``` is Markdown, copied along; remove this line",
+    };
+  }
   // Within plain quotes and comments everything may stand.
   const code = line.replace(/"(?:\\.|[^"\\])*"|'[^']*'|#.*$/g, (part) => " ".repeat(part.length));
   const quote = code.search(SET_QUOTE);

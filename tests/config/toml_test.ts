@@ -71,3 +71,7 @@ Deno.test("a file is the same whatever its line ends are, and however its tables
 bad("value on the next line", [[' "1s"', '\n  "1s"']], [
   "5:11: a value begins on the line of its equals sign; join this line and the next",
 ]);
+
+bad("fence of Markdown", [["[cluster]", "```toml\n[cluster]"]], [
+  "1:1: ``` is Markdown, copied along; remove this line",
+]);
