@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { runtimeDespiteMistakes } from "../config/load.ts";
+import { loadConfig, runtimeDespiteMistakes } from "../config/load.ts";
 import { SOCKET } from "../status/api.ts";
 import { AgentRefused, AgentUnreachable, request } from "../status/client.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -21,6 +21,12 @@ export function runtimeDirectory(options: GlobalOptions): string {
     if (directory === undefined || !hasSocket(directory)) throw error;
     return directory;
   }
+}
+
+/** Whether the file has a mistake, and an agent is there to be asked in its place. */
+export function isBrokenUnderAgent(options: GlobalOptions): boolean {
+  return loadConfig(options.config, options.paths).config === undefined &&
+    hasSocket(runtimeDirectory(options));
 }
 
 /** Whether an agent has its socket in a runtime directory. */

@@ -10,7 +10,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument } from "@optique/core/primitives";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
-import { askAgent, runtimeDirectory } from "./ask_agent.ts";
+import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "./ask_agent.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { groupName, nodeName } from "./names.ts";
@@ -74,7 +74,7 @@ export async function runStandby(
   options: GlobalOptions & { readonly target: string | undefined },
   on: boolean,
 ): Promise<number> {
-  const node = options.target ?? localNode(openConfig(options), options).name;
+  const node = options.target ?? await ownName(options);
   const before = on ? await groups(options) : [];
   await tell(options, { type: "standby", node, on });
   printLine(on ? `${node} is in standby` : `${node} may run groups again`);
@@ -120,6 +120,13 @@ export async function runCleanup(
   await tell(options, { type: "cleanup", group: options.group });
   printLine(`failures of ${options.group} are forgotten`);
   return EXIT.done;
+}
+
+/** While the file has a mistake, the agent knows which node this is. */
+async function ownName(options: GlobalOptions): Promise<string> {
+  if (!isBrokenUnderAgent(options)) return localNode(openConfig(options), options).name;
+  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  return options.node ?? status.node;
 }
 
 async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {

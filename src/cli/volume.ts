@@ -15,6 +15,7 @@ import { count, formatBytes } from "../status/amounts.ts";
 import { AgentUnreachable, request } from "../status/client.ts";
 import { progressLines } from "../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../status/types.ts";
+import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "./ask_agent.ts";
 import { confirm } from "./by_hand.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -116,6 +117,14 @@ export async function runVolumeStatus(
     readonly json: boolean | undefined;
   },
 ): Promise<number> {
+  if (isBrokenUnderAgent(options)) {
+    const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+    const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
+    if (known.length > 0) {
+      printVolumes(known, options.json === true);
+      return EXIT.done;
+    }
+  }
   const config = openConfig(options);
   const wanted = options.volume === undefined
     ? config.volumes

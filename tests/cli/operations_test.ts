@@ -157,6 +157,12 @@ withApi("commands reach an agent whose configuration file is broken just now", a
     assert.deepEqual([code, err], [0, ""]);
     assert.match(out, /^cluster /);
   }
+  assert.deepEqual(await bascule("unstandby", "-c", file), [
+    0,
+    "serveur-a may run groups again\n",
+    "",
+  ]);
+  assert.match((await bascule("volume", "status", "-c", file))[1], /data +Primary/);
   // Where no agent has its socket, the mistake is what there is to say.
   await Deno.writeTextFile(file, `[cluster]\nname = web\n[paths]\nruntime = "${dir}/none"\n`);
   const [code, , err] = await bascule("status", "-c", file);
