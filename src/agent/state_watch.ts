@@ -59,18 +59,19 @@ export class StateWatch {
 
   async #find(): Promise<string | null> {
     const directory = this.#directory;
-    const probe = `${directory}/probe.tmp`;
+    const probe = `${directory}/probe`;
     try {
       await Deno.stat(`${directory}/voter.log`);
       await Deno.writeFile(probe, PROBE, { mode: 0o600 });
-      await Deno.remove(probe);
+      // It stays, empty: a file that comes and goes makes a backup of the directory fail.
+      await Deno.truncate(probe);
       return null;
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) {
         return `the state in ${directory} was DELETED under the running agent: restart the agent while all ` +
           "others run, they admit its voter anew";
       }
-      await Deno.remove(probe).catch(() => {});
+      await Deno.truncate(probe).catch(() => {});
       const why = error instanceof Error ? error.message : String(error);
       return isFull(error)
         ? `the disk of ${directory} IS FULL: the journal loses what happens, and the agent may not start ` +
