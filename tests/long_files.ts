@@ -32,7 +32,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/cluster/push_test.ts": 500,
   "tests/cluster/takeover_test.ts": 430,
   "tests/cluster/voter_test.ts": 500,
-  "tests/cluster/world.ts": 461,
   "tests/dataplane/disk_failure_test.ts": 410,
   "tests/os/engine_socket_test.ts": 460,
   "tests/resource/ip_scenarios.ts": 480,

@@ -3,8 +3,14 @@
  * two threads, the main one and the volume's; both can be held up, together or one by one, and
  * both end when the agent is killed, which may be between any two effects of either.
  */
-import type { Frame, SeenVotes, VoterLogRecord } from "../cluster/protocol/messages.ts";
+import type {
+  Frame,
+  ProtocolRange,
+  SeenVotes,
+  VoterLogRecord,
+} from "../cluster/protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
+import type { Config } from "../config/types.ts";
 import { appendRecord, readLog, writeLog } from "../wire/voter_log.ts";
 import { Agent } from "./agent.ts";
 import { Chance } from "./chance.ts";
@@ -57,13 +63,13 @@ export class Machine {
   restored = false;
   #voters = 0;
   /** Durable; the wall clock is a floor for it, so that a lost one is not told again. */
-  #incarnation = 0;
+  incarnation = 0;
   /** Milliseconds by which the wall clock is wrong. */
   wallOffset = 0;
   /** What the file holds: an index of the world's variants. */
   variant = 0;
-  /** Newest version of the cluster's protocol that its program speaks. */
-  #newest = 1;
+  /** Versions of the cluster's protocol that its program speaks. */
+  speaks: ProtocolRange = { least: 1, newest: 1 };
   #boots = 1;
   #thaw: () => void = () => {};
   agent: Agent | null = null;
@@ -107,6 +113,11 @@ export class Machine {
     return `${this.name}-boot-${this.#boots}`;
   }
 
+  /** What an agent finds in the file when it starts. */
+  protected configuration(): Config {
+    return this.world.variants[this.variant]!;
+  }
+
   /** Starts an agent. */
   start(): void {
     if (this.agent !== null) throw new Error(`${this.name} runs already`);
@@ -119,7 +130,7 @@ export class Machine {
     this.worker.heldUntil = 0;
     const agent = this.#newAgent();
     this.agent = agent;
-    this.world.say(this.name, () => `--- agent started, run ${this.#incarnation}`);
+    this.world.say(this.name, () => `--- agent started, run ${this.incarnation}`);
     this.onMain(() => agent.begin());
   }
 
@@ -132,9 +143,8 @@ export class Machine {
 
   #newAgent(): Agent {
     try {
-      this.#incarnation = Math.max(this.#incarnation + 1, this.#floor());
-      const speaks = { least: 1, newest: this.#newest };
-      return new Agent(this, this.#incarnation, this.world.variants[this.variant]!, speaks);
+      this.incarnation = Math.max(this.incarnation + 1, this.#floor());
+      return new Agent(this, this.incarnation, this.configuration(), this.speaks);
     } catch (error) {
       throw this.#broken(error);
     }
@@ -143,8 +153,8 @@ export class Machine {
   /** Plain numbers read better; where it could matter they are what the daemon makes of its clock. */
   #floor(): number {
     const { options, now } = this.world;
-    if (this.#incarnation > 0 && options.weights.wallJump === 0) return 0;
-    if (this.#voters === 1 && this.#incarnation === 0 && options.weights.wallJump === 0) return 0;
+    if (this.incarnation > 0 && options.weights.wallJump === 0) return 0;
+    if (this.#voters === 1 && this.incarnation === 0 && options.weights.wallJump === 0) return 0;
     return Math.floor((WALL + now + this.wallOffset) / 1000);
   }
 
@@ -170,7 +180,7 @@ export class Machine {
   /** The voter's state goes with its disk, or (`rot`) one bit of its log turns over. */
   loseVoter(rot: number | null): void {
     this.voterLog = rot === null ? [] : rotted(this.voterLog, rot);
-    if (rot === null) this.#incarnation = 0;
+    if (rot === null) this.incarnation = 0;
   }
 
   /** The voter's state is a copy of another machine's, which came with its clone. */
@@ -228,12 +238,12 @@ export class Machine {
 
   /** Whether its program does not speak this version of the cluster's protocol. */
   isOlderThan(version: number): boolean {
-    return this.#newest < version;
+    return this.speaks.newest < version;
   }
 
   /** The next run is of a program that speaks versions up to this one. */
   upgrade(newest: number): void {
-    this.#newest = Math.max(this.#newest, newest);
+    if (this.isOlderThan(newest)) this.speaks = { ...this.speaks, newest };
   }
 
   /** The machine was started again in order. */

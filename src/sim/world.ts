@@ -29,7 +29,7 @@ export class World {
   /** The configuration, and others that an operator may put in its place. */
   readonly variants: readonly Config[];
   /** All nodes that some variant names: those of `config` first. */
-  readonly nodes: readonly NodeConfig[];
+  readonly nodes: NodeConfig[];
   readonly machines: Machine[] = [];
   /** Draws of network, disks and other latencies. */
   readonly chance: Chance;

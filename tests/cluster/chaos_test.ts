@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
-import { FENCE_WORKS, World } from "./world.ts";
+import { FENCE_WORKS } from "./devices.ts";
+import { World } from "./world.ts";
 
 /**
  * Random crashes (between any two effects too), cuts, one-way cuts, pauses, clock drift, loss, doubling,
@@ -175,7 +176,7 @@ Deno.test("chaos: a pair that fences, with devices that work, fail and lose thei
 /** What two may write apart is given up by a person. */
 function mayPart(world: World): void {
   world.mayDouble = true;
-  world.mayLose = true;
+  world.mayLose();
 }
 
 Deno.test("chaos: a pair in which each goes on alone", () => {
@@ -202,7 +203,9 @@ Deno.test("the same seed gives the same run", () => {
   // Breaks when the core reads a clock or draws a random number of its own: failures could not be replayed.
   const run = () => {
     const world = chaos(7, {}, 10);
-    return JSON.stringify([...world.nodes.values()].map(({ notes, log }) => [notes, log]));
+    return JSON.stringify(
+      [...world.nodes.values()].map(({ notes, voterLog }) => [notes, voterLog]),
+    );
   };
   assert.equal(run(), run());
 });

@@ -32,10 +32,13 @@ Deno.test("a move has ended when the group runs there, not when it is taken", ()
 Deno.test("a move whose start fails says so, and is not tried again by itself", () => {
   // Breaks when "has moved" is answered to a person whose group came back, or goes there again later.
   const world = settled();
-  world.node("b").shells!.startFails = true;
-  assert.match(ask(world, 1, TO_B) ?? "", /^web was moved to b and failed there: start failed;/);
+  world.node("b").ailment.fails = 1;
+  assert.match(
+    ask(world, 1, TO_B) ?? "",
+    /^web was moved to b and failed there: .* refuses to start;/,
+  );
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
-  world.node("b").shells!.startFails = false;
+  world.node("b").ailment.fails = 0;
   assert.equal(ask(world, 2, { type: "cleanup", group: "web" }), null);
   world.run(10 * DEADTIME);
   assert.equal(world.owner(), "a");

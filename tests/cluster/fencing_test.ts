@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { EIO } from "../../src/sim/disk.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
-import { FENCE_FAILS, FENCE_WORKS, World } from "./world.ts";
+import { FENCE_FAILS, FENCE_WORKS } from "./devices.ts";
+import { World } from "./world.ts";
 
 const PAIR: Shape = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" };
 
@@ -39,7 +41,7 @@ Deno.test("fencing: a dead owner is fenced after deadtime and fence_delay, and o
   assert.ok(took <= 3 * DEADTIME + 4 * KEEPALIVE, `${took} ms`);
   assert.equal(noted(world, "b", "fence-confirmed"), 1);
   assert.equal(solo(world, "b"), "b");
-  assert.deepEqual(members(world, "b"), ["replica-b"]);
+  assert.deepEqual(members(world, "b"), ["replica-b-1"]);
 });
 
 Deno.test("fencing: an owner whose peer dies fences at once and goes on", () => {
@@ -103,8 +105,8 @@ Deno.test("fencing: a cut pair: the owner fences first and goes on, the other is
 Deno.test("fencing: a cut pair whose owner has lost its disk: the owner is the one that is fenced", () => {
   // Breaks when it switches off the only node that has the data: nobody could run the group then.
   const world = settled();
-  const report = world.node("a").state!.replicas.get("data")!;
-  world.event("a", { type: "replica", volume: "data", report: { ...report, disk: "Diskless" } });
+  world.node("a").disk.failing = EIO;
+  world.until("a has no disk", () => world.node("a").plane!.state.disk === "Diskless", DEADTIME);
   world.cut("a", ["b"]);
   world.until("b decides alone", () => solo(world, "b") === "b", 6 * DEADTIME);
   assert.equal(noted(world, "a", "fence"), 0);
@@ -162,7 +164,7 @@ Deno.test("fencing: the node that decided alone needs nobody after a restart", (
   world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
   world.crash("b");
   // The mark that it is the only member is of another boot.
-  world.node("b").disk.sole = null;
+  world.node("b").plant({ sole: null });
   world.start("b");
   world.until("b serves again", () => world.owner() === "b", 12 * DEADTIME);
 });
@@ -232,7 +234,7 @@ Deno.test("fencing: while a fence is under way the vote of a peer that lost its 
   world.fenceDevice = () => null;
   world.crash("b");
   world.until("a fence is under way", () => noted(world, "a", "fence") === 1, 2 * DEADTIME);
-  world.node("b").log = [];
+  world.node("b").voterLog = [];
   world.start("b");
   world.run(2 * DEADTIME);
   const standby = { type: "standby", node: "b", on: true } as const;
@@ -244,7 +246,7 @@ Deno.test("fencing: while a fence is under way the vote of a peer that lost its 
 Deno.test("fencing: a peer that lost its voter state is admitted anew without a fence", () => {
   const world = settled();
   world.crash("b");
-  world.node("b").log = [];
+  world.node("b").voterLog = [];
   world.fenceDevice = () => FENCE_FAILS;
   world.start("b");
   world.until("a serves", () => world.owner() === "a", 8 * DEADTIME);
@@ -260,7 +262,7 @@ for (const lost of ["a", "b"]) {
     const world = settled();
     world.crash(lost);
     world.until("the other serves", () => world.owner() === other, 6 * DEADTIME);
-    world.node(lost).log = [];
+    world.node(lost).voterLog = [];
     world.start(lost);
     world.watch = () => {
       if (noted(world, other, "admit-voter") > 0 && world.node(lost).state) world.crash(lost);
@@ -269,7 +271,7 @@ for (const lost of ["a", "b"]) {
     world.watch = null;
     world.run(3 * DEADTIME);
     assert.equal(world.view(other).records.cluster?.votersVersion, 2);
-    assert.ok(world.node(lost).log.every(({ kind }) => kind !== "accept"), "it heard nothing");
+    assert.ok(world.node(lost).voterLog.every(({ kind }) => kind !== "accept"), "it heard nothing");
     world.start(lost);
     world.until("both are joint", () => joint(world, "a") && joint(world, "b"), 20 * DEADTIME);
     assert.equal(solo(world, other), undefined);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { lineageOf } from "../../src/cluster/groups/facts.ts";
+import { EIO } from "../../src/sim/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 
@@ -46,13 +47,13 @@ Deno.test("promotion: with a quorum the record gets another owner, epoch and lin
   assert.equal(before.lineage, undefined);
   const inWhich = (node: string) => lineageOf(world.node(node).state!, record(world, node)!);
   assert.equal(inWhich("b"), lineage);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
   world.run(DEADTIME);
   assert.equal(world.node("b").commands.get(1), null);
   const after = record(world, "b")!;
-  assert.deepEqual(members(world, "b"), ["replica-b"]);
+  assert.deepEqual(members(world, "b"), ["replica-b-1"]);
   assert.ok(after.epoch > before.epoch);
   assert.ok(after.lineage !== undefined && after.lineage !== lineage);
   assert.equal(world.view("b").records.cluster?.era, undefined, "the voters stay what they were");
@@ -69,9 +70,9 @@ Deno.test("promotion: in place of an owner that is heard, it says what works", (
   // Breaks when a person who wants the other side of a split brain is sent in a circle.
   const world = settled();
   const { epoch } = record(world, "a")!;
-  const replicaId = "replica-b";
+  const replicaId = "replica-b-1";
   world.event("a", { type: "shrink", volume: "data", epoch, replicaId, reason: "it is apart" });
-  world.until("b is out", () => members(world, "b").join() === "replica-a", 2 * DEADTIME);
+  world.until("b is out", () => members(world, "b").join() === "replica-a-1", 2 * DEADTIME);
   promote(world, "b");
   world.run(1);
   const refused = world.node("b").commands.get(1);
@@ -86,6 +87,7 @@ Deno.test("promotion: without a quorum a new era begins, and whoever returns joi
     world.start("b");
     world.run(5 * DEADTIME);
     assert.deepEqual(world.serving(), []);
+    world.mayLose();
     promote(world, "b");
     world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
     world.run(DEADTIME);
@@ -147,7 +149,7 @@ Deno.test("promotion: who decides alone in a past era leaves it at that, and joi
   world.until("a released it", () => record(world, "a")?.owner === null, 3 * DEADTIME);
   world.start("b");
   world.run(5 * DEADTIME);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   world.heal();
@@ -167,7 +169,7 @@ Deno.test("promotion: where it ends before its take, the first take of the era g
   world.watch = () => {
     if (inEra(world, "b")) world.node("b").fuse = 0;
   };
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.until("b ended", () => world.node("b").state === null, 4 * DEADTIME);
   world.watch = null;
@@ -191,7 +193,7 @@ Deno.test("promotion: an isolated owner freezes when it hears of another era, an
   world.run(2 * DEADTIME);
   assert.deepEqual(world.serving(), []);
   world.mayDouble = true;
-  world.mayLose = true;
+  world.mayLose();
   world.cuts.delete("a>w");
   world.cuts.delete("w>a");
   world.until("a serves with the witness", () => world.owner() === "a", 4 * DEADTIME);
@@ -211,9 +213,9 @@ Deno.test("promotion: an isolated owner freezes when it hears of another era, an
 Deno.test("promotion: two persons force both sides: the higher era goes on, the other joins it", () => {
   const world = settled();
   world.mayDouble = true;
-  world.mayLose = true;
+  world.mayLose();
   for (const name of ["a", "b", "w"]) world.crash(name);
-  for (const name of ["a", "b"]) world.node(name).disk.sole = null;
+  for (const name of ["a", "b"]) world.node(name).plant({ sole: null });
   world.cut("a", ["b"]);
   world.start("a");
   world.start("b");
@@ -242,8 +244,9 @@ Deno.test("promotion: what it cannot make good is refused with the reason", () =
   assert.match(world.node("b").commands.get(2) ?? "", /a is heard and runs web; move it/);
   assert.match(world.node("w").commands.get(3) ?? "", /w cannot run web; ask one of a, b/);
   world.crash("a");
-  world.node("b").disk.inconsistent = true;
-  world.node("b").shells!.report();
+  world.crash("b");
+  world.node("b").plant({ inconsistent: true });
+  world.start("b");
   world.run(10);
   promote(world, "b", 4);
   world.run(100);
@@ -258,7 +261,7 @@ Deno.test("promotion: wherever the agent ends, nothing has happened or its next 
     world.crash("w");
     world.run(DEADTIME);
     world.node("b").fuse = fuse;
-    world.mayLose = true;
+    world.mayLose();
     promote(world, "b");
     world.run(2 * DEADTIME);
     if (!world.node("b").state) world.start("b");
@@ -266,8 +269,7 @@ Deno.test("promotion: wherever the agent ends, nothing has happened or its next 
     const begun = inEra(world, "b");
     assert.deepEqual(world.serving(), begun ? ["b"] : []);
     for (const name of ["a", "w"]) world.start(name);
-    // A person gives up what a had.
-    world.node("a").disk.lineage = null;
+    if (begun) world.discard("a");
     world.until("one serves both", () => members(world, "b").length === 2, 25 * DEADTIME);
     world.run(5 * DEADTIME);
     assert.equal(world.owner(), begun ? "b" : "a");
@@ -282,14 +284,14 @@ Deno.test("promotion: a node that lost its state does not make its own era again
   const world = leftBehind();
   world.crash("w");
   world.run(DEADTIME);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   const { era } = world.view("b").records.cluster!;
   world.crash("b");
-  world.node("b").log = [];
+  world.node("b").voterLog = [];
   // It would serve on, and nobody would force anything.
-  world.node("b").disk.sole = null;
+  world.node("b").plant({ sole: null });
   world.start("b");
   world.run(3 * DEADTIME);
   promote(world, "b", 2);
@@ -304,7 +306,7 @@ Deno.test("promotion: the first generation of an era is none that a replica bore
   for (const name of ["a", "b", "w"]) world.crash(name);
   world.start("a");
   world.run(5 * DEADTIME);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "a");
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
   assert.equal(record(world, "a")!.volumes["data"]!.upToDate.length, 1);
@@ -338,22 +340,10 @@ Deno.test("sixteen nodes: a majority goes on, whoever is a witness", () => {
 Deno.test("promotion: an owner that has lost its disk is not taken for one that only synchronizes", () => {
   // Breaks when the only node that has the data is told to wait for a resync that nobody makes.
   const world = settled();
-  const report = world.node("a").state!.replicas.get("data")!;
-  const fail = () =>
-    world.event("a", { type: "replica", volume: "data", report: { ...report, disk: "Diskless" } });
-  fail();
-  const { epoch } = record(world, "a")!;
-  world.event("a", {
-    type: "shrink",
-    volume: "data",
-    epoch,
-    replicaId: "replica-a",
-    reason: "its own disk has failed",
-  });
-  world.until("a is out", () => members(world, "b").join() === "replica-b", 2 * DEADTIME);
-  fail();
+  world.node("a").disk.failing = EIO;
+  world.until("a is out", () => members(world, "b").join() === "replica-b-1", 2 * DEADTIME);
   world.run(DEADTIME / 2);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.run(2 * DEADTIME);
   assert.equal(world.node("b").commands.get(1) ?? null, null, "nothing is refused");
@@ -367,6 +357,7 @@ Deno.test("promotion: those who return are admitted one after the other, each wi
     for (const name of nodes) world.crash(name);
     world.start("b");
     world.run(5 * DEADTIME);
+    world.mayLose();
     promote(world, "b");
     world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
     const here = () => nodes.filter((name) => inEra(world, name));
@@ -388,10 +379,10 @@ Deno.test("promotion: what a voter promised in a past era does not keep it out o
   const world = settled();
   const ballot = { n: 5000, node: "w", incarnation: 1 };
   for (const name of ["a", "b", "w"]) world.crash(name);
-  world.node("w").log.push({ kind: "promise", register: "cluster", ballot });
+  world.node("w").voterLog.push({ kind: "promise", register: "cluster", ballot });
   world.start("b");
   world.run(5 * DEADTIME);
-  world.mayLose = true;
+  world.mayLose();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   world.start("a");

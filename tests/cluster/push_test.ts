@@ -35,7 +35,7 @@ function rules(world: World, node: string): string[] {
 
 /** The node runs a program that speaks version 2 as well. */
 function upgrade(world: World, name: string): void {
-  world.speaks.set(name, { least: 1, newest: 2 });
+  world.node(name).speaks = { least: 1, newest: 2 };
   world.crash(name);
   world.start(name);
   world.run(3 * DEADTIME);
@@ -188,7 +188,7 @@ Deno.test("who was a voter before does not join with what it held then", () => {
   );
   assert.equal(voters(world), "a b v");
   world.crash("w");
-  world.node("w").log = [];
+  world.node("w").voterLog = [];
   world.start("w");
   world.until("w votes again", () => voters(world) === "a b w", 20 * DEADTIME);
   world.until(
@@ -289,7 +289,7 @@ Deno.test("a rolling upgrade: the new version is in force when the last node spe
   world.until("two is in force", () => inForce().every((version) => version === 2), 2 * DEADTIME);
   world.until("it runs", () => world.owner() !== null, 10 * DEADTIME);
   assert.ok(world.recorded.slice(-50).every(({ frame }) => frame.protocol === 2));
-  world.speaks.set("w", { least: 1, newest: 1 });
+  world.node("w").speaks = { least: 1, newest: 1 };
   world.crash("w");
   assert.throws(() => world.start("w"), /speaks version 2 .* install the newer program again/);
 });
@@ -301,8 +301,8 @@ Deno.test("the version is not raised while a node is silent, and an unreadable o
   world.run(10 * DEADTIME);
   assert.equal(world.view("a").protocol.inForce, 1);
   // A program that speaks only what is not in force yet is not understood by the others.
-  world.speaks.set("w", { least: 3, newest: 3 });
-  world.node("w").log = [];
+  world.node("w").speaks = { least: 3, newest: 3 };
+  world.node("w").voterLog = [];
   world.start("w");
   world.run(2 * DEADTIME);
   assert.ok(world.view("a").frames.otherProtocol > 0);
@@ -412,14 +412,13 @@ Deno.test("a node whose program is too old for the protocol in force does not be
   const world = settled();
   for (const name of ["w", "b", "a"]) upgrade(world, name);
   world.until("two is in force", () => world.view("a").protocol.inForce === 2, 4 * DEADTIME);
-  world.speaks.set("v", { least: 1, newest: 1 });
   world.addNode("v", SWAPPED);
   world.start("v");
   world.copy(SWAPPED, ["a", "b"]);
   push(world, SWAPPED, 1);
   world.run(10 * DEADTIME);
   assert.equal(voters(world), "a b w");
-  world.speaks.set("v", { least: 1, newest: 2 });
+  world.node("v").speaks = { least: 1, newest: 2 };
   world.crash("v");
   world.start("v");
   world.until("it has joined", () => voters(world) === "a b v", 10 * DEADTIME);
@@ -473,7 +472,7 @@ Deno.test("an owner that missed a change of voters holds no lease by the grants 
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
   world.run(4 * DEADTIME);
-  world.node("a").shells!.idle = true;
+  world.client.stop();
   world.addNode("v", config);
   world.start("v");
   world.copy(config, ["a", "b"]);

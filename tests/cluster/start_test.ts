@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
-import { blankDisk } from "./shells.ts";
 import { World } from "./world.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 
@@ -14,6 +13,7 @@ function started(shape: Shape = {}, seed = 1): World {
 Deno.test("a new cluster makes its records and starts the group where it is preferred", () => {
   // Breaks when the first record, the first take or the lease of a new epoch does not come about.
   const world = started();
+  world.run(DEADTIME / 5);
   const { records, quorum } = world.view("b");
   assert.deepEqual(records.cluster?.voters.map(({ node }) => node), ["a", "b", "w"]);
   assert.equal(records.cluster?.votersVersion, 1);
@@ -21,7 +21,7 @@ Deno.test("a new cluster makes its records and starts the group where it is pref
   world.run(3 * DEADTIME);
   assert.deepEqual(
     world.view("w").records.groups["web"]?.volumes["data"]?.upToDate,
-    ["replica-a", "replica-b"],
+    ["replica-a-1", "replica-b-1"],
     "the peer joined by a resync",
   );
 });
@@ -83,8 +83,8 @@ Deno.test("a half-made first record is completed whoever goes on", () => {
 Deno.test("two nodes that both carry data of different generations are not chosen between", () => {
   // Breaks when a cluster that lost its records overwrites one of two histories.
   const world = new World({ config: makeConfig() });
-  Object.assign(world.node("a").disk, { blank: "no", generation: "aaaaaaaaaaaaaaaa" });
-  Object.assign(world.node("b").disk, { blank: "no", generation: "bbbbbbbbbbbbbbbb" });
+  world.node("a").plant({ blank: "no", generation: "aaaaaaaaaaaaaaaa" });
+  world.node("b").plant({ blank: "no", generation: "bbbbbbbbbbbbbbbb" });
   world.startAll();
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), null);
@@ -95,8 +95,8 @@ Deno.test("two nodes that both carry data of different generations are not chose
 Deno.test("the first record goes above every epoch that a replica has seen", () => {
   // Breaks when a cluster that lost its records takes in epoch 1: the replicas refuse that for ever.
   const world = new World({ config: makeConfig() });
-  Object.assign(world.node("a").disk, { blank: "no", epoch: 7 });
-  Object.assign(world.node("b").disk, { blank: "no", epoch: 9 });
+  world.node("a").plant({ blank: "no", epoch: 7 });
+  world.node("b").plant({ blank: "no", epoch: 9 });
   world.startAll();
   world.until("somebody serves", () => world.owner() !== null, 20 * DEADTIME);
   assert.equal(world.view("a").records.groups["web"]?.epoch, 10);
@@ -105,7 +105,7 @@ Deno.test("the first record goes above every epoch that a replica has seen", () 
 Deno.test("a replica that carries data takes before a preferred blank one", () => {
   // Breaks when an existing volume that is put under the cluster is overwritten with nothing.
   const world = new World({ config: makeConfig() });
-  Object.assign(world.node("b").disk, { blank: "no", generation: "bbbbbbbbbbbbbbbb" });
+  world.node("b").plant({ blank: "no", generation: "bbbbbbbbbbbbbbbb" });
   world.startAll();
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
 });
@@ -113,7 +113,7 @@ Deno.test("a replica that carries data takes before a preferred blank one", () =
 Deno.test("a half-synchronized replica does not make blank ones look safe", () => {
   // Breaks when a first take starts from zeroes although data exist, if only half of them.
   const world = new World({ config: makeConfig() });
-  Object.assign(world.node("b").disk, { blank: "no", inconsistent: true });
+  world.node("b").plant({ blank: "no", inconsistent: true });
   world.startAll();
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), null);
@@ -167,7 +167,6 @@ Deno.test("five voters decide by three", () => {
   world.run(3 * DEADTIME);
   assert.equal(world.owner(), "a");
   world.crash("x");
-  world.node("a").disk.sole = null;
   world.run(20 * DEADTIME);
   assert.equal(world.view("a").quorum.have, false);
 });
@@ -176,10 +175,10 @@ Deno.test("a quiet cluster persists nothing and sends heartbeats alone", () => {
   // Breaks when nodes keep reading registers: each read costs every voter an fsync.
   const world = started();
   world.run(5 * DEADTIME);
-  const before = ["a", "b", "w"].map((name) => world.node(name).log.length);
+  const before = ["a", "b", "w"].map((name) => world.node(name).voterLog.length);
   world.recorded.length = 0;
   world.run(10 * DEADTIME);
-  assert.deepEqual(["a", "b", "w"].map((name) => world.node(name).log.length), before);
+  assert.deepEqual(["a", "b", "w"].map((name) => world.node(name).voterLog.length), before);
   assert.ok(world.recorded.every(({ frame }) => frame.body.type === "HEARTBEAT"));
   const expected = (10 * DEADTIME / KEEPALIVE) * 3 * 2 * 2;
   assert.ok(world.recorded.length < 1.3 * expected, `${world.recorded.length} frames`);
@@ -195,7 +194,7 @@ for (const changed of [false, true]) {
     world.run(DEADTIME);
     const lose = (expected: RegExp) => {
       for (const name of ["a", "b", "w"]) world.crash(name);
-      for (const name of ["a", "b"]) world.node(name).log = [];
+      for (const name of ["a", "b"]) world.node(name).voterLog = [];
       world.startAll();
       world.run(20 * DEADTIME);
       for (const name of ["a", "b", "w"]) {
@@ -205,7 +204,7 @@ for (const changed of [false, true]) {
       }
     };
     lose(/^a, b have lost their state .* "bascule volume promote data --force" on a$/);
-    for (const name of ["a", "b"]) world.node(name).disk = blankDisk(`new-${name}`);
+    for (const name of ["a", "b"]) world.node(name).newDisk();
     lose(/^w has the state of a cluster that a, b do not know.*voter\.log/);
   });
 }

@@ -32,7 +32,7 @@ function noted(world: World, node: string, rule: string): number {
 function parted(shape: Shape = {}): World {
   const world = settled(shape);
   world.mayDouble = true;
-  world.mayLose = true;
+  world.mayLose();
   world.cut("a", ["b"]);
   world.until("both serve", () => world.serving().length === 2, 3 * DEADTIME);
   world.run(3 * DEADTIME);
@@ -44,7 +44,7 @@ Deno.test("survivor: a dead owner is replaced after deadtime, by nobody's leave"
   world.crash("a");
   const took = world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
   assert.ok(took <= DEADTIME + 3 * KEEPALIVE, `${took} ms`);
-  assert.deepEqual(members(world, "b"), ["replica-b"]);
+  assert.deepEqual(members(world, "b"), ["replica-b-1"]);
   world.start("a");
   world.until("a is in sync", () => members(world, "b").length === 2, 6 * DEADTIME);
   assert.equal(world.owner(), "b");
@@ -57,7 +57,7 @@ Deno.test("survivor: the death of the other does not interrupt an owner", () => 
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), "a");
   assert.equal(noted(world, "a", "lease-lost"), 0);
-  assert.deepEqual(members(world, "a"), ["replica-a"]);
+  assert.deepEqual(members(world, "a"), ["replica-a-1"]);
 });
 
 Deno.test("survivor: while both hear each other a move is a release, and no epoch has two owners", () => {
@@ -75,7 +75,11 @@ Deno.test("survivor: while both hear each other a move is a release, and no epoc
 Deno.test("survivor: a cut pair serves twice; one side ends when they hear each other, and keeps its data", () => {
   // Breaks when both go on, when the parted records are mixed, or when nothing says so.
   const world = parted();
-  const data = { a: world.node("a").disk.data.size, b: world.node("b").disk.data.size };
+  world.client.stop();
+  world.run(DEADTIME);
+  const disks = () => ["a", "b"].map((name) => [...world.node(name).disk.cache]);
+  const data = disks();
+  assert.notDeepEqual(data[0], data[1]);
   world.heal();
   world.mayDouble = false;
   world.run(2);
@@ -90,7 +94,8 @@ Deno.test("survivor: a cut pair serves twice; one side ends when they hear each 
     JSON.stringify(world.view("a").records.groups["web"]),
     JSON.stringify(world.view("b").records.groups["web"]),
   );
-  assert.ok(data.a > 0 && data.b > 0);
+  world.run(5 * DEADTIME);
+  assert.deepEqual(disks(), data);
 });
 
 Deno.test("survivor: addresses without data: after the cut one node serves, within a keepalive or two", () => {
@@ -108,7 +113,7 @@ Deno.test("survivor: a node that boots alone waits for its peer, however long", 
   const world = settled();
   world.crash("b");
   world.run(15 * DEADTIME);
-  assert.deepEqual(members(world, "a"), ["replica-a"]);
+  assert.deepEqual(members(world, "a"), ["replica-a-1"]);
   world.crash("a");
   world.start("b");
   world.run(60 * DEADTIME);
@@ -152,7 +157,7 @@ Deno.test("survivor: a replica that knows itself outside the in-sync set never t
   world.cuts.add("a>b#0");
   world.cuts.add("b>a#0");
   world.start("a");
-  world.until("a knows", () => members(world, "a").join() === "replica-b", 3 * DEADTIME);
+  world.until("a knows", () => members(world, "a").join() === "replica-b-1", 3 * DEADTIME);
   world.until("a is joint", () => joint(world, "a"), 2 * DEADTIME);
   world.crash("b");
   world.run(15 * DEADTIME);
@@ -184,7 +189,7 @@ Deno.test("survivor: who ends right after its take is not written to before its 
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
     world.mayDouble = true;
-    world.mayLose = true;
+    world.mayLose();
     world.cut("a", ["b"]);
     world.watch = () => {
       const { state } = world.node("b");

@@ -23,7 +23,7 @@ Deno.test("a crashed owner is replaced within deadtime and a little", () => {
     world.run(world.random() * KEEPALIVE);
     world.crash("a");
     times.push(world.until("b serves", () => world.owner() === "b", 2 * DEADTIME));
-    assert.deepEqual(members(world, "b"), ["replica-b"], "the dead owner may hold ghost writes");
+    assert.deepEqual(members(world, "b"), ["replica-b-1"], "the dead owner may hold ghost writes");
   }
   const worst = Math.max(...times);
   assert.ok(worst <= DEADTIME + 2 * KEEPALIVE, `${worst} ms`);
@@ -54,7 +54,7 @@ Deno.test("a move does not wait for deadtime, keeps both replicas in sync and is
   world.event("w", { type: "command", id: 7, command: { type: "move", group: "web", to: "b" } });
   const took = world.until("b serves", () => world.owner() === "b", DEADTIME);
   assert.ok(took < DEADTIME, `${took} ms`);
-  assert.deepEqual(members(world, "b"), ["replica-a", "replica-b"]);
+  assert.deepEqual(members(world, "b"), ["replica-a-1", "replica-b-1"]);
   world.run(10 * DEADTIME);
   assert.equal(world.owner(), "b");
   assert.equal(world.node("w").commands.get(7), null);
@@ -82,7 +82,7 @@ Deno.test("failback now: the preferred node gets the group back once it is in sy
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
   world.start("a");
   world.until("a serves again", () => world.owner() === "a", 10 * DEADTIME);
-  assert.deepEqual(members(world, "a"), ["replica-b", "replica-a"]);
+  assert.deepEqual(members(world, "a"), ["replica-b-1", "replica-a-1"]);
 });
 
 Deno.test("failback never: the group stays where it is", () => {
@@ -107,7 +107,7 @@ Deno.test("an owner that is cut off freezes, is replaced, and is deposed by forc
   world.until("a is deposed", () => world.view("a").groups[0]?.owner === "b", 2 * DEADTIME);
   world.run(DEADTIME);
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "deposed"));
-  assert.equal(world.node("a").shells?.primary, null);
+  assert.equal(world.node("a").plane?.state.role, "Secondary");
   world.until("a is in sync again", () => members(world, "b").length === 2, 5 * DEADTIME);
 });
 
@@ -139,7 +139,7 @@ Deno.test("an idle pair: one node goes, then the witness reboots, and the surviv
   // Breaks when a dead or stopped member is not shrunk away: the owner would not be sole.
   for (const planned of [true, false]) {
     const world = settled();
-    world.node("a").shells!.idle = true;
+    world.client.stop();
     if (planned) {
       world.event("b", { type: "shutdown" });
       world.until("b may end", () => world.node("b").shutdownDone, 2 * DEADTIME);
@@ -147,7 +147,7 @@ Deno.test("an idle pair: one node goes, then the witness reboots, and the surviv
     }
     world.crash("b");
     world.run(planned ? DEADTIME : 12 * DEADTIME);
-    assert.deepEqual(members(world, "a"), ["replica-a"]);
+    assert.deepEqual(members(world, "a"), ["replica-a-1"]);
     world.crash("w");
     world.run(5 * DEADTIME);
     assert.equal(world.owner(), "a");
@@ -180,8 +180,8 @@ Deno.test("the mark of an epoch that is past gives way: a newer owner has writte
   world.run(12 * DEADTIME);
   world.crash("w");
   world.crash("a");
-  assert.equal(world.node("a").disk.sole, 1);
-  world.node("a").disk.epoch = 2;
+  assert.equal(world.node("a").superblock.sole?.epoch, 1);
+  world.node("a").plant({ epoch: 2 });
   world.start("a");
   world.run(5 * DEADTIME);
   assert.deepEqual(world.serving(), []);
@@ -230,7 +230,7 @@ Deno.test("a cut between the data nodes alone moves nothing", () => {
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), "a");
   assert.equal(world.view("a").groups[0]?.epoch, 1);
-  assert.deepEqual(members(world, "a"), ["replica-a"]);
+  assert.deepEqual(members(world, "a"), ["replica-a-1"]);
 });
 
 Deno.test("an owner that was paused is frozen until it has read, and its group moved on", () => {
@@ -247,7 +247,7 @@ Deno.test("a short pause longer than the lease freezes, reads and thaws in the s
   // Breaks when a pause without a takeover costs the group.
   const world = settled();
   const a = world.node("a");
-  const sinceHeartbeat = () => world.localNow(a) - a.state!.lastHeartbeat;
+  const sinceHeartbeat = () => a.now - a.state!.lastHeartbeat;
   world.until("a has just sent a heartbeat", () => sinceHeartbeat() < 10, DEADTIME);
   world.pause("a", 0.85 * DEADTIME);
   const { length } = a.notes;
@@ -302,7 +302,7 @@ Deno.test("a group that fails on one node goes to the other, and back only after
 Deno.test("a group that cannot start where it was moved goes back", () => {
   // Breaks when a failed start leaves the group owned by a node that does not run it.
   const world = settled();
-  world.node("b").shells!.startFails = true;
+  world.node("b").ailment.fails = 1;
   world.event("a", { type: "command", id: 1, command: { type: "move", group: "web", to: "b" } });
   world.until("b tried", () => world.view("w").groups[0]?.failed["b"] !== undefined, DEADTIME);
   world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
@@ -311,10 +311,12 @@ Deno.test("a group that cannot start where it was moved goes back", () => {
 Deno.test("a group that was stopped by force is not released, and the other node takes it", () => {
   // Breaks when `released` is claimed for a volume that was not drained: it would keep upToDate.
   const world = settled();
-  world.node("a").shells!.stopFails = true;
+  // The last flush takes longer than a stop may.
+  world.node("a").disk.latency = [3 * DEADTIME, 3 * DEADTIME];
   world.event("a", { type: "failed", group: "web", reason: "disk" });
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
-  assert.deepEqual(members(world, "b"), ["replica-b"]);
+  assert.deepEqual(members(world, "b"), ["replica-b-1"]);
+  assert.ok(!world.node("a").notes.some(({ rule }) => rule === "released"));
 });
 
 Deno.test("shutdown of the owner releases, the other node takes at once, then the agent may end", () => {
@@ -328,7 +330,7 @@ Deno.test("shutdown of the owner releases, the other node takes at once, then th
     assert.ok(took < DEADTIME, `${took} ms`);
     world.until("a may end", () => world.node("a").shutdownDone, DEADTIME);
     world.run(2 * DEADTIME);
-    assert.deepEqual(members(world, "b"), ["replica-b"], "the stopped node was shrunk away");
+    assert.deepEqual(members(world, "b"), ["replica-b-1"], "the stopped node was shrunk away");
   }
 });
 
@@ -366,7 +368,7 @@ Deno.test("a replica that lost power and another that did not: the clean one tak
   world.run(DEADTIME);
   world.crash("a");
   world.crash("b");
-  world.node("b").disk.unclean = true;
+  world.node("b").plant({ unclean: true });
   world.start("b");
   world.run(15 * DEADTIME);
   assert.equal(world.owner(), null);
@@ -380,7 +382,7 @@ Deno.test("when all members lost power the group starts; after_power_loss = go s
   const world = settled();
   for (const name of ["a", "b"]) {
     world.crash(name);
-    world.node(name).disk.unclean = true;
+    world.node(name).plant({ unclean: true });
   }
   world.start("b");
   world.run(12 * DEADTIME);
@@ -391,7 +393,7 @@ Deno.test("when all members lost power the group starts; after_power_loss = go s
   const go = settled({ afterPowerLoss: "go" });
   for (const name of ["a", "b"]) {
     go.crash(name);
-    go.node(name).disk.unclean = true;
+    go.node(name).plant({ unclean: true });
   }
   go.start("b");
   go.until("b serves", () => go.owner() === "b", 15 * DEADTIME);
@@ -402,7 +404,7 @@ Deno.test("a blank disk or a restored snapshot in a member's place is no member"
   for (const change of [{ replicaId: "another" }, { generation: "00000000000000aa" }]) {
     const world = settled();
     world.crash("b");
-    Object.assign(world.node("b").disk, change);
+    world.node("b").plant(change);
     world.start("b");
     world.crash("a");
     world.run(15 * DEADTIME);

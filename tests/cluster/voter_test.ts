@@ -168,7 +168,7 @@ function heartbeat(
 }
 
 function record(version: number, epoch: number, owner: string | null): GroupRecord {
-  const volumes = { data: { generation: "g", upToDate: ["replica-a", "replica-b"] } };
+  const volumes = { data: { generation: "g", upToDate: ["replica-a-1", "replica-b-1"] } };
   return { version, epoch, owner: owner ? { node: owner, incarnation: 1 } : null, volumes };
 }
 
@@ -421,7 +421,7 @@ Deno.test("a voter that lost its state is admitted anew by the others, then coun
     world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
     world.run(3 * DEADTIME);
     world.crash("w");
-    world.node("w").log = [];
+    world.node("w").voterLog = [];
     world.start("w");
     world.until(
       "admitted",
@@ -445,7 +445,7 @@ Deno.test("one voter after the other may lose its state, data nodes too", () => 
     world.run(8 * DEADTIME);
     world.crash(name);
     world.run(300);
-    world.node(name).log = [];
+    world.node(name).voterLog = [];
     world.start(name);
     version += 1;
     world.until(
@@ -464,20 +464,21 @@ Deno.test("one voter after the other may lose its state, data nodes too", () => 
 Deno.test("a group whose register nobody ever wrote starts after a voter was replaced", () => {
   // Breaks P4 when voters that hold nothing can never make the first record again.
   const world = new World({ config: makeConfig() });
-  world.node("b").disk.replicaId = "";
+  world.node("b").disks.clear();
   world.startAll();
   world.run(3 * DEADTIME);
   assert.equal(world.owner(), null);
   world.crash("w");
-  world.node("w").log = [];
+  world.node("w").voterLog = [];
   world.start("w");
   world.until(
     "admitted",
     () => ["a", "b", "w"].every((each) => world.view(each).records.cluster?.votersVersion === 2),
     15 * DEADTIME,
   );
-  world.node("b").disk.replicaId = "replica-b";
-  world.node("b").shells!.report();
+  world.crash("b");
+  world.node("b").newDisk();
+  world.start("b");
   world.until("a serves", () => world.owner() === "a", 10 * DEADTIME);
 });
 
@@ -488,7 +489,7 @@ Deno.test("two voters without their state: nothing is decided, data are not give
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
   world.run(3 * DEADTIME);
   for (const name of ["a", "b", "w"]) world.crash(name);
-  for (const name of ["b", "w"]) world.node(name).log = [];
+  for (const name of ["b", "w"]) world.node(name).voterLog = [];
   for (const name of ["a", "b", "w"]) world.start(name);
   world.run(30 * DEADTIME);
   assert.deepEqual(world.serving(), []);

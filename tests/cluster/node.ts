@@ -1,0 +1,89 @@
+/** A machine of the simulator, with what a test wants to see of it and do to it. */
+import assert from "node:assert/strict";
+import type { ClusterState } from "../../src/cluster/cluster.ts";
+import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Config } from "../../src/config/types.ts";
+import type { DataPlane } from "../../src/sim/data_plane.ts";
+import type { Disk } from "../../src/sim/disk.ts";
+import { Machine } from "../../src/sim/machine.ts";
+import { createReplica } from "../../src/sim/replica.ts";
+import type { World } from "../../src/sim/world.ts";
+import { SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
+import {
+  encodeSuperblock,
+  newestSuperblock,
+  type Superblock,
+} from "../../src/volume/disk/superblock.ts";
+
+/** The services of each group as addresses: those answer only while the core lets them. */
+export function withAddresses(config: Config): Config {
+  const address = { kind: "ip", address: "192.0.2.3", prefix: 24, family: 4 } as const;
+  const groups = config.groups.map((group) => ({
+    ...group,
+    resources: group.resources.map((each) =>
+      each.kind === "volume" ? each : { ...each, ...address }
+    ),
+  }));
+  return { ...config, groups };
+}
+
+export class Node extends Machine {
+  /** What its configuration file holds. */
+  file: Config;
+  /** Of all its runs. */
+  readonly notes: Note[] = [];
+  /** Answers to commands, by their ids: the error, or null. */
+  readonly commands = new Map<number, string | null>();
+  /** Its last agent ended in order. */
+  shutdownDone = false;
+
+  constructor(world: World, index: number, rate: number, file: Config) {
+    super(world, index, rate, new Map());
+    this.file = file;
+    if (file.volumes[0]?.replicas.some(({ node }) => node === this.name)) this.newDisk();
+  }
+
+  protected override configuration(): Config {
+    return withAddresses(this.file);
+  }
+
+  override ended(): void {
+    super.ended();
+    this.shutdownDone = true;
+  }
+
+  /** Of its core; null: no agent runs. */
+  get state(): ClusterState | null {
+    return this.agent?.state ?? null;
+  }
+
+  /** Of the volume `data`; null: it is not open. */
+  get plane(): DataPlane | null {
+    return this.agent?.volumes.get("data")?.plane ?? null;
+  }
+
+  get disk(): Disk {
+    return this.disks.get("data")!;
+  }
+
+  get superblock(): Superblock {
+    return newestSuperblock(this.disk.metadata).superblock!;
+  }
+
+  /** A blank replica, `replica-NAME-1` the first time. */
+  newDisk(): void {
+    const { file: { volumes: [volume] }, name, world: { chance } } = this;
+    const disk = createReplica(volume!, name, ++this.diskCount, false, true, chance.fork());
+    this.disks.set("data", disk);
+  }
+
+  /** The next agent finds this in the superblock; `generation` is the current one. */
+  plant({ generation, ...change }: Partial<Superblock> & { generation?: string }): void {
+    assert.equal(this.agent, null, "an open volume does not read its superblock again");
+    const { superblock, disk: { metadata } } = this;
+    const { generations } = superblock;
+    const current = generation ?? generations.current;
+    const planted = { ...superblock, generations: { ...generations, current }, ...change };
+    for (const at of SUPERBLOCK_OFFSETS) metadata.set(encodeSuperblock(planted, 1), at);
+  }
+}
