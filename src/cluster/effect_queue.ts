@@ -147,10 +147,12 @@ export class EffectQueue {
     // It is over in a moment, as a rule.
     if (isOwner || this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
     const { heard, grants } = body;
+    // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
+    const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     this.#ports.carryOut({
       type: "send",
       to,
-      frame: { ...frame, body: { ...said, heard, grants } },
+      frame: { ...frame, body: { ...said, heard, grants, voteTime } },
     });
     return true;
   }

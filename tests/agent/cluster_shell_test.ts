@@ -141,6 +141,7 @@ Deno.test("a slow vote keeps nobody from hearing that its voter lives, and says 
   const meanwhile = witness.heartbeats;
   assert.ok(meanwhile.length >= 3, `${meanwhile.length} heartbeats`);
   assert.ok(meanwhile.every(({ votes }) => votes!.now < 10), "the vote is not durable yet");
+  assert.ok(meanwhile.at(-1)!.voteTime! >= DEADTIME / 2, "who waits for it learns that it is slow");
   witness.heartbeats = [];
   // One that takes longer than anybody may be silent may take for ever.
   witness.pass(3 * DEADTIME);

@@ -42,17 +42,28 @@ export function commonReason(attempt: Attempt): Refused["why"] {
 export function backOff(
   state: ClusterState,
   register: Register,
-  { change, refusedFor }: Attempt,
+  attempt: Attempt,
   granted: boolean,
 ): number {
   const { keepalive, deadtime } = state.timing;
+  const { change, refusedFor } = attempt;
   // A voter that names its wait may be asked at its end; by the own clock it may come a little early.
   if (granted && refusedFor !== null) return Math.min(deadtime, refusedFor * 1.02 + 1);
   if (granted) return keepalive / 2;
   const most = Math.min(deadtime, keepalive * register.failures);
-  return change !== null
+  const pause = change !== null
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
+  return pause + timeForRival(state, attempt);
+}
+
+/**
+ * What a rival with a higher ballot needs to finish, milliseconds: two answers of the slowest voter. Each new
+ * ballot would make it begin again. An attempt that ended quickly shows that no slow voter is needed.
+ */
+function timeForRival(state: ClusterState, { refused, startedAt }: Attempt): number {
+  if (![...refused.values()].includes("ballot")) return 0;
+  return Math.min(2 * slowestVote(state), 4 * (state.now - startedAt), 6 * state.timing.deadtime);
 }
 
 /**
