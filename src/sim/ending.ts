@@ -3,6 +3,7 @@
  */
 
 import type { Config } from "../config/types.ts";
+import { RequestKind } from "../volume/types.ts";
 import { Chance } from "./chance.ts";
 import { ownerOf } from "./health.ts";
 import type { Machine } from "./machine.ts";
@@ -19,13 +20,20 @@ type Ending = (world: World, owner: Machine) => void;
 const ENDINGS: readonly Ending[] = [dies, dies, isIsolated, isDeaf, losesAllOthers];
 /** A pair without a witness has nobody who could tell an isolated node from a dead one. */
 const ENDINGS_OF_PAIRS: readonly Ending[] = [dies, losesAllOthers];
+/** Drawn from a stream of their own, so that the other worlds end as they did. */
+const LATER_ENDINGS: readonly Ending[] = [losesLongFrames, diesAmongSlowVoters, restartsAlone];
 
 /** Something ends for the owner of the first group. */
 export function endWorld(world: World): void {
   const { seed, mode } = world.options;
   const endings = mode === "majority" ? ENDINGS : ENDINGS_OF_PAIRS;
   const returns = Chance.named(seed, "the owner returns").is(0.2);
-  const ending = returns ? returnsAlone : Chance.named(seed, "ending").pick(endings);
+  const later = Chance.named(seed, "a later ending");
+  const ending = returns
+    ? returnsAlone
+    : later.is(0.25)
+    ? later.pick(LATER_ENDINGS)
+    : Chance.named(seed, "ending").pick(endings);
   ending(world, ownerOf(world, world.config.groups[0]!.name)!);
 }
 
@@ -56,6 +64,54 @@ function dies(world: World, owner: Machine): void {
   others(world, null, "it died", limit);
 }
 
+/** So many votes, one after the other, a takeover may wait for: reads, rivals and other groups have theirs. */
+const VOTES = 20;
+
+/** The witnesses keep their state on SD cards, and a takeover needs their votes. */
+function diesAmongSlowVoters(world: World, owner: Machine): void {
+  const { seed, deadtime } = world.options;
+  const vote = deadtime * Chance.named(seed, "the last votes").between(0.3, 1.4);
+  for (const each of world.machines) if (each.witness) each.voteDisk.latency = [vote, vote];
+  owner.kill(false);
+  const limit = slow(world, deadtime) + fencing(world) + VOTES * vote;
+  others(world, null, `it died, and witnesses take ${vote.toFixed(0)} ms for a vote`, limit);
+}
+
+/** So many timeouts of its volume a write may wait for a replica that connects and takes nothing. */
+const NARROW = 5;
+
+/** Replicas connect and greet, and no data pass: writes have to go on without the other one. */
+function losesLongFrames(world: World, owner: Machine): void {
+  const { schedule, network } = world;
+  const [volume] = owner.agent!.volumes.values();
+  const plane = volume?.plane;
+  if (!plane?.serving) return dies(world, owner);
+  network.narrowReplication = true;
+  let isAnswered = false;
+  const answered = (errno: number) => void (isAnswered = errno === 0);
+  const write = { kind: RequestKind.Write, first: 0, blocks: 1, fua: true, answered };
+  // The same value again: what the checkers know of the block stays true.
+  plane.turn(() => plane.submit({ ...write, value: plane.disk.cache[0]! }));
+  schedule.run(schedule.now + slow(world, NARROW * volume!.config.timeout), () => isAnswered);
+  if (isAnswered) return;
+  throw new Violation("P4", `a write at ${owner.name} waits for a replica that no data reach`);
+}
+
+/** The other replica's machine is away, and the owner's agent is restarted: it has nobody to wait for. */
+function restartsAlone(world: World, owner: Machine): void {
+  const { schedule, options: { deadtime, mode }, config } = world;
+  if (mode !== "majority") return dies(world, owner);
+  stopInOrder(world, peersOf(world, owner));
+  stopInOrder(world, [owner]);
+  if (owner.agent !== null) throw new Violation("P4", `the agent of ${owner.name} does not end`);
+  owner.start();
+  const dark = () => groupsWithVolume(config).find((name) => ownerOf(world, name) !== owner);
+  schedule.run(schedule.now + slow(world, 3 * deadtime), () => dark() === undefined);
+  const left = dark();
+  if (left === undefined) return;
+  throw new Violation("P4", `${owner.name} alone is up to date, and waits before it runs ${left}`);
+}
+
 function isIsolated(world: World, owner: Machine): void {
   const { deadtime, keepalive } = world.options;
   world.network.cut(world.network.routes([`${owner.name}-*`]));
@@ -83,12 +139,7 @@ function isDeaf(world: World, owner: Machine): void {
  */
 function losesAllOthers(world: World, owner: Machine): void {
   const { schedule, options: { deadtime } } = world;
-  const peers = world.machines.filter((each) => each !== owner && each.disks.size > 0);
-  for (const peer of peers) {
-    peer.onMain(() => peer.agent?.dispatch({ type: "shutdown" }));
-  }
-  schedule.run(schedule.now + 6 * deadtime, () => peers.every(({ agent }) => agent === null));
-  schedule.run(schedule.now + 2 * deadtime);
+  stopInOrder(world, peersOf(world, owner));
   for (const each of world.machines) {
     if (each !== owner && each.agent !== null) each.kill(false);
   }
@@ -97,6 +148,17 @@ function losesAllOthers(world: World, owner: Machine): void {
     if (ownerOf(world, name) === owner) continue;
     throw new Violation("P4", `${owner.name} alone is up to date and does not serve ${name}`);
   }
+}
+
+/** The other machines with replicas. */
+function peersOf({ machines }: World, owner: Machine): Machine[] {
+  return machines.filter((each) => each !== owner && each.disks.size > 0);
+}
+
+function stopInOrder({ schedule, options: { deadtime } }: World, machines: Machine[]): void {
+  for (const each of machines) each.onMain(() => each.agent?.dispatch({ type: "shutdown" }));
+  schedule.run(schedule.now + 6 * deadtime, () => machines.every(({ agent }) => agent === null));
+  schedule.run(schedule.now + 2 * deadtime);
 }
 
 function groupsWithVolume(config: Config): string[] {

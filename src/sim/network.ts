@@ -41,6 +41,8 @@ export class Network {
   /** By route. */
   readonly #weather: Weather[];
   readonly #fine: Weather;
+  /** No data pass between replicas, while heartbeats do, as they can go in pieces. */
+  narrowReplication = false;
 
   /** @param fine the weather where nothing is wrong */
   constructor(world: World, chance: Chance, fine: Weather = FINE) {
@@ -131,7 +133,8 @@ export class Network {
   /** Whether a packet passes now; `isLong`: one that needs the full width of the path. */
   isOpen(from: Machine, to: Machine, path: number, isLong = false): boolean {
     const place = this.#at(from.index, to.index, path);
-    return this.#cuts[place] === 0 && !(isLong && this.#narrow[place] === 1);
+    const isNarrow = this.narrowReplication || this.#narrow[place] === 1;
+    return this.#cuts[place] === 0 && !(isLong && isNarrow);
   }
 
   /** How long a packet takes. */

@@ -86,6 +86,13 @@ Deno.test("a member whose disk was set back leaves the group to one that has new
   assert.equal(of({ mark: 4 }, { mark: 6, unclean: true }), "wait other-takes b");
 });
 
+Deno.test("a replica that has seen a later epoch than the voters remember does not take", () => {
+  // Breaks when voters that were all restored from backups let old data be served.
+  const seen = (epoch: number) => facts("b", { replicas: { data: health("b", { epoch }) } });
+  assert.equal(says({ nodes: [facts("a", { alive: false }), seen(3)] }), "take take b");
+  assert.equal(says({ nodes: [facts("a", { alive: false }), seen(4)] }), "wait no-candidate -");
+});
+
 Deno.test("of two nodes with one replica only the original takes", () => {
   const twin = { data: health("a") };
   const bound = { data: health("a", { bound: true }) };

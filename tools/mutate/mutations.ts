@@ -3,6 +3,7 @@
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
 import type { Mutation } from "./mutation.ts";
+import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
@@ -16,4 +17,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LEASE_MUTATIONS,
   ...MODE_MUTATIONS,
   ...OWN_MUTATIONS,
+  ...OUTAGE_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -1,0 +1,81 @@
+/** Rules without which nothing is lost, and a service stays down: the endings of worlds show them. */
+
+import type { DirectedWorld, Mutation } from "./mutation.ts";
+
+/** Nothing goes wrong before the ending. */
+const CALM: DirectedWorld = { options: { duration: 20_000 }, faults: [] };
+/** Two nodes are left that may take, and their clocks make them ask at almost the same time. */
+const RIVALS: DirectedWorld = {
+  options: { duration: 20_000, runners: 3, deadtime: 8000, drift: 0.1 },
+  faults: [],
+};
+
+/** Numbered after `OWN_MUTATIONS`. */
+export const OUTAGE_MUTATIONS: readonly Mutation[] = [
+  {
+    number: 127,
+    name: "who-failed-keeps-the-newest-data",
+    seeds: 40,
+    world: CALM,
+    patches: [{
+      file: "src/cluster/ownership/resync_first.ts",
+      before: "volumes.length === input.volumes.length && nodeObjection(source) === null",
+      after: "volumes.length === input.volumes.length",
+    }],
+  },
+  {
+    number: 128,
+    name: "a-link-that-connects-is-up",
+    seeds: 100,
+    world: CALM,
+    patches: [{
+      file: "src/volume/source/redial.ts",
+      before: "const VAIN = 2;",
+      after: "const VAIN = Infinity;",
+    }],
+  },
+  {
+    number: 129,
+    name: "the-only-member-waits-at-boot",
+    seeds: 100,
+    world: CALM,
+    patches: [{
+      file: "src/cluster/ownership/decide.ts",
+      before: " && !isOnlyOne)",
+      after: ")",
+    }],
+  },
+  {
+    number: 130,
+    name: "slow-voters-are-given-up",
+    seeds: 200,
+    world: CALM,
+    patches: [{
+      file: "src/cluster/register/retry.ts",
+      before: "  return 2 * slowest;",
+      after: "  return 0;",
+    }],
+  },
+  {
+    number: 131,
+    name: "a-slow-voter-does-not-say-so",
+    seeds: 200,
+    world: CALM,
+    patches: [{
+      file: "src/cluster/effect_queue.ts",
+      before: "heard, grants, voteTime }",
+      after: "heard, grants }",
+    }],
+  },
+  {
+    number: 132,
+    name: "rivals-get-no-time",
+    seeds: 400,
+    world: RIVALS,
+    patches: [{
+      file: "src/cluster/register/retry.ts",
+      before: "pause + timeForRival(state, attempt)",
+      after: "pause",
+    }],
+  },
+];
