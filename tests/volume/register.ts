@@ -1,12 +1,20 @@
 /**
  * A register whose requests may take effect at any later time, the owner's requests to it, and the
  * history that clients saw: together they say whether a run kept its promises.
+ *
+ * It has no clocks, and lets anybody take at any moment, which the real cluster's leases forbid: writes
+ * must be safe without them. The simulator runs the volume under the real one.
  */
 
+import { replicaFitness } from "../../src/cluster/ownership/replica_fitness.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import type { VolumeAsk } from "../../src/volume/types.ts";
+import { makeConfig } from "../cluster/configs.ts";
+import { CALM, factsAbout } from "../cluster/decisions.ts";
 import type { FakeNode } from "./fake_node.ts";
 import type { Request, World } from "./harness.ts";
+
+const CONFIG = makeConfig();
 
 /** The group's record, as far as one volume goes. */
 export interface Register {
@@ -78,17 +86,24 @@ export class Cluster {
     return owner !== null && owner.node === node.index && owner.life === node.life;
   }
 
-  /** Whether the rules let this node take. */
+  /** Whether the cluster's own rule lets this node take. */
   mayTake(node: FakeNode): boolean {
     const { report, volume } = node;
-    const { upToDate, generation } = this.register;
+    const { upToDate, generation, version, epoch } = this.register;
     if (!volume || !report || this.#busy[node.index] || report.role === "Primary") return false;
-    if (!upToDate.includes(node.replicaId) || report.replicaId !== node.replicaId) return false;
-    if (report.disk === "Inconsistent" || report.disk === "Diskless") return false;
-    if (report.generation !== generation && report.pending !== generation) return false;
+    const facts = ({ name, report }: FakeNode) => {
+      const isChosen = report!.pending === generation;
+      return factsAbout(name, {
+        replicas: { data: { ...report!, ...(isChosen && { generation }) } },
+      });
+    };
+    // The other one is heard only where that lets this one take.
     const other = this.world.nodes[node.peer]!;
-    const otherUnclean = other.report?.unclean === true;
-    return !report.unclean || upToDate.length === 1 || otherUnclean;
+    const nodes = [node, ...(other.report?.unclean ? [other] : [])].map(facts);
+    const record = { version, epoch, owner: null, volumes: { data: { generation, upToDate } } };
+    const { volumes, groups: [group] } = CONFIG;
+    const input = { ...CALM, group: group!, volumes, self: nodes[0]!, nodes, record };
+    return replicaFitness(input, record, volumes[0]!, nodes[0]!) === null;
   }
 
   /** Proposes a takeover with a new epoch. */
