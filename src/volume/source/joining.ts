@@ -25,7 +25,7 @@ const RESYNC_LOOK = 1000;
 /** A lost session may come back for this part of the timeout before the member is given up. */
 const GRACE_PART = 8;
 
-/** The link, as far as membership needs it. */
+/** The link, as far as joining needs it. */
 export interface JoiningLink {
   /** Data frames may be sent in the present session. */
   readonly streaming: boolean;

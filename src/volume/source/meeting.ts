@@ -31,7 +31,7 @@ export interface MeetingHost {
 }
 
 /** Who asks for members to come and go. */
-interface Membership {
+interface InSyncSet {
   /** Asks for a member to leave the in-sync set. */
   giveUp(replicaId: string, why: string): void;
 }
@@ -40,7 +40,7 @@ interface Membership {
 export class Meeting {
   readonly #context: VolumeContext;
   readonly #host: MeetingHost;
-  readonly #membership: Membership;
+  readonly #inSyncSet: InSyncSet;
   #peerId = "";
   /** Storage in which the peer answered the writes of this run; null: it has answered none. */
   #peerStorage: string | null = null;
@@ -49,10 +49,10 @@ export class Meeting {
   #theirs: number[] = [];
   #inconsistent = false;
 
-  constructor(context: VolumeContext, host: MeetingHost, membership: Membership) {
+  constructor(context: VolumeContext, host: MeetingHost, inSyncSet: InSyncSet) {
     this.#context = context;
     this.#host = host;
-    this.#membership = membership;
+    this.#inSyncSet = inSyncSet;
   }
 
   /** Id of the replica that was met; empty: none. */
@@ -142,7 +142,7 @@ export class Meeting {
     // A member would count as the newest while it is still being brought up to that.
     if (ahead > 0 && this.#isMember) {
       const why = "its disk is an old copy";
-      this.#membership.giveUp(welcome.replicaId, why);
+      this.#inSyncSet.giveUp(welcome.replicaId, why);
       return this.#host.close(why);
     }
     let decision: SyncDecision = ahead < 0 ? OLD_SOURCE : decideSync(
