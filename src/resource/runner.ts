@@ -274,8 +274,8 @@ export class Runner {
     }
     slot.state = "failed";
     if (this.#goal === "down" || this.#rewind <= resource) return;
+    if (this.#started) return this.#fail(now, resource, `it did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
-    if (this.#started) return this.#fail(now, resource, reason);
     this.#halted = true;
     this.#note("error", "start-failed", resource, reason);
     this.#effects.push({ type: "startFailed", reason });
