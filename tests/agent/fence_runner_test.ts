@@ -68,14 +68,18 @@ Deno.test("a program that is not there confirms nothing", async () => {
 
 Deno.test("closing kills a running command and answers nothing", async () => {
   const base = makeConfig({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
-  const nodes = base.nodes.map((node) => ({ ...node, fence: [shell("sleep 60", 60_000)] }));
+  const nodes = base.nodes.map((node) => ({
+    ...node,
+    fence: [shell("echo on; sleep 60", 60_000)],
+  }));
+  const runs = Promise.withResolvers<void>();
   let answers = 0;
   const runner = new FenceRunner({ ...base, nodes }, "a", {
     event: () => answers++,
-    note: () => {},
+    note: () => runs.resolve(),
   });
   runner.fence("b", 1);
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await runs.promise;
   await runner.close();
   assert.equal(answers, 0);
 });

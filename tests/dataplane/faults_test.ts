@@ -44,6 +44,22 @@ function sleep(milliseconds: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
+/** The Worker has answered an order: whatever it had to report before has come. */
+async function roundTrip(replica: Replica): Promise<void> {
+  const before = replica.asks.length;
+  replica.worker.order({ type: "operate", id: 1, what: "connect" });
+  await replica.until(
+    "an answer",
+    () => replica.asks.slice(before).some(({ type }) => type === "operated"),
+  );
+}
+
+/** A read beyond the end is refused without the volume: the requests before it have reached that. */
+async function refusedBehind(client: NbdConnection, replica: Replica): Promise<void> {
+  await assert.rejects(client.read(replica.size, 4096));
+  await roundTrip(replica);
+}
+
 Deno.test("a link that is cut again and again loses no write and needs no shrink", () =>
   withProxiedPair({ timeout: 8000 }, async (pair, proxy, client) => {
     for (let round = 0; round < 4; round++) {
@@ -104,7 +120,8 @@ Deno.test("without an answer from the cluster a write waits for its replica", ()
     const data = randomBytes(8192);
     const written = client.write(MIB, data).then(() => done = true);
     await pair.a.until("an ask", () => pair.asked.some((ask) => ask.type === "shrink"));
-    await sleep(500);
+    const { refused } = proxy;
+    await pair.a.until("two more calls in vain", () => proxy.refused >= refused + 2);
     assert.equal(done, false, "it was answered by one replica alone");
     proxy.open = true;
     await written;
@@ -182,7 +199,7 @@ Deno.test("a peer with another key, or none, is never let in", () =>
       "a refusal",
       () => stranger.notes.some(({ rule }) => rule === "link-lost"),
     );
-    await sleep(300);
+    await roundTrip(a);
     assert.equal(a.report.epoch, 0);
     assert.equal(a.fatal, null);
     assert.notEqual(stranger.report.peers[0]?.connection, "Connected");
@@ -205,14 +222,16 @@ Deno.test("I/O freezes when the lease ends, whatever the main thread does, and t
       let answers = 0;
       const reading = client.read(0, 4096).then(() => answers++);
       const writing = client.write(4096, new Uint8Array(4096)).then(() => answers++);
-      await sleep(300);
+      await a.until("it is frozen", () => a.report.frozen);
+      await refusedBehind(client, a);
       assert.equal(answers, 0, "it was answered without a lease");
       a.worker.lease(1, monotonicMs() + 60_000);
       await Promise.all([reading, writing]);
       // Another epoch's lease is none of this one's.
       a.worker.lease(2, monotonicMs() + 60_000);
       const other = client.read(0, 4096).then(() => answers++);
-      await sleep(300);
+      await a.until("it is frozen again", () => a.report.frozen);
+      await refusedBehind(client, a);
       assert.equal(answers, 2);
       a.worker.lease(1, Infinity);
       await other;

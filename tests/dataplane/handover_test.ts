@@ -239,7 +239,10 @@ toolTest(
         await load;
         const [next, ...rest] = patterns.slice(12);
         const waiting = qemu.done(`write -P ${next![0]} ${next![1]}k 64k`);
-        await new Promise((resolve) => setTimeout(resolve, 1000));
+        // It has come back once, and found nobody who serves.
+        const nobody = Deno.listen({ hostname: "127.0.0.1", port: where.tcp!.port });
+        (await nobody.accept()).close();
+        nobody.close();
         await pair.promote(pair.b);
         await waiting;
         for (const [pattern, at] of rest) await qemu.done(`write -P ${pattern} ${at}k 64k`);

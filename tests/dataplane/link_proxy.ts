@@ -12,6 +12,8 @@ export class LinkProxy {
   watchFor: Uint8Array | null = null;
   /** New connections are refused while this is off. */
   open = true;
+  /** Connections that were not passed on. */
+  refused = 0;
   /** Turns one bit over in the first piece towards the target that is longer than this; once. */
   damageAbove = Infinity;
   readonly #listener: Deno.TcpListener;
@@ -62,6 +64,7 @@ export class LinkProxy {
         ? await Deno.connect({ hostname: "127.0.0.1", port: this.#target }).catch(() => null)
         : null;
       if (far === null) {
+        this.refused++;
         closeQuietly(near);
         continue;
       }

@@ -33,6 +33,17 @@ function joint(cluster: Cluster, node: Node): Promise<void> {
   });
 }
 
+/** Until the node has heard its peer go on for so many milliseconds more, by its own count. */
+async function heartbeatsFor(cluster: Cluster, node: Node, milliseconds: number): Promise<void> {
+  const heard = async () => {
+    const { counts, stepMs } = (await node.status())!.nodes.find(({ silence }) => silence)!
+      .silence!;
+    return counts.reduce((sum, count, steps) => sum + count * steps * stepMs, 0);
+  };
+  const end = await heard() + milliseconds;
+  await cluster.until("the heartbeats go on", async () => await heard() >= end);
+}
+
 e2eTest(
   "fencing: a silent node is killed first, and only then replaced; nothing is lost",
   [],
@@ -82,11 +93,9 @@ e2eTest(
       await loser.kill();
       const asked = cluster.fences.length;
       loser.start();
-      await cluster.until("it is up", async () =>
-        (await loser.status()) !== null);
-      await new Promise((resolve) =>
-        setTimeout(resolve, 8000)
-      );
+      // That no time ends this wait is shown in simulated time, by `fencing_test.ts`.
+      await cluster.until("it says so", async () =>
+        /WAITS FOR ITS PEER/.test((await loser.bascule("status")).stdout));
       assert.equal(cluster.fences.length, asked);
       assert.equal((await loser.status())?.quorum.have, false);
       assert.equal((await winner.group())?.state, "running");
@@ -101,7 +110,8 @@ e2eTest(
       assert.equal(await winner.stop(), 0);
       await cluster.waitForOwner(loser);
       assert.equal(cluster.fences.length, asked);
-      await at(loser, (nbd) => ledger.verify(nbd));
+      await at(loser, (nbd) =>
+        ledger.verify(nbd));
     }),
 );
 
@@ -248,7 +258,7 @@ e2eTest(
             seen.links.map(({ up }) => up).join() === "false,false,true";
         });
         // A peer that is silent for so long has been replaced twice.
-        await new Promise((resolve) => setTimeout(resolve, 3 * DEADTIME));
+        await heartbeatsFor(cluster, beta, 3 * DEADTIME);
         assert.equal((await alpha.group())?.state, "running");
         assert.equal((await beta.group())?.owner, "alpha");
         assert.equal(await cluster.epoch(beta), epoch);
