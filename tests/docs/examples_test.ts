@@ -1,0 +1,92 @@
+/** What the manual lets its readers type or paste is taken by the program. */
+import assert from "node:assert/strict";
+import { object, or } from "@optique/core/constructs";
+import { formatMessage } from "@optique/core/message";
+import { parseSync } from "@optique/core/parser";
+import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
+import { commands } from "../../src/cli/commands.ts";
+import { globalOptions } from "../../src/cli/options.ts";
+import { parseConfig } from "../../src/config/parse.ts";
+import { textOf } from "../../tools/source_tree.ts";
+import { blocksOf, PAGES } from "./pages.ts";
+
+const blocksIn = (wanted: string) =>
+  PAGES.flatMap(blocksOf).filter(({ language }) => language === wanted);
+
+const PROGRAM = object({ globals: globalOptions, command: or(...commands) });
+
+function mistakeIn(line: string): string | undefined {
+  const words = line.replace(/ --help/, "").trim().split(/\s+/);
+  // The runner around the parser has these.
+  if (/^(completions|help|--help|--version)$/.test(words[0]!)) return undefined;
+  const read = parseSync(PROGRAM, words);
+  return read.success ? undefined : formatMessage(read.error);
+}
+
+Deno.test("the program takes every command line in the manual's blocks", () => {
+  assert.match(mistakeIn("status --nonsense") ?? "", /nonsense/);
+  const call =
+    /(?:^|\| |^ssh \S+ )(?:bascule |npx -y deno@2 task (?:run |(?=simulate|demo)))([^#>|&\n]+)/gm;
+  const lines = blocksIn("sh").flatMap(({ page, text }) =>
+    [...text.matchAll(call)].map(([, line]) => ({ page, line, mistake: mistakeIn(line!) }))
+  );
+  assert.ok(lines.length >= 50, `${lines.length} lines`);
+  assert.deepEqual(lines.filter(({ mistake }) => mistake), []);
+});
+
+Deno.test("the program takes every command line in the manual's prose", () => {
+  // "bascule link 1 …" are the labels of the replication link's keys.
+  const lines = PAGES.flatMap((page) =>
+    [
+      ...textOf(page).replace(/^```[\s\S]*?^```$/gm, "").matchAll(
+        /`bascule\s(?!link \d)([^`#>|&]+)/g,
+      ),
+    ]
+      .map(([, line]) => ({ page, line: line!.replace(/[[\]]/g, "") }))
+  );
+  assert.ok(lines.length >= 150, `${lines.length} lines`);
+  // Prose may name a command without its last argument.
+  assert.deepEqual(lines.filter(({ line }) => mistakeIn(line) && mistakeIn(`${line} web`)), []);
+});
+
+Deno.test("a shell can read the manual's blocks, and the tasks that it names exist", async () => {
+  for (const { page, text } of blocksIn("sh")) {
+    const { stderr } = await new Deno.Command("sh", { args: ["-n", "-c", text] }).output();
+    assert.equal(new TextDecoder().decode(stderr), "", page);
+  }
+  const { tasks } = JSON.parse(textOf("deno.json"));
+  for (const page of PAGES) {
+    for (const [, task] of textOf(page).matchAll(/deno(?:@2)?\stask\s([\w:]+)/g)) {
+      assert.ok(task! in tasks, `${page}: ${task}`);
+    }
+  }
+});
+
+const isTable = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && !Array.isArray(value);
+
+function merged(base: unknown, part: unknown): unknown {
+  if (!isTable(base) || !isTable(part)) return part ?? base;
+  const keys = Object.keys({ ...base, ...part });
+  return Object.fromEntries(keys.map((key) => [key, merged(base[key], part[key])]));
+}
+
+const pairsOf = (table: object): string[] =>
+  Object.entries(table).map(([key, value]) => `"${key}" = ${tomlOf(value)}`);
+
+function tomlOf(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(tomlOf)}]`;
+  return isTable(value) ? `{ ${pairsOf(value)} }` : JSON.stringify(value);
+}
+
+Deno.test("every piece of configuration in the manual is good in the manual's example", () => {
+  const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
+  const example = read(blocksOf("docs/configuration.md")[0]!.text);
+  // What the importer writes is compared with the importer, in `manual_test.ts`.
+  const pieces = blocksIn("toml").filter(({ page }) => page !== "docs/migrate.md");
+  assert.ok(pieces.length >= 5);
+  for (const { page, text } of pieces) {
+    const { problems } = parseConfig(pairsOf(merged(example, read(text))!).join("\n"), page);
+    assert.deepEqual(problems.filter(({ severity }) => severity === "error"), [], page);
+  }
+});
