@@ -26,6 +26,15 @@ Deno.test("a new cluster makes its records and starts the group where it is pref
   );
 });
 
+Deno.test("a new group begins on the preferred node though its disk is busy", () => {
+  // Breaks when the second candidate takes while the first one writes its superblock.
+  const world = new World({ config: makeConfig() });
+  world.node("a").disk.latency = [DEADTIME / 4, DEADTIME / 4];
+  world.startAll();
+  world.until("the group is taken", () => world.newest("group:web") > 0, 10 * DEADTIME);
+  assert.ok(!world.node("b").notes.some(({ rule }) => rule === "first-take"));
+});
+
 Deno.test("everything the core sends passes the wire's checks", () => {
   // Breaks when the core and the codec disagree about a message: frames would be dropped as forged.
   const kinds = new Set<string>();

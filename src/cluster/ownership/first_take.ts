@@ -67,7 +67,8 @@ export function firstTake(input: OwnershipInput): Decision {
   if (input.booting) {
     return wait("booting", "Some nodes have not been heard since the start");
   }
-  if (rank > 0 && input.waitedFor < rank * input.delayPerRank) {
+  // No client waits yet, and a group that begins on the wrong node stays there: a busy disk is waited for.
+  if (rank > 0 && input.waitedFor < rank * input.delayPerRank + input.settleTime) {
     const waits = wait("after-you", `${first} may take the group first`);
     return { ...waits, to: first, waitsFor: first };
   }
