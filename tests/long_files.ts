@@ -28,7 +28,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/volume/volume.ts": 432,
   "src/wire/link_auth.ts": 420,
   "tests/cli/cli_test.ts": 430,
-  "tests/cluster/promotion_test.ts": 410,
   "tests/cluster/push_test.ts": 500,
   "tests/cluster/takeover_test.ts": 430,
   "tests/cluster/voter_test.ts": 500,
