@@ -44,7 +44,8 @@ export class FileByFile {
 }
 
 function start(paths: readonly string[], output: "piped" | "inherit"): Deno.ChildProcess {
-  const test = [Deno.execPath(), "test", "-A", "--quiet", ...paths];
+  // Types are for `deno task tidy`. Here Deno would check a Worker's modules while a test waits for it.
+  const test = [Deno.execPath(), "test", "-A", "--quiet", "--no-check", ...paths];
   // What tests write to standard error belongs to them, too.
   const both = ["sh", "-c", 'exec "$@" 2>&1', "sh"];
   const [program = "", ...args] = output === "piped" ? [...both, ...test] : test;

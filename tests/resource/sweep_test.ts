@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { LsbResource, ProcessResource } from "../../src/config/types.ts";
+import { runCommand } from "../../src/resource/child.ts";
 import { LsbKind } from "../../src/resource/lsb.ts";
 import { ProcessKind } from "../../src/resource/process.ts";
 import { stopStrays, sweepLeftovers } from "../../src/resource/sweep.ts";
@@ -54,11 +55,9 @@ esac
 `;
     await Deno.writeTextFile(script, text, { mode: 0o755 });
     const config: LsbResource = { kind: "lsb", id: "lsb:web", ...TIMES, script };
-    const start = (instance: string) => {
-      const kind = new LsbKind(config, testContext({ instance }));
-      return kind.start(never()).catch(() => {});
-    };
-    const mine = start(dir);
+    // Not by an LsbKind, which would go on to look for processes, as a dead agent does not.
+    const environment = { BASCULE_RESOURCE: config.id, BASCULE_INSTANCE: dir };
+    const mine = runCommand({ command: [script, "start"], environment, onLine() {} }, never());
     const orphan = ends(await numberIn(`${dir}/starting`));
     const kind = new LsbKind(config, testContext({ instance: dir }));
     assert.deepEqual((await stopStrays([{ config, kind }], `${dir}/another`)).removed, []);
