@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClusterState } from "../cluster/cluster.ts";
-import type { GroupRecord, NodeState } from "../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import type { GroupStatus, LatencyStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
@@ -139,7 +139,11 @@ function volumeStatus(
     ...(problem !== undefined && { failure: problem }),
   };
   if (report === null) {
-    const states = seen.nodes.map((node): [string, NodeState] => [node.name, node.state]);
+    const diskOf = (node: string) => {
+      const { state, replicas } = seen.nodes.find(({ name }) => name === node) ?? {};
+      // What a dead node said last was UpToDate, whatever it has missed since.
+      return state === "offline" ? "Unknown" : replicas?.[volume.name]?.disk ?? "Diskless";
+    };
     return {
       ...common,
       role: "Unknown",
@@ -147,8 +151,7 @@ function volumeStatus(
       connection: "StandAlone",
       peers: volume.replicas.map(({ node }) => ({
         node,
-        disk: seen.nodes.find(({ name }) => name === node)?.replicas[volume.name]?.disk ??
-          (new Map(states).get(node) === "offline" ? "Unknown" : "Diskless"),
+        disk: diskOf(node),
         outOfSyncBytes: 0,
       })),
     };
