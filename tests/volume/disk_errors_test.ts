@@ -25,6 +25,7 @@ function failing(
 
 Deno.test("any error of a disk has words, and says where to look", () => {
   assert.match(diskErrorText(22), /^it refuses such requests: .* \(errno 22\)$/);
+  assert.match(diskErrorText(1), /read-only/);
   assert.match(diskErrorText(999), /^an error that is rare for a disk: .* \(errno 999\)$/);
 });
 

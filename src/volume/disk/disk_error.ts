@@ -1,6 +1,7 @@
 /** What the errors of a disk mean to who has to mend it; numbers as in errno(3). */
 
 const MEANINGS: Readonly<Record<number, string>> = {
+  1: "it may not be written to: the device is read-only, or the file immutable",
   5: "I/O error: look at the kernel's log, the disk may be dying",
   6: "the device is gone",
   12: "the kernel has no memory left for it",
