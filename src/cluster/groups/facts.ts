@@ -232,6 +232,11 @@ function nodeFacts(
     betterFor: heldFor(group.betterSince, node, state.now),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
+    ...(isJoining(state, peer) && { joining: true }),
     replicas: peer.heartbeat?.replicas ?? {},
   };
+}
+
+function isJoining(state: ClusterState, peer: Peer): boolean {
+  return knownCluster(state)?.voters.every(({ node }) => node !== peer.node) ?? false;
 }

@@ -58,7 +58,7 @@ export function objection(input: OwnershipInput, facts: NodeFacts): string | nul
     const unfit = replicaFitness(input, input.record, volume, facts);
     if (unfit !== null) return unfit;
   }
-  return null;
+  return facts.joining ? "has not joined the voters yet" : null;
 }
 
 /** Why the node itself may not run the group, whatever its replicas hold; null: it may. */
