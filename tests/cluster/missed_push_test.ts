@@ -35,6 +35,7 @@ function settled(): World {
 
 function push(world: World, config: Config, to: readonly string[], live = true): void {
   world.copy(config, to, live);
+  world.node("a").commands.delete(1);
   world.event("a", { type: "command", id: 1, command: { type: "push", hash: config.hash } });
   world.until("it is pushed", () => world.node("a").commands.get(1) === null, 10 * DEADTIME);
 }
@@ -115,4 +116,52 @@ Deno.test("a renamed server's replica is no copy of the one under its former nam
   world.run(DEADTIME / 2);
   const { against } = world.view("a").groups[0]!.candidates[1]!;
   assert.equal(against, "has no up-to-date replica of data");
+});
+
+Deno.test("no group is given up for a new server that is no voter yet", () => {
+  // Breaks when the owner stops for a node that can read no record, and starts again.
+  const world = settled();
+  world.crash("b");
+  world.run(12 * DEADTIME);
+  const next = makeConfig({ hash: "d", nodes: ["a", "d", "w"], groups: ["mail"] });
+  push(world, next, ["a", "w"]);
+  world.addNode("d", next);
+  world.start("d");
+  world.run(DEADTIME / 2);
+  world.event("a", { type: "command", id: 2, command: { type: "move", group: "mail", to: "d" } });
+  world.watch = () => {
+    if (world.view("a").config.waitsFor !== null) assert.equal(world.owner("mail"), "a");
+  };
+  world.run(6 * DEADTIME);
+  world.event("a", { type: "command", id: 3, command: { type: "move", group: "mail", to: "d" } });
+  world.until("d serves", () => world.owner("mail") === "d", 5 * DEADTIME);
+});
+
+function missedByB(config: Config): World {
+  const world = settled();
+  world.cut("b", ["a", "w"]);
+  world.run(3 * DEADTIME);
+  push(world, config, ["a", "w"], false);
+  world.heal();
+  world.run(6 * DEADTIME);
+  return world;
+}
+
+Deno.test("a missed push bars nothing when all have put the former file back", () => {
+  // Breaks when a group stays down for a file that no node has.
+  const world = missedByB(NEW);
+  world.copy(OLD, ["w"]);
+  world.run(DEADTIME);
+  assert.deepEqual(world.view("a").groups[0]!.oldFile, ["b"]);
+  world.copy(OLD, ["a"]);
+  world.run(DEADTIME);
+  takesOver(world);
+});
+
+Deno.test("who missed a harmless push is in time for the next one", () => {
+  // Breaks when a node that had the file at the push is told to get it.
+  const world = missedByB({ ...OLD, hash: "timeouts" });
+  push(world, NEW, ["a", "b", "w"], false);
+  world.run(DEADTIME);
+  takesOver(world);
 });

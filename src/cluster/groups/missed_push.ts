@@ -25,12 +25,20 @@ export function driveMissedPush(state: ClusterState): void {
   if (record === null) return;
   const { lastPush } = state;
   const hash = record.config ?? "";
+  const wasHarmless = lastPush.changed?.groups.length === 0 && lastPush.changed.hash !== hash;
   // A file that comes afterwards counts once it runs.
-  const isInTime = !lastPush.missed && state.file?.config.hash === hash;
+  const isInTime = (!lastPush.missed || wasHarmless) && state.file?.config.hash === hash;
   if (lastPush.seen === null || state.pushed.hash === hash || isInTime) lastPush.seen = hash;
   lastPush.missed = lastPush.seen !== hash;
-  if (!lastPush.missed) lastPush.changed = null;
+  if (!lastPush.missed || isTakenBack(state)) lastPush.changed = null;
   else if (lastPush.changed?.hash !== hash) compare(state, hash);
+}
+
+/** Whether all others, when last heard, ran what runs here and had the pushed file no more. */
+function isTakenBack({ membership, pushed }: ClusterState): boolean {
+  return [...membership.peers.values()].every(({ heartbeat }) =>
+    heartbeat?.configHash === pushed.hash && heartbeat.fileHash === undefined
+  );
 }
 
 function compare(state: ClusterState, hash: string): void {
