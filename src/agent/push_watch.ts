@@ -7,11 +7,11 @@ import { LazyFile } from "./lazy_file.ts";
 /** Two lines: the hash of the configuration that runs, and that of the last push which was not missed. */
 const FILE = "seen-push";
 
-/** The last push that a run with this configuration saw; null: it has not run here, or nothing tells. */
+/** The last push seen with this configuration, running or waiting; null: it is new here, or nothing tells. */
 export function readSeenPush({ paths, hash }: Config): string | null {
   try {
     const [ran, seen = null] = Deno.readTextFileSync(`${paths.state}/${FILE}`).split("\n");
-    return ran === hash ? seen : null;
+    return ran === hash || seen === hash ? seen : null;
   } catch {
     // Without it the node takes its groups.
     return null;
