@@ -22,6 +22,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import { volumeName } from "./names.ts";
 import { type GlobalOptions, localNode, openConfig } from "./options.ts";
 import { formatTable, printError, printLine } from "./output.ts";
+import { splitLines } from "./split_lines.ts";
 import { formatMicroseconds, roleOf } from "./status_table.ts";
 
 /** The command `volume create`. */
@@ -121,7 +122,7 @@ export async function runVolumeStatus(
     const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
     const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
     if (known.length > 0) {
-      printVolumes(known, options.json === true);
+      printVolumes(known, status.node, options.json === true);
       return EXIT.done;
     }
   }
@@ -132,8 +133,8 @@ export async function runVolumeStatus(
   const names = new Set(wanted.map((volume) => volume.name));
   try {
     const answer = await request(config.paths.runtime, "GET", "/v1/status");
-    const { volumes } = answer as StatusDocument;
-    printVolumes(volumes.filter((volume) => names.has(volume.name)), options.json === true);
+    const { volumes, node } = answer as StatusDocument;
+    printVolumes(volumes.filter((volume) => names.has(volume.name)), node, options.json === true);
     return EXIT.done;
   } catch (error) {
     if (!(error instanceof AgentUnreachable)) throw error;
@@ -185,8 +186,13 @@ function creationLines(volume: VolumeConfig, node: string, created: CreatedRepli
   ];
 }
 
-function printVolumes(volumes: readonly VolumeStatus[], json: boolean): void {
+function printVolumes(volumes: readonly VolumeStatus[], node: string, json: boolean): void {
   if (json) return printLine(JSON.stringify(volumes, null, 2));
+  for (const line of volumeLines(volumes, node)) printLine(line);
+}
+
+/** What `volume status` shows of the volumes, as the agent of `node` knows them. */
+export function volumeLines(volumes: readonly VolumeStatus[], node: string): string[] {
   const rows = volumes.map((volume) => [
     volume.name,
     roleOf(volume),
@@ -198,12 +204,13 @@ function printVolumes(volumes: readonly VolumeStatus[], json: boolean): void {
     volume.upToDate.join(", "),
   ]);
   const header = ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEERS", "UP TO DATE"];
-  for (const line of formatTable(header, rows)) printLine(line);
-  for (const line of volumes.flatMap(progressLines)) printLine(line);
-  for (const line of volumes.flatMap(sizeLines)) printLine(line);
-  for (const volume of volumes) {
-    for (const line of ioLines(volume)) printLine(line);
-  }
+  return [
+    ...formatTable(header, rows),
+    // The first line of a split says what its warning has said.
+    ...volumes.flatMap((each) => [...progressLines(each), ...splitLines(each, node).slice(1)]),
+    ...volumes.flatMap(sizeLines),
+    ...volumes.flatMap(ioLines),
+  ];
 }
 
 /**

@@ -8,10 +8,8 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { count } from "../status/amounts.ts";
-import type { StatusDocument, VolumeStatus } from "../status/types.ts";
+import type { StatusDocument } from "../status/types.ts";
 import type { VolumeOperation } from "../volume/types.ts";
-import type { SplitView } from "../wire/link_frames.ts";
 import { askAgent, runtimeDirectory } from "./ask_agent.ts";
 import { confirm } from "./by_hand.ts";
 import { defineCommand } from "./command.ts";
@@ -19,6 +17,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import { volumeName } from "./names.ts";
 import { type GlobalOptions, localNode, openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
+import { splitLines } from "./split_lines.ts";
 import { findVolume } from "./volume.ts";
 
 const volume = argument(volumeName, {
@@ -112,27 +111,6 @@ export async function runVerify(
   await tell(options, options.repair === true ? "verify-repair" : "verify");
   printLine(`volume ${name}: the verify runs; bascule volume status ${name} shows how far it is`);
   return EXIT.done;
-}
-
-/** What is known of two replicas that both have data of their own. */
-export function splitLines(found: VolumeStatus | undefined, node: string): string[] {
-  const split = found?.split;
-  if (found === undefined || split === undefined) return [];
-  const blocks = split.blocks === null
-    ? "how many blocks differ is not known, all of them may"
-    : `at most ${count(split.blocks, "block")} of 4 KiB differ`;
-  const peer = found.peers[0]?.node ?? "the other node";
-  return [
-    `volume ${found.name}: both replicas have data of their own (${split.reason}); ${blocks}`,
-    `  ${node}: ${viewText(split.own)}`,
-    `  ${peer}: ${viewText(split.peer)}`,
-  ];
-}
-
-function viewText({ dirtyBlocks, lastWrite, primarySince }: SplitView): string {
-  const at = (time: number) => time === 0 ? "not known" : new Date(time).toISOString();
-  return `${count(dirtyBlocks, "block")} written since, the last about ${at(lastWrite)}; ` +
-    `Primary since ${at(primarySince)}`;
 }
 
 async function tell(

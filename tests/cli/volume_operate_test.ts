@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { progressLines } from "../../src/status/progress.ts";
-import { sizeLines } from "../../src/cli/volume.ts";
-import { splitLines } from "../../src/cli/volume_operate.ts";
+import { sizeLines, volumeLines } from "../../src/cli/volume.ts";
+import { splitLines } from "../../src/cli/split_lines.ts";
 import { checkCommand } from "../../src/status/api.ts";
 import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
@@ -32,6 +32,12 @@ Deno.test("before a discard both sides are summed up: how much differs, who wrot
   ]);
   const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "serveur-a");
   assert.match(unknown[0]!, /how many blocks differ is not known, all of them may$/);
+});
+
+Deno.test("volume status says what each side of a split wrote", () => {
+  // Breaks when only the command that gives data up tells which to keep.
+  const shown = volumeLines([{ ...VOLUME, split: SPLIT }], "serveur-a").join("\n");
+  assert.match(shown, /discard data\n {2}serveur-a: 3 blocks written.*\n {2}serveur-b: 5 blocks/);
 });
 
 Deno.test("the status shows a verify, its last result, a split and a disconnection", () => {
