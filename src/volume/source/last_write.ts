@@ -4,10 +4,7 @@
  */
 import type { VolumeContext } from "../context.ts";
 
-/**
- * At most so often, in milliseconds, the time and another mark go to the superblock; and no more often
- * than a session can stand without the replica's hearing of it.
- */
+/** At most so often, in milliseconds, the time and another mark go to the superblock. */
 const EVERY = 30_000;
 
 /** What the marks need of the connection to the replica. */
@@ -25,6 +22,8 @@ export class LastWrite {
   /** The newest write that the superblock knows of. */
   #savedWrite = 0;
   #savedAt = -Infinity;
+  /** Since when the present mark has been on its way to a replica that is in sync, at the latest. */
+  #toldAt = 0;
 
   constructor(context: VolumeContext, replica: Replica) {
     this.#context = context;
@@ -33,17 +32,23 @@ export class LastWrite {
 
   /**
    * The replica hears of a mark once it stands here, and of no other before: after a crash a Primary
-   * whose disk had hung would pass for an old copy of its replica's.
+   * whose disk had hung would pass for an old copy of its replica's. And the next mark waits until the
+   * session has outlived the telling, so that the replica is never behind by two.
    */
   tick(): void {
     const { now, wroteAt, superblock, lastWrite, failure, init } = this.#context;
-    const every = Math.max(EVERY, 2 * init.timeout);
-    if (wroteAt <= this.#savedWrite || now - this.#savedAt < every || failure !== null) return;
+    const { holdsAll } = this.#replica;
+    if (!holdsAll) this.#toldAt = now;
+    else if (now - this.#toldAt < 2 * init.timeout) return;
+    if (wroteAt <= this.#savedWrite || now - this.#savedAt < EVERY || failure !== null) return;
     const { mark = 0 } = superblock.value;
     if (mark !== (superblock.durable.mark ?? 0)) return;
     this.#savedWrite = wroteAt;
     this.#savedAt = now;
-    if (!this.#replica.holdsAll) return superblock.update({ lastWrite });
-    superblock.update({ lastWrite, mark: mark + 1 }, () => this.#replica.recordChanged());
+    if (!holdsAll) return superblock.update({ lastWrite });
+    superblock.update({ lastWrite, mark: mark + 1 }, () => {
+      this.#toldAt = this.#context.now;
+      this.#replica.recordChanged();
+    });
   }
 }
