@@ -129,7 +129,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       file: JOINING,
       before: "    this.#shrinkAsked = version;\n",
       after: `    this.#shrinkAsked = version;
-    context.others = context.others.filter((one) => one !== missing);
+    this.#context.others = this.#context.others.filter((one) => one !== replicaId);
 `,
     }],
   },

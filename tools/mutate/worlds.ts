@@ -103,13 +103,15 @@ export const JOINS_THEN_POWER: DirectedWorld = {
     hotBlocks: 1000,
     clients: 12,
     depth: 4,
-    think: 100,
-    writes: 0.99,
+    // Few FLUSHes after the JOIN, and what is lost is read before it is written anew.
+    think: 1000,
+    writes: 0.8,
   },
   faults: [
     { at: 40_000, fault: "kill", node: "n2", down: 4000 },
-    { at: 45_000, fault: "power", node: "n1", down: 6000 },
-    { at: 45_000, fault: "power", node: "n2", down: 300 },
+    // Before the Primary's next tick, at which the replica is flushed anyway.
+    { at: 44_690, fault: "power", node: "n1", down: 6300 },
+    { at: 44_690, fault: "power", node: "n2", down: 600 },
     {
       at: 50_500,
       fault: "command",
