@@ -1,7 +1,7 @@
 /** Mutations of the lease: who grants what, when a group may be taken, until when it may be served. */
 
 import type { Mutation } from "./mutation.ts";
-import { growInDoubt } from "./worlds.ts";
+import { GRANTED_AFTER_THE_PROMISE, growInDoubt } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const LEASE = "src/cluster/groups/lease.ts";
@@ -27,8 +27,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
   {
     number: 47,
     name: "refusal-at-prepare-only",
-    seeds: 300,
-    focus: ["isolate", "pairCut", "slowDisk", "heal"],
+    seeds: 20,
+    world: GRANTED_AFTER_THE_PROMISE,
     patches: [{
       file: ACCEPTOR,
       before: `      const why = refusesTakes(state, register, takes, value.owner?.node ?? "");

@@ -230,6 +230,17 @@ export const PROMISES_THEN_RESTARTS: DirectedWorld = {
   ],
 };
 
+/** The witness hears the owner again for a moment, between the taker's PREPARE and its ACCEPT. */
+export const GRANTED_AFTER_THE_PROMISE: DirectedWorld = {
+  options: { duration: 60_000, writes: 0 },
+  faults: [
+    steady("n2>w1/0"),
+    { at: 40_000, fault: "cut", routes: ["n1-n2/0"], for: 15_000 },
+    { at: 40_000, fault: "cut", routes: ["n1>w1/0"], for: 5300 },
+    { at: 45_900, fault: "cut", routes: ["n1-w1/0"], for: 8000 },
+  ],
+};
+
 /**
  * An owner's change is chosen by its own vote and the witness's, and it goes before anybody is told so. Who
  * takes the group next knows only the version before, and finds the change in the witness's promise.
