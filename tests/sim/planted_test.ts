@@ -106,7 +106,7 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
     for (const machine of world.machines) machine.runs = () => false;
   });
   assert.match(idle!, /^P4: .* nobody runs web/);
-  const slow = outcomeOf((world) => {
+  const hang = (world: World) => {
     // The other hangs from the moment at which the last owner is killed.
     for (const machine of world.machines) {
       const { kill } = machine;
@@ -117,8 +117,11 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
         kill.call(machine, power);
       };
     }
-  });
-  assert.match(slow!, /^P4: (nobody runs web \d+ ms after its owner died|.* does not serve web)/);
+  };
+  // Each seed draws its own ending.
+  const slow = Array.from({ length: 30 }, (_, seed) => outcomeOf(hang, { seed })).join("\n");
+  assert.match(slow, /^P4: nobody else runs web \d+ ms after its owner failed: it died$/m);
+  assert.match(slow, /^P4: .* does not serve web/m);
 });
 
 Deno.test("P5: metadata that a reload cannot use, or that forgot what was relied upon", () => {
