@@ -97,7 +97,17 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   {
     number: 109,
     name: "lagging-leader",
-    seeds: 300,
+    seeds: 20,
+    // The first node in the file misses three changes of the voters.
+    world: {
+      options: { witnesses: 3, duration: 160_000 },
+      faults: [
+        { at: 30_000, fault: "kill", node: "n1", down: 120_000 },
+        { at: 50_000, fault: "voterLoss", node: "w1", rot: null, down: 1000 },
+        { at: 80_000, fault: "voterLoss", node: "w2", rot: null, down: 1000 },
+        { at: 110_000, fault: "voterLoss", node: "w3", rot: null, down: 1000 },
+      ],
+    },
     patches: [{
       file: "src/cluster/voters/voters.ts",
       before: "    if (known < record.version) continue;\n",
