@@ -30,7 +30,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/cli/cli_test.ts": 430,
   "tests/cluster/push_test.ts": 500,
   "tests/cluster/takeover_test.ts": 430,
-  "tests/cluster/voter_test.ts": 500,
   "tests/dataplane/disk_failure_test.ts": 410,
   "tests/os/engine_socket_test.ts": 460,
   "tests/resource/ip_scenarios.ts": 480,

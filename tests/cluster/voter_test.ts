@@ -1,203 +1,25 @@
 import assert from "node:assert/strict";
-import { createCluster, step } from "../../src/cluster/cluster.ts";
 import type {
-  Ballot,
   ClusterEffect,
-  Frame,
-  GroupRecord,
-  Heartbeat,
   Message,
   Takes,
   VoterLogRecord,
 } from "../../src/cluster/protocol/messages.ts";
 import { acceptedCluster } from "../../src/cluster/register/own_voter.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
+import {
+  accept,
+  ballot,
+  Bench,
+  clusterLog,
+  fromA,
+  heartbeat,
+  owned,
+  prepare,
+  record,
+  register,
+} from "./voter_bench.ts";
 import { World } from "./world.ts";
-
-/** One voter `w`, driven by hand: what it answers to `a` and `b`, whose frames are made up here. */
-class Bench {
-  now = 10_000;
-  readonly log: VoterLogRecord[] = [];
-  state;
-  #seq = new Map<string, number>();
-  readonly #incarnations = new Map([["a", 1], ["b", 1]]);
-  heardSeq = 0;
-  /** Whether the peers say the ids that the record lists, so that this node may ask them too. */
-  peersVote = false;
-
-  constructor(log: readonly VoterLogRecord[] = clusterLog()) {
-    this.log.push(...log);
-    this.state = this.#create();
-    this.hello();
-  }
-
-  #create() {
-    return createCluster({
-      config: makeConfig(),
-      node: "w",
-      incarnation: 1,
-      voterId: "voter-w",
-      now: this.now,
-      seed: 1,
-      log: this.log,
-    });
-  }
-
-  restart(): void {
-    this.state = this.#create();
-    this.heardSeq = 0;
-    this.hello();
-  }
-
-  /** Both peers show that they are no recordings. */
-  hello(): void {
-    this.tick();
-    for (const node of ["a", "b"]) this.send(node, heartbeat({ hears: this.heardSeq }));
-  }
-
-  run(event: Parameters<typeof step>[2]): ClusterEffect[] {
-    const effects = step(this.state, this.now, event);
-    for (const effect of effects) {
-      if (effect.type === "persist") this.log.push(effect.record);
-      if (effect.type === "send") this.heardSeq = Math.max(this.heardSeq, effect.frame.seq);
-    }
-    return effects;
-  }
-
-  tick(): ClusterEffect[] {
-    return this.run({ type: "tick" });
-  }
-
-  /** Time passes while both peers stay alive. */
-  pass(milliseconds: number): void {
-    for (let left = milliseconds; left > 0; left -= 50) {
-      this.now += Math.min(50, left);
-      this.tick();
-      for (const node of ["a", "b"]) this.send(node, heartbeat({ hears: this.heardSeq }));
-    }
-  }
-
-  frame(node: string, body: Message): Frame {
-    const seq = (this.#seq.get(node) ?? 0) + 1;
-    this.#seq.set(node, seq);
-    return { node, incarnation: this.#incarnations.get(node)!, seq, protocol: 1, body };
-  }
-
-  /** A new run of that node, after the one before has fallen silent. */
-  reborn(node: string): void {
-    this.now += 2 * KEEPALIVE;
-    this.#incarnations.set(node, this.#incarnations.get(node)! + 1);
-    this.#seq.delete(node);
-    this.send(node, heartbeat({ hears: this.heardSeq }));
-  }
-
-  send(node: string, message: Message): ClusterEffect[] {
-    const body = message.type === "HEARTBEAT" && this.peersVote
-      ? { ...message, voterId: `voter-${node}` }
-      : message;
-    return this.run({ type: "frame", link: 0, frame: this.frame(node, body) });
-  }
-
-  /** The answer of the voter to one message, as words. */
-  ask(node: string, body: Message): string {
-    const answers = this.send(node, body).flatMap((effect) =>
-      effect.type === "send" && effect.to === node && effect.frame.body.type !== "HEARTBEAT" &&
-        "ballot" in effect.frame.body && body.type !== "HEARTBEAT" && "ballot" in body &&
-        effect.frame.body.ballot.n === body.ballot.n &&
-        effect.frame.body.ballot.node === body.ballot.node
-        ? [effect.frame.body]
-        : []
-    );
-    assert.equal(answers.length, 1);
-    const [answer] = answers;
-    return answer!.type === "REFUSED" ? `REFUSED ${answer!.why}` : answer!.type;
-  }
-
-  /** What the next heartbeats say is granted for `web`, by sequence number; null: nothing. */
-  granted(): number | null {
-    this.now += KEEPALIVE;
-    for (const effect of this.tick()) {
-      if (effect.type === "send" && effect.frame.body.type === "HEARTBEAT") {
-        return effect.frame.body.grants["web"]?.seq ?? null;
-      }
-    }
-    throw new Error("no heartbeat");
-  }
-}
-
-function ballot(n: number, node: string): Ballot {
-  return { n, node, incarnation: 1 };
-}
-
-function clusterLog(votersVersion = 1): VoterLogRecord[] {
-  const voters = ["a", "b", "w"].map((node) => ({ node, voterId: `voter-${node}` }));
-  const value = {
-    version: votersVersion,
-    voters,
-    votersVersion,
-    lineage: "l",
-    standby: [],
-    maintenance: false,
-  };
-  return [
-    { kind: "identity", voterId: "voter-w" },
-    { kind: "accept", register: "cluster", ballot: ballot(1, "a"), proposal: { value } },
-  ];
-}
-
-function heartbeat(
-  { hears = 0, asks = {} }: { hears?: number; asks?: Record<string, number> } = {},
-): Heartbeat {
-  return {
-    type: "HEARTBEAT",
-    heard: { w: { incarnation: 1, seq: hears } },
-    asks,
-    grants: {},
-    known: {},
-    configHash: "hash",
-    voterId: "voter-x",
-    phase: "running",
-    replicas: {},
-    failed: {},
-    deadtime: DEADTIME,
-    lacks: 0,
-    holds: 0,
-    speaks: { least: 1, newest: 1 },
-    reach: {},
-  };
-}
-
-function record(version: number, epoch: number, owner: string | null): GroupRecord {
-  const volumes = { data: { generation: "g", upToDate: ["replica-a-1", "replica-b-1"] } };
-  return { version, epoch, owner: owner ? { node: owner, incarnation: 1 } : null, volumes };
-}
-
-const register = "group:web" as const;
-const fromA: Takes = { node: "a", incarnation: 1, epoch: 1 };
-
-function prepare(n: number, node: string, takes?: Takes, votersVersion = 1): Message {
-  const body = { type: "PREPARE", register, votersVersion, ballot: ballot(n, node) } as const;
-  return takes ? { ...body, takes } : body;
-}
-
-function accept(
-  n: number,
-  node: string,
-  value: GroupRecord,
-  takes?: Takes,
-  votersVersion = 1,
-): Message {
-  const proposal = takes ? { value, takes } : { value };
-  return { type: "ACCEPT", register, votersVersion, ballot: ballot(n, node), proposal };
-}
-
-/** `a` owns epoch 1, past the voter's wait after its own start. */
-function owned(): Bench {
-  const bench = new Bench();
-  bench.pass(DEADTIME + 50);
-  assert.equal(bench.ask("a", accept(10, "a", record(1, 1, "a"))), "ACCEPTED");
-  return bench;
-}
 
 Deno.test("a voter keeps what it promised and accepted, before it answers", () => {
   const bench = new Bench();
@@ -365,6 +187,36 @@ Deno.test("a newer run of the owner's node is never refused", () => {
   bench.reborn("a");
   const again = { ...record(2, 2, "a"), owner: { node: "a", incarnation: 2 } };
   assert.equal(bench.ask("a", accept(30, "a", again, fromA)), "ACCEPTED");
+});
+
+Deno.test("the window of a run holds for its node, whatever take is accepted meanwhile", () => {
+  // Breaks when b takes from a new run's half-made take while the old run's services have their lease.
+  const again = { ...record(2, 2, "a"), owner: { node: "a", incarnation: 2 } };
+  const fromNext: Takes = { ...again.owner, epoch: 2 };
+  const own = { ...accept(20, "a", again, fromA), ballot: { n: 20, ...again.owner } };
+  const cases = [
+    ["a", own, DEADTIME],
+    ["b", accept(20, "b", again, fromA), DEADTIME - 2 * KEEPALIVE],
+    ["b", accept(20, "b", record(4, 2, "b")), DEADTIME - 2 * KEEPALIVE],
+  ] as const;
+  for (const [from, message, rest] of cases) {
+    const bench = owned();
+    bench.reborn("a");
+    assert.equal(bench.ask(from, message), "ACCEPTED");
+    bench.pass(rest - 1);
+    for (const takes of [fromA, fromNext]) {
+      assert.equal(bench.ask("b", prepare(30, "b", takes)), "REFUSED granted");
+      assert.equal(bench.ask("b", accept(30, "b", record(5, 3, "b"), takes)), "REFUSED granted");
+    }
+    bench.pass(1);
+    assert.equal(bench.ask("b", accept(30, "b", record(5, 3, "b"), fromNext)), "ACCEPTED");
+  }
+});
+
+Deno.test("an accepted release ends the window", () => {
+  const bench = owned();
+  assert.equal(bench.ask("a", accept(20, "a", { ...record(2, 1, "a"), owner: null })), "ACCEPTED");
+  assert.equal(bench.ask("b", prepare(21, "b", fromA)), "PROMISE");
 });
 
 Deno.test("a voter that accepted a newer epoch grants the old one no more", () => {

@@ -133,16 +133,12 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ACCEPTOR,
       before:
-        `  return granted && sameRun(granted.grant, takes) && now - granted.at < timing.deadtime
-    ? "granted"
-    : null;`,
+        `  return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;`,
       after:
         `  const own = acceptor.accepted.get(register)?.proposal.value as GroupRecord | undefined;
   const heard = own?.owner ? state.membership.peers.get(own.owner.node) : undefined;
   if (heard?.liveness === "alive" && heard.node !== taker) return "granted";
-  return granted && sameRun(granted.grant, takes) && now - granted.at < timing.deadtime
-    ? "granted"
-    : null;`,
+  return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;`,
     }],
   },
   {

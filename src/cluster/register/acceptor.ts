@@ -1,6 +1,6 @@
 /**
  * The voter: a CASPaxos acceptor (Rystsov 2018) for every register, which also refuses to take a
- * group from an owner whose heartbeat it granted less than deadtime ago.
+ * group from a node to any run of which it granted that less than deadtime ago.
  *
  * Whatever it answers is durable first: the `persist` effect stands before the answer. The refusal is
  * judged on what the message states (`takes`), not on this voter's older record, and at every ACCEPT,
@@ -85,6 +85,7 @@ export function createAcceptor(
     identityPending,
     restartedUntil,
     granted: new Map(),
+    windows: new Map(),
   };
 }
 
@@ -231,21 +232,36 @@ function afterAccept(
   value: GroupRecord,
 ): void {
   const group = register.slice("group:".length);
-  const { granted } = state.acceptor;
+  const { granted, windows } = state.acceptor;
   const { owner, epoch } = value;
   const grant = granted.get(group)?.grant;
   if (grant && !(owner && sameRun(grant, owner) && grant.epoch === epoch)) {
-    // The window itself must outlive the grant: who was granted may still hold its lease.
     if (owner === null || owner.node === grant.node) granted.delete(group);
   }
+  // A window outlives its grant: only a release says that nothing runs on that lease any more.
+  if (owner === null) windows.delete(group);
   if (owner && sameRun(ballot, owner)) {
     const same = grant && sameRun(grant, owner) && grant.epoch === epoch;
     granted.set(group, { grant: same ? grant : { ...owner, epoch, seq: 0 }, at: state.now });
+    openWindow(state, group, owner);
   }
 }
 
+/** Nobody else takes the group from this node for deadtime. A window is never shortened. */
+function openWindow(state: ClusterState, group: string, owner: NodeRun): void {
+  const { acceptor: { windows }, now, timing } = state;
+  if (!windows.has(group)) windows.set(group, new Map());
+  const end = Math.max(windowEnd(state, group, owner), now + timing.deadtime);
+  windows.get(group)!.set(owner.node, end);
+}
+
+/** The window is the node's, whichever run is named: what an earlier one started runs until its lease ends. */
+function windowEnd(state: ClusterState, group: string, { node }: NodeRun): number {
+  return state.acceptor.windows.get(group)?.get(node) ?? -Infinity;
+}
+
 /**
- * Why this voter may not let anybody take a group from that run now; null if it may. `taker` may be
+ * Why this voter may not let anybody take a group from that node now; null if it may. `taker` may be
  * the same node: a newer run of a node proves that the older one ended.
  */
 export function refusesTakes(
@@ -255,12 +271,9 @@ export function refusesTakes(
   taker: string,
 ): "granted" | "restarted" | null {
   if (taker === takes.node) return null;
-  const { acceptor, now, timing } = state;
+  const { acceptor, now } = state;
   if (now < acceptor.restartedUntil) return "restarted";
-  const granted = acceptor.granted.get(register.slice("group:".length));
-  return granted && sameRun(granted.grant, takes) && now - granted.at < timing.deadtime
-    ? "granted"
-    : null;
+  return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;
 }
 
 /** Milliseconds until this voter lets this node take the group, if nothing is granted meanwhile. */
@@ -270,10 +283,8 @@ export function refusalEnds(state: ClusterState, group: string, takes: Takes): n
 
 /** Milliseconds until this voter lets anybody but the last owner take the group. */
 function refusalLasts(state: ClusterState, group: string, takes: Takes): number {
-  const { acceptor, timing } = state;
-  const granted = acceptor.granted.get(group);
-  const window = granted && sameRun(granted.grant, takes) ? granted.at + timing.deadtime : 0;
-  return Math.max(0, Math.max(window, acceptor.restartedUntil) - state.now);
+  const end = Math.max(windowEnd(state, group, takes), state.acceptor.restartedUntil);
+  return Math.max(0, end - state.now);
 }
 
 function refuser(
@@ -336,6 +347,7 @@ export function grant(
   const before = acceptor.granted.get(group);
   if (!before || now - before.at >= state.timing.warntime) state.urgent = true;
   acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq }, at: now });
+  openWindow(state, group, owner);
   return true;
 }
 

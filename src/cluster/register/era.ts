@@ -59,6 +59,7 @@ export function forgetEra(state: ClusterState): void {
     if (name !== "cluster") acceptor.accepted.delete(name);
   }
   acceptor.granted.clear();
+  acceptor.windows.clear();
   for (const [name, register] of state.registers) {
     const fresh = createRegister(name);
     Object.assign(register, fresh, { maxN: register.maxN, leaveOut: new Set() });

@@ -11,6 +11,8 @@ export interface Acceptor {
   /** Until then it does not know whom it granted what, and takes nothing from anybody. */
   restartedUntil: number;
   readonly granted: Map<string, Granted>;
+  /** By group and node: until when no other node may take the group from that one. */
+  readonly windows: Map<string, Map<string, number>>;
 }
 
 /** The newest grant for a group and when it was given, by the own clock. */
