@@ -6,6 +6,7 @@
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import type { DataPlane } from "./data_plane.ts";
+import type { Disk } from "./disk.ts";
 import { Violation } from "./violation.ts";
 import type { World } from "./world.ts";
 
@@ -20,8 +21,16 @@ export class Bearers {
     { readonly epoch: number; readonly upToDate: readonly string[] }
   >();
 
+  /** Backups that have taken the place of a disk, until they join a set. */
+  readonly #restored = new Set<Disk>();
+
   constructor(world: World) {
     this.#world = world;
+  }
+
+  /** A backup has taken the place of a replica's disk. */
+  restored(disk: Disk): void {
+    this.#restored.add(disk);
   }
 
   /** A voter made something durable: what was chosen by that is looked at. */
@@ -81,6 +90,9 @@ export class Bearers {
       if (disk === undefined || !upToDate.includes(disk.replicaId)) continue;
       const { superblock } = newestSuperblock(disk.metadata);
       const isNew = !earlier.includes(disk.replicaId);
+      // No writer of a record can know what was put in the place of a member's disk; its readers have to.
+      if (!isNew && this.#restored.has(disk)) continue;
+      this.#restored.delete(disk);
       const why = superblock === undefined
         ? "cannot be read"
         : superblock.inconsistent

@@ -75,6 +75,7 @@ function restoreDisk(machine: Machine, volume: string, down: number): void {
   machine.world.say(machine.name, () => `--- the disk of ${volume} is put back to a backup`);
   machine.kill(false);
   machine.disks.set(volume, machine.backups.get(volume)!);
+  machine.world.bearers.restored(machine.backups.get(volume)!);
   machine.backups.delete(volume);
   machine.startAfter(down);
 }
