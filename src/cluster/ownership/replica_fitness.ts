@@ -27,8 +27,8 @@ export function replicaFitness(
   if (!members.upToDate.includes(replica.replicaId)) return `has no up-to-date replica of ${name}`;
   if (replica.generation !== members.generation) return `holds another generation of ${name}`;
   if (replica.epoch > record.epoch) {
-    return `has seen ${name} in epoch ${replica.epoch}, of which the voters know nothing: most of them were ` +
-      "restored from a backup";
+    return `has seen ${name} in epoch ${replica.epoch}, which is newer than the record known here; if ` +
+      "that lasts, most voters were restored from a backup";
   }
   if (replica.disk === "Inconsistent") return `holds a half-synchronized replica of ${name}`;
   if (replica.disk === "Diskless") return `lost its disk of ${name}`;
