@@ -13,7 +13,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/cluster/groups/lifecycle.ts": 440,
   "src/cluster/protocol/messages.ts": 480,
   "src/cluster/register/proposer.ts": 422,
-  "src/config/types.ts": 430,
   "src/import/pacemaker.ts": 420,
   "src/nbd/session.ts": 420,
   "src/os/engine_base.ts": 460,

@@ -123,6 +123,7 @@ export class Agent {
         promote: (volume, record) => this.#promote(volume, record),
         demote: (volume, forced) => this.#volumes.demote(volume, forced),
         health: (volume) => this.#volumes.health(volume),
+        device: (volume) => this.#volumes.device(volume),
         sweepDevices: () => this.#volumes.sweepDevices(),
         vacate: (address) => this.#volumes.vacate(address),
         selfFence: (group, left) => this.#selfFence(group, left),

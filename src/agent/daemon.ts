@@ -8,6 +8,7 @@ import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { ClusterKeys } from "../config/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { type ServiceManager, takeServiceManager } from "../os/notify.ts";
+import { beEndedLast, lockProgramText } from "../os/resident.ts";
 import { runInRealTime } from "../os/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
@@ -52,6 +53,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   };
   const alerts = new Alerts(config, node.name, note);
   const scheduling = urgentIf(config.cluster.realtime, node.name, note);
+  stayResidentIfDisk(config, node.name, note);
   let agent: Agent | null = null;
   let watchdog: ReturnType<typeof setInterval> | undefined;
   const stop = () => {
@@ -96,6 +98,23 @@ function tell({ notify }: ServiceManager, state: string): void {
         "WatchdogSec ends it unless that socket is served",
     );
   }
+}
+
+/** Memory that waits to be written to a volume's device is freed only while this agent runs. */
+function stayResidentIfDisk(config: Config, node: string, note: (entry: Note) => void): void {
+  const isDisk = config.volumes.some(({ device, replicas }) =>
+    device !== undefined && replicas.some((replica) => replica.node === node)
+  );
+  if (!isDisk) return;
+  const [refused, isSpared] = [lockProgramText(), beEndedLast()];
+  if (refused === null && isSpared) return;
+  const what = refused === null
+    ? "lower its oom_score_adj"
+    : `lock its program in memory (${refused})`;
+  const text =
+    `the kernel does not let this agent ${what}; when memory runs short it may lose its ` +
+    "groups: give it CAP_IPC_LOCK and CAP_SYS_RESOURCE";
+  note({ level: "warning", rule: "scheduling", node, text, known: {} });
 }
 
 /** Before the first Worker and the first child, which are to be ordinary. */

@@ -7,7 +7,7 @@ import type { ClusterEvent, GroupRecord, Note } from "../cluster/protocol/messag
 import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";
-import type { Health, VolumeControl } from "../resource/kind.ts";
+import type { Health, VolumeControl, VolumeDevice } from "../resource/kind.ts";
 import { instanceOf } from "../resource/marked.ts";
 import type { ResourceStatus } from "../resource/runner_types.ts";
 import { ServedAddresses } from "./served_addresses.ts";
@@ -21,6 +21,8 @@ export interface GroupsPorts {
   demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
   /** How the volume is now. */
   health(volume: string): Health;
+  /** Its device of the kernel, if it is to have one. */
+  device?(volume: string): VolumeDevice | null;
   /** Disconnects kernel devices of an earlier run. */
   sweepDevices(): Promise<void>;
   /** See `ResourceContext.vacate`. */
@@ -283,6 +285,7 @@ export class Groups {
       },
       demote: (forced) => this.#ports.demote(volume, forced),
       health: () => this.#ports.health(volume),
+      device: () => this.#ports.device?.(volume) ?? null,
     };
   }
 

@@ -32,7 +32,9 @@ export function statusDocument(
   config: Config,
   state: ClusterState,
   now: number,
-  volumes: Pick<Volumes, "report" | "failure"> & Partial<Pick<Volumes, "stats" | "engine">>,
+  volumes:
+    & Pick<Volumes, "report" | "failure">
+    & Partial<Pick<Volumes, "stats" | "engine" | "device">>,
   groups: Pick<Groups, "resources">,
   own: Pick<Links, "bound" | "isNarrow">,
   file: FileState = UNCHANGED,
@@ -65,9 +67,11 @@ export function statusDocument(
     groups: seen.groups.map((group) => groupStatus(group, config, groups)),
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
+      const device = volumes.device?.(name)?.path;
       return {
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
+        ...(device && { device }),
         ...ioStatus(volumes.stats?.(name) ?? null),
       };
     }),

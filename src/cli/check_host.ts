@@ -100,7 +100,7 @@ function kernelDevices({ volumes }: Config, node: string): string[] {
     device !== undefined && replicas.some((replica) => replica.node === node)
   );
   const missing = here === undefined ? null : whyNoNbdModule();
-  return missing === null ? [] : [`${here!.device} of volume ${here!.name}: ${missing}`];
+  return missing === null ? [] : [`the device of volume ${here!.name}: ${missing}`];
 }
 
 /** Serial lines that would carry no heartbeats. */

@@ -15,6 +15,7 @@ import { drillCommand } from "./drill.ts";
 import { eventsCommand } from "./events.ts";
 import { explainCommand } from "./explain.ts";
 import { importCommand } from "./import.ts";
+import { initCommand } from "./init/init.ts";
 import { maintenanceCommand } from "./maintenance.ts";
 import {
   cleanupCommand,
@@ -35,10 +36,12 @@ import {
   volumeVerifyCommand,
 } from "./volume_operate.ts";
 import { volumeCreateCommand, volumeStatusCommand } from "./volume.ts";
+import { volumeFormatCommand, volumeFsckCommand } from "./volume_file_system.ts";
 import { volumeResizeCommand } from "./volume_resize.ts";
 
 /** What the program can do. */
 export const commands: readonly Command[] = [
+  initCommand,
   runCommand,
   checkCommand,
   statusCommand,
@@ -59,6 +62,8 @@ export const commands: readonly Command[] = [
   ]),
   commandFamily("volume", message`Make and look at the replicas of this node.`, [
     volumeCreateCommand,
+    volumeFormatCommand,
+    volumeFsckCommand,
     volumeResizeCommand,
     volumeStatusCommand,
     volumeVerifyCommand,

@@ -5,7 +5,8 @@
  */
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { argument } from "@optique/core/primitives";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
 import { formatSize } from "../config/units.ts";
 import type { ConfigStatus, StatusDocument } from "../status/types.ts";
 import { askAgent, runtimeDirectory } from "./ask_agent.ts";
@@ -16,6 +17,7 @@ import { volumeName } from "./names.ts";
 import { type GlobalOptions, openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
 import { findVolume } from "./volume.ts";
+import { planGrowth } from "./volume_file_system.ts";
 
 /** How often the agent is asked, and for how long, milliseconds. */
 const INTERVAL = 100;
@@ -31,17 +33,21 @@ export const volumeResizeCommand = defineCommand(
     volume: argument(volumeName, {
       description: message`A volume of the configuration.`,
     }),
+    filesystem: optional(option("--filesystem", {
+      description: message`Grow its ext4, xfs or btrfs, too; on the node that has it mounted.`,
+    })),
   }),
   runVolumeResize,
 );
 
 /** Exit code 0 when the replica here has the size; otherwise throws a {@link CommandError}. */
 export async function runVolumeResize(
-  options: GlobalOptions & { readonly volume: string },
+  options: GlobalOptions & { readonly volume: string; readonly filesystem?: boolean | undefined },
 ): Promise<number> {
   const config = openConfig(options);
   const { name, size } = findVolume(config, options.volume);
   const directory = runtimeDirectory(options);
+  const growFileSystem = options.filesystem === true ? await planGrowth(config, name) : null;
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
   if (before.file !== null) {
     for (const line of differenceLines(before)) printLine(line);
@@ -57,6 +63,7 @@ export async function runVolumeResize(
         `volume ${name}: ${formatSize(size)}; clients see it when they connect anew, and what is ` +
           "new reads as zeroes",
       );
+      await growFileSystem?.();
       return EXIT.done;
     }
     const problem = found?.growth === undefined

@@ -8,6 +8,7 @@ import type { Claims } from "./claims.ts";
 import type { Problems } from "./problem.ts";
 import {
   absolutePath,
+  choice,
   fail,
   type Field,
   normalPath,
@@ -16,10 +17,12 @@ import {
   text,
   whyNotAbsolute,
 } from "./schema.ts";
-import type { MountResource, ResourceBase } from "./types.ts";
+import { didYouMean } from "./suggest.ts";
+import type { GroupConfig, MountResource, ResourceBase, VolumeConfig } from "./types.ts";
 import type { VolumeDeclaration } from "./volumes.ts";
 
 type Times = Omit<ResourceBase, "id">;
+type Source = Pick<MountResource, "device" | "volume">;
 
 /** What mounts are checked against. */
 export interface MountContext {
@@ -33,6 +36,8 @@ export interface MountContext {
 }
 
 interface MountSettings {
+  readonly volume?: Field<string> | undefined;
+  readonly fsck?: MountResource["fsck"] | "auto";
   readonly device?: Field<string> | undefined;
   readonly type?: string | undefined;
   readonly options?: string | undefined;
@@ -45,35 +50,37 @@ export function readMount(
   context: MountContext,
 ): MountResource | undefined {
   const path = reader.required("path", text, `"/srv"`);
+  const volume = reader.optional("volume", text);
   const device = reader.optional("device", absolutePath);
   const type = reader.optional("type", fileSystem)?.value;
   const options = reader.optional("options", mountOptions)?.value;
+  const fsck = reader.optional("fsck", choice(["auto", "always", "never"]))?.value;
   const base = readTimes();
-  return path && mountResource(path, base, { device, type, options }, context);
+  return path && mountResource(path, base, { volume, device, type, options, fsck }, context);
 }
 
 /** A mount on this path. */
 export function mountResource(
   written: Field<string>,
   base: Times,
-  { device, type, options }: MountSettings,
+  { volume, device, type, options, fsck = "auto" }: MountSettings,
   context: MountContext,
 ): MountResource | undefined {
   const { claims, problems } = context;
   const path = mountPoint(written, problems);
-  const source = device === undefined
-    ? deviceBefore(written, context)
-    : givenDevice(device, context);
+  const source = sourceOf(written, { volume, device }, context);
   if (path === undefined || source === undefined) return undefined;
   claims.claim(`mount point ${path}`, written.at, problems);
-  claims.claim(`the file system of ${source}`, (device ?? written).at, problems);
+  const disk = source.volume === undefined ? source.device : `volume ${source.volume}`;
+  claims.claim(`the file system of ${disk}`, (device ?? volume ?? written).at, problems);
   checkNesting({ ...written, value: path }, context);
   return {
     kind: "mount",
     id: `mount:${path}`,
     ...base,
     path,
-    device: source,
+    ...source,
+    ...(fsck !== "auto" && { fsck }),
     ...(type !== undefined && { type }),
     ...(options !== undefined && { options }),
   };
@@ -110,10 +117,34 @@ function checkNesting({ value: path, at }: Field<string>, context: MountContext)
   mounted.push(path);
 }
 
-/** The device of the last volume before the mount. */
-function deviceBefore(mount: Field<string>, context: MountContext): string | undefined {
+/** A volume that is mounted needs a device, whether the file says so or not. */
+export function withDevices(
+  volumes: readonly VolumeConfig[],
+  groups: readonly GroupConfig[],
+): VolumeConfig[] {
+  return volumes.map((volume) =>
+    mountOf(groups, volume.name) === undefined ? volume : { device: "auto", ...volume }
+  );
+}
+
+/** The mount of the file system on a volume. */
+export function mountOf(groups: readonly GroupConfig[], volume: string): MountResource | undefined {
+  return groups.flatMap(({ resources }) => resources.filter((each) => each.kind === "mount"))
+    .find((mount) => mount.volume === volume);
+}
+
+function sourceOf(
+  mount: Field<string>,
+  { device, volume }: MountSettings,
+  context: MountContext,
+): Source | undefined {
   const { volumes, problems, before } = context;
-  const name = before.at(-1);
+  if (device !== undefined && volume !== undefined) {
+    problems.error(device.at, "a mount is of a volume or of a device; leave one of them out");
+    return undefined;
+  }
+  if (device !== undefined) return givenDevice(device, context);
+  const name = volume?.value ?? before.at(-1);
   if (name === undefined) {
     problems.error(
       mount.at,
@@ -122,21 +153,23 @@ function deviceBefore(mount: Field<string>, context: MountContext): string | und
     );
     return undefined;
   }
-  const volume = volumes.get(name);
-  // A volume that does not exist was an error of its own.
-  if (volume !== undefined && volume.device === undefined) {
-    problems.error(
-      mount.at,
-      `volume ${name} is no device that could be mounted; add device = "/dev/nbd0" to [volumes.${name}]`,
-    );
+  const declared = volumes.get(name);
+  if (volume !== undefined && !before.includes(name)) {
+    const why = declared === undefined
+      ? `there is no volume ${JSON.stringify(name)}${didYouMean(name, [...volumes.keys()])}`
+      : `volume ${name} does not come before this mount in its group; put "volume:${name}" before it`;
+    problems.error(volume.at, why);
+    return undefined;
   }
-  return volume?.device;
+  // A resource that names no volume of the file was an error of its own.
+  return declared && { volume: name, device: declared.device };
 }
 
 /** A volume's device is there only after the volume was started. */
-function givenDevice({ value, at }: Field<string>, context: MountContext): string | undefined {
+function givenDevice({ value, at }: Field<string>, context: MountContext): Source | undefined {
   const owner = [...context.volumes].find(([, volume]) => volume.device === value)?.[0];
-  if (owner === undefined || context.before.includes(owner)) return value;
+  if (owner === undefined) return { device: value };
+  if (context.before.includes(owner)) return { device: value, volume: owner };
   context.problems.error(
     at,
     `${value} is that of volume ${owner}, which does not come before this mount in its group; ` +

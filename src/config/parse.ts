@@ -16,6 +16,7 @@ import { Claims } from "./claims.ts";
 import { readCluster, readPaths } from "./cluster.ts";
 import { readGroups } from "./groups.ts";
 import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./heartbeat_room.ts";
+import { withDevices } from "./mounts.ts";
 import { type NodeSet, readNodes } from "./nodes.ts";
 import { type Problem, Problems } from "./problem.ts";
 import { readTable, table } from "./schema.ts";
@@ -89,7 +90,7 @@ export function parseConfig(
     const checked = {
       cluster,
       nodes: nodes.nodes,
-      volumes: volumes.volumes,
+      volumes: withDevices(volumes.volumes, groups),
       groups,
       // Without it the hash is the one that programs which do not know it make.
       ...(status !== undefined && { status }),
@@ -110,7 +111,7 @@ function quorumOf(cluster: TomlTable | undefined): QuorumMode | undefined {
 
 /**
  * SHA-256 of what must be the same on every node: not the file's path or the directories, which may
- * differ, and hence not the exports that follow the runtime directory.
+ * differ, and hence not the exports and links that follow the runtime directory.
  */
 function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeSet): string {
   const shared = {
@@ -118,6 +119,12 @@ function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeS
     volumes: checked.volumes.map((volume) =>
       volumes.declared.get(volume.name)?.defaultExport ? { ...volume, export: null } : volume
     ),
+    groups: checked.groups.map((group) => ({
+      ...group,
+      resources: group.resources.map((each) =>
+        each.kind === "mount" && each.volume !== undefined ? { ...each, device: null } : each
+      ),
+    })),
   };
   return createHash("sha256").update(canonical(shared)).digest("hex");
 }

@@ -50,6 +50,9 @@ const KINDS: readonly Kind[] = [
 /** An unmount writes what memory holds of the files, which are gigabytes at times. */
 const UNMOUNT_TIMEOUT = 300_000;
 
+/** A check before a mount reads all that a file system knows of its files. */
+const MOUNT_TIMEOUT = 3_600_000;
+
 const MAX_RESTARTS = 1000;
 
 /** Reads one resource in either form. */
@@ -153,7 +156,10 @@ function checkKind(
   const kind = KINDS.find((known) => known === word);
   if (kind !== undefined) return kind;
   const known = `the kinds are ${KINDS.join(", ")}`;
-  const guess = didYouMean(word, KINDS) || mend;
+  const guess = /^(file_?system|fs)$/i.test(word)
+    ? `; a file system is a mount: write "mount:/srv" after its volume` +
+      (mend.includes("::") ? mend.replace("; write", ", or") : "")
+    : didYouMean(word, KINDS) || mend;
   problems.error(at, `${JSON.stringify(word)} is no kind of resource; ${known}${guess}`);
   return undefined;
 }
@@ -263,7 +269,7 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
 }
 
 function mountTimes(): Times {
-  return { ...times(true), stopTimeout: UNMOUNT_TIMEOUT };
+  return { ...times(true), startTimeout: MOUNT_TIMEOUT, stopTimeout: UNMOUNT_TIMEOUT };
 }
 
 /**

@@ -4,6 +4,9 @@
  *
  * @module
  */
+import type { ResourceConfig } from "./resource_types.ts";
+
+export type * from "./resource_types.ts";
 
 /** Nodes of a cluster at most; parts of the protocol rest on it. */
 export const MAX_NODES = 16;
@@ -152,7 +155,7 @@ export interface VolumeConfig {
   readonly size: number;
   readonly protocol: ReplicationProtocol;
   readonly export: ExportConfig;
-  /** `/dev/nbdN`, which the kernel has on the node where the volume is Primary; absent: none. */
+  /** `/dev/nbdN` or "auto", any free one: the kernel has it where the volume is Primary; absent: none. */
   readonly device?: string;
   /** What a replica whose unflushed writes may be lost does: default `wait`. */
   readonly afterPowerLoss: "wait" | "go";
@@ -311,120 +314,4 @@ export interface GroupConfig {
   readonly resources: readonly ResourceConfig[];
   /** Nodes that may run the group: not a witness, and a replica of every volume of the group. */
   readonly candidates: readonly string[];
-}
-
-/** One resource. `id` is unique within the cluster. */
-export type ResourceConfig =
-  | VolumeResource
-  | MountResource
-  | IpResource
-  | ProcessResource
-  | CommandResource
-  | SystemdResource
-  | LsbResource
-  | HeartbeatResource
-  | OcfResource;
-
-/** Common to all kinds. Durations in milliseconds. */
-export interface ResourceBase {
-  /** As in status: `volume:data`, `ip:192.0.2.3/24`, `process:web`. */
-  readonly id: string;
-  readonly startTimeout: number;
-  readonly stopTimeout: number;
-  /** 0: not monitored. */
-  readonly monitorInterval: number;
-  readonly monitorTimeout: number;
-  /** Restarts in place allowed within `restartWindow` before the group fails on this node. */
-  readonly restarts: number;
-  readonly restartWindow: number;
-}
-
-/** `"volume:NAME"`: the volume is Primary and its export served. */
-export interface VolumeResource extends ResourceBase {
-  readonly kind: "volume";
-  readonly volume: string;
-}
-
-/** `"mount:/PATH"` or a table with `device`, `type` and `options`. */
-export interface MountResource extends ResourceBase {
-  readonly kind: "mount";
-  /** The mount point. */
-  readonly path: string;
-  /** Default: that of the last volume before it in the group. */
-  readonly device: string;
-  /** Of the file system; default: what mount(8) finds. */
-  readonly type?: string;
-  /** As for `mount -o`. */
-  readonly options?: string;
-}
-
-/** `"ip:ADDRESS/PREFIX"` or a table with `interface`. */
-export interface IpResource extends ResourceBase {
-  readonly kind: "ip";
-  readonly address: string;
-  readonly prefix: number;
-  readonly family: 4 | 6;
-  /** One name, or one by node. Default: the interface that has an address in the same network. */
-  readonly interface?: string | Readonly<Record<string, string>>;
-}
-
-/** `"systemd:UNIT"`. */
-export interface SystemdResource extends ResourceBase {
-  readonly kind: "systemd";
-  /** With its suffix: `nginx.service`. */
-  readonly unit: string;
-}
-
-/** `"lsb:NAME"` or a table with `script`: an init script. */
-export interface LsbResource extends ResourceBase {
-  readonly kind: "lsb";
-  /** Absolute path. */
-  readonly script: string;
-}
-
-/** `"heartbeat:SCRIPT::ARG::ARG"`, as in Heartbeat's haresources. */
-export interface HeartbeatResource extends ResourceBase {
-  readonly kind: "heartbeat";
-  /** A file name. */
-  readonly script: string;
-  readonly args: readonly string[];
-  /** Default: Heartbeat's directory of scripts, then that of the init scripts. */
-  readonly directory?: string;
-}
-
-/** `"ocf:PROVIDER:AGENT"` or a table with parameters. */
-export interface OcfResource extends ResourceBase {
-  readonly kind: "ocf";
-  readonly provider: string;
-  readonly agent: string;
-  /** What the agent knows this resource by. */
-  readonly name: string;
-  readonly parameters: Readonly<Record<string, string>>;
-  /** How thorough a monitor is: 0, 10 or 20. */
-  readonly checkLevel: number;
-}
-
-/** A child that the agent supervises itself. */
-export interface ProcessResource extends ResourceBase {
-  readonly kind: "process";
-  readonly command: readonly string[];
-  readonly environment: Readonly<Record<string, string>>;
-  readonly directory?: string;
-  readonly user?: string;
-  /** Exit code 0 means healthy. */
-  readonly health?: readonly string[];
-  /** Number of the signal that asks it to end; default: TERM. */
-  readonly stopSignal?: number;
-}
-
-/** Three commands in the manner of a resource script. */
-export interface CommandResource extends ResourceBase {
-  readonly kind: "command";
-  readonly start: readonly string[];
-  readonly stop: readonly string[];
-  /**
-   * Exit 0: running, 3 or 7: not running, anything else: failed. 1 or 2 after a stop that failed: stopped, if
-   * its processes were seen and none is left.
-   */
-  readonly status?: readonly string[];
 }

@@ -54,8 +54,8 @@ export interface VolumeDeclaration {
   readonly replicaNodes: readonly string[];
   /** The file leaves the export to the default, which lies below the runtime directory. */
   readonly defaultExport: boolean;
-  /** The kernel device on the node where the volume is Primary, if it has one. */
-  readonly device?: string;
+  /** Where a mount finds it: the kernel's device if the file names one, else the link to it. */
+  readonly device: string;
 }
 
 /** What volumes are checked against. */
@@ -67,6 +67,11 @@ export interface VolumeContext extends ExportContext {
 
 /** Default of `freeze_limit`, in milliseconds, unless deadtime is long. */
 const FREEZE_LIMIT = 60_000;
+
+/** What leads to the kernel's device of a volume, whichever it is at the time. */
+export function deviceLink(runtime: string, volume: string): string {
+  return `${runtime}/${volume}.dev`;
+}
 
 /** Reads all volumes and checks them against nodes and each other. */
 export function readVolumes(volumes: TomlTable | undefined, context: VolumeContext): VolumeSet {
@@ -88,7 +93,8 @@ function readVolume(
   const { problems } = context;
   const named = checkPlainName(name, entry.at, problems);
   const body = table(entry.value, problems);
-  const nothing = { at: entry.at, replicaNodes: [], defaultExport: false };
+  const link = deviceLink(context.runtime, name);
+  const nothing = { at: entry.at, replicaNodes: [], defaultExport: false, device: link };
   if (body === undefined) return { declaration: nothing, volume: undefined };
   return readTable(body, problems, (reader) => {
     const bytes = reader.required("size", volumeSize, `"20GiB"`);
@@ -106,7 +112,7 @@ function readVolume(
     if (freezeLimit !== undefined) checkFreezeLimit(freezeLimit, timeoutOfDisk, problems);
     const alExtents = reader.optional("al_extents", activityLogExtents);
     const device = reader.optional("device", kernelDevice);
-    if (device !== undefined) context.claims.claim(device.value, device.at, problems);
+    if (device && device.value !== "auto") context.claims.claim(device.value, device.at, problems);
     const verify = reader.optional("verify", verifyInterval);
     const verifyRepair = reader.optional("verify_repair", boolean);
     const afterSplitBrain = reader.optional("after_split_brain", choice(SPLIT_BRAIN_POLICIES));
@@ -118,7 +124,7 @@ function readVolume(
       at: entry.at,
       replicaNodes: replicas?.nodes ?? [],
       defaultExport,
-      ...(device !== undefined && { device: device.value }),
+      device: device === undefined || device.value === "auto" ? link : device.value,
     };
     if (!bytes || !socket || !replicas) return { declaration, volume: undefined };
     const volume: VolumeConfig = {
@@ -159,11 +165,11 @@ const silence: Reader<number> = (value, problems) =>
 
 const kernelDevice: Reader<string> = (value, problems) => {
   const path = text(value, problems);
-  if (path === undefined || /^\/dev\/nbd(0|[1-9]\d{0,3})$/.test(path)) return path;
+  if (path === undefined || /^(auto|\/dev\/nbd(0|[1-9]\d{0,3}))$/.test(path)) return path;
   const found = JSON.stringify(path);
   return fail(
     value,
-    `${found} is no device of the kernel's NBD client; write "/dev/nbd0"`,
+    `${found} is no device of the kernel's NBD client; write "auto" or "/dev/nbd0"`,
     problems,
   );
 };

@@ -1,7 +1,6 @@
 /**
  * Being scheduled in time on a busy machine: a heartbeat that waits for the processor is a death that
- * did not happen. Memory is not locked besides: V8 gives pages back with madvise(2), which the kernel
- * refuses for locked ones, and then ends the process. And being spared the work of others, for who is a disk.
+ * did not happen. And being spared the work of others, for who is a disk.
  *
  * @module
  */

@@ -31,14 +31,18 @@ export interface Place {
 
 /**
  * Processes that have one of these places open, mapped, or as their current or root directory. Found by
- * their paths, for the file system itself is not to be asked. This process is left out. If they cannot be
+ * their paths first, for no other file system is to be asked: it may hang. This process is left out. If they cannot be
  * looked for, nobody is found, and `complain` hears why.
+ *
+ * @param covered the device of the file system below a mount point: its files may have the same paths
  */
 export async function usersOf(
   places: readonly Place[],
   complain: (text: string) => void,
+  covered?: number,
 ): Promise<FileUser[]> {
-  const pids = new Set<number>();
+  /** Links in /proc, with the process of each. */
+  const links = new Map<string, number>();
   const paths = [...new Set(places.map(({ path }) => path))];
   const sockets = await socketsIn(places);
   const tests = [...paths.flatMap(linksTo), ...[...sockets.keys()].flatMap(linkNamed)];
@@ -49,17 +53,19 @@ export async function usersOf(
       command: [
         ...["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune"],
         ...["-o", "(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
+        ...(covered === undefined ? [] : ["-exec", "stat", "-L", "-c", "%d %n", "{}", "+"]),
       ],
       environment: {},
       onLine: (line) => {
-        const [, pid = "", target = ""] = /^\/proc\/(\d+)\/\S+ (.*)$/.exec(line) ?? [];
-        if (pids.has(Number(pid))) return;
+        if (line.startsWith(`${covered} `)) return void links.delete(line.replace(/^\d+ /, ""));
+        const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
+        if (link === undefined) return;
         const file = target.replace(/ \(deleted\)$/, "");
         const found = sockets.get(target) ?? places.filter(({ path }) => isWithin(file, path));
         // Elsewhere other files have the same names: in a container, "/" is no more than its root.
         const isMeant = ({ namespace }: Place) =>
           namespace === undefined || namespace === namespaceOf(pid);
-        if (found.some(isMeant)) pids.add(Number(pid));
+        if (found.some(isMeant)) links.set(link, Number(pid));
       },
     }, patience.signal);
   } catch (error) {
@@ -68,6 +74,7 @@ export async function usersOf(
   } finally {
     clearTimeout(timer);
   }
+  const pids = new Set(links.values());
   pids.delete(Deno.pid);
   return [...pids].flatMap((pid) => {
     const identity = identityOf(pid);

@@ -161,6 +161,7 @@ export class GroupRunner {
     this.#wanted = false;
     this.#retrying = false;
     this.#retryPause = RETRY_FIRST;
+    if (options.forced) this.#resources.forEach((resource) => resource.fail?.());
     this.#feed({ type: "stop", forced: options.forced });
   }
 

@@ -15,6 +15,16 @@ export interface VolumeControl {
   demote(forced: boolean, signal: AbortSignal): Promise<StopResult>;
   /** How the volume is now. */
   health(): Health;
+  /** Null: the kernel is not to have it as a device. */
+  device?(): VolumeDevice | null;
+}
+
+/** A volume as a device of the kernel. */
+export interface VolumeDevice {
+  /** `/dev/nbdN` while it is this volume's; else null. */
+  readonly path: string | null;
+  /** Whoever uses it, or waits for it, gets errors from now on. Never rejects. */
+  fail(): Promise<void>;
 }
 
 /** What a monitor found. `failed` and `stopped` come with a reason for the log. */
@@ -56,6 +66,8 @@ export interface ResourceKind {
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
   /** Looks how it is. */
   monitor(signal: AbortSignal): Promise<Health>;
+  /** Its group is about to be stopped by force: what stands on it must not wait for it any more. */
+  fail?(): void;
   /** The lease is lost: whatever others could reach has to be gone when this returns. */
   suspend?(): void;
   /** The lease is back. */

@@ -1,12 +1,15 @@
 /** A file system of a block device on its mount point. */
 
+import { dirname } from "node:path";
 import type { MountResource } from "../config/types.ts";
 import { isClaimed } from "../os/claimed.ts";
 import { killProcess, type SIGNAL } from "../os/process.ts";
-import { Child, type CommandResult, runCommand } from "./child.ts";
+import { Child } from "./child.ts";
 import { type FileUser, nameUsers, usersOf } from "./file_users.ts";
 import { childEnvironment } from "./kind.ts";
-import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "./kind.ts";
+import { MountHealth } from "./mount_health.ts";
+import { whenNotHeld } from "./mount_hold.ts";
 import {
   deviceNumber,
   deviceOf,
@@ -18,10 +21,11 @@ import {
   ownNamespace,
   withBelow,
 } from "./mount_table.ts";
+import { Mounting } from "./mounting.ts";
 import { Lacking } from "./lacking.ts";
 import { pause } from "./process_group.ts";
 import { question } from "./question.ts";
-import { whileWriting } from "./while_writing.ts";
+import { whileWorking } from "./while_working.ts";
 
 /** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
 const BUSY_PATIENCE = 2_000;
@@ -31,10 +35,6 @@ const END_PATIENCE = 3_000;
 const RETRY = 100;
 /** Without the lease the volume is frozen: nothing more can be written to it. Milliseconds. */
 const FROZEN_PATIENCE = 2_000;
-/** What checks and mends file systems whose fsck does nothing. */
-const REPAIR: Readonly<Record<string, string>> = { xfs: "xfs_repair", btrfs: "btrfs check" };
-/** How the kernel marks a file system on which it gave up. */
-const BROKEN: readonly string[] = ["emergency_ro", "shutdown"];
 
 /**
  * `"mount:/PATH"`. Mounts and unmounts by mount(8) and umount(8); whether it is mounted is read in the
@@ -48,14 +48,11 @@ export class MountKind implements ResourceKind {
   #unmounting: Child | null = null;
   /** It was mounted, or is being mounted: whatever the kernel has of the device is to go. */
   #taken = false;
-  /** XFS that has shut itself down looks sound in the table. To ask for the mount point touches no disk. */
-  readonly #givesErrors = question(
-    () => Deno.stat(this.#config.path).then(() => false, hasIoError),
-    false,
-  );
+  #health: MountHealth;
   /** Is there a file system on the device that is being mounted or written back, or was detached? */
   readonly #isHeld = question(async () => {
-    const { device } = this.#config;
+    const device = this.#source;
+    if (device === null) return false;
     const exists = await Deno.stat(device).then(() => true, () => false);
     return exists && await isClaimed(device);
   }, true);
@@ -63,10 +60,16 @@ export class MountKind implements ResourceKind {
   constructor(config: MountResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.#health = new MountHealth(config);
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const { id, path, device, type, options } = this.#config;
+    const { id, path, device, volume } = this.#config;
+    const { runtimeDir, log } = this.#context;
+    if (volume !== undefined && runtimeDir !== undefined) {
+      const tell = () => log("info", `${id}: waits for bascule volume format or fsck`);
+      await whenNotHeld(runtimeDir, volume, signal, tell);
+    }
     const isOurs = await this.#device();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
@@ -85,37 +88,26 @@ export class MountKind implements ResourceKind {
     }
     await checkMountPoint(path);
     await this.#checkDevice();
-    // The kernel goes on with it when mount(8) is killed.
+    const mounting = new Mounting(this.#config, this.#context, signal);
+    this.#health = new MountHealth(this.#config);
     this.#taken = true;
-    const said: string[] = [];
-    const { code, text } = await this.#run(
-      [
-        "mount",
-        ...(type === undefined ? [] : ["-t", type]),
-        ...(options === undefined ? [] : ["-o", options]),
-        device,
-        path,
-      ],
-      signal,
-      (line) => {
-        said.push(line);
-        this.#context.log("info", `${id}: ${line}`);
-      },
-    );
-    if (code === 0) return;
-    this.#taken = false;
-    // Its last line may be no more than a hint.
-    const why = said.find((line) => line.startsWith("mount: "))?.replace(/\.$/, "") ?? text;
-    throw new Error(`${why}; ${await this.#content(signal)}`);
+    try {
+      await mounting.check();
+      await mounting.mount();
+    } catch (error) {
+      this.#taken = signal.aborted || mounting.wasCutShort;
+      throw error;
+    }
   }
 
   async ready(): Promise<void> {
     await checkMountPoint(this.#config.path);
-    await this.#checkDevice();
+    // A volume's device comes only with the start.
+    if (this.#config.volume === undefined) await this.#checkDevice();
   }
 
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    return whileWriting(this.#config.device, signal, async (patience) => {
+    return whileWorking(this.#config.device, signal, async (patience) => {
       if (forced) return await this.#force(patience);
       const why = await this.#unmount(patience, BUSY_PATIENCE);
       if (why === null) return { clean: true };
@@ -134,28 +126,33 @@ export class MountKind implements ResourceKind {
   }
 
   async monitor(_signal: AbortSignal): Promise<Health> {
-    const { path, device, options = "" } = this.#config;
+    const { path, device } = this.#config;
     const there = (await mountTable()).findLast((mount) => mount.path === path);
     if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
     if (!(await this.#device())(there)) {
       const reason = `${there.source} is mounted on ${path}, and not ${device}`;
       return { state: "failed", reason };
     }
-    const readOnly = there.options.includes("ro") && !options.split(",").includes("ro");
-    if (readOnly || BROKEN.some((mark) => there.options.includes(mark))) {
-      const reason = `${path} has become read-only, as after an error; dmesg says why`;
-      return { state: "failed", reason };
-    }
-    if (await this.#givesErrors()) {
-      const reason = `${path} gives nothing but errors, as after one of its disk; dmesg says why`;
-      return { state: "failed", reason };
-    }
-    return { state: "running" };
+    const reason = await this.#health.fault(there);
+    return reason === null ? { state: "running" } : { state: "failed", reason };
+  }
+
+  /** Undefined: it is not the mount of a volume. */
+  get #volumeDevice(): VolumeDevice | undefined {
+    const { volume } = this.#config;
+    return volume === undefined ? undefined : this.#context.volumes(volume).device?.() ?? undefined;
+  }
+
+  /** The block device; null: its volume has none now, and the one that it had may be another's. */
+  get #source(): string | null {
+    const device = this.#volumeDevice;
+    return device === undefined ? this.#config.device : device.path;
   }
 
   /** Tells mounts of the device from others. */
   async #device(): Promise<(mount: Mount) => boolean> {
-    const { device } = this.#config;
+    const device = this.#source;
+    if (device === null) return () => false;
     try {
       const info = await Deno.stat(device);
       if (!info.isBlockDevice) throw new Error(`${device} is no block device; mend device`);
@@ -185,28 +182,6 @@ export class MountKind implements ResourceKind {
         `there is no device ${device} on ${this.#context.node}; see lsblk, and mend device`,
       );
     }
-  }
-
-  /** What is on a device that could not be mounted, and what to do. */
-  async #content(signal: AbortSignal): Promise<string> {
-    const { device, type } = this.#config;
-    const found: string[] = [];
-    const command = ["blkid", "-p", "-s", "TYPE", "-o", "value", device];
-    try {
-      await this.#run(command, signal, (line) => found.push(line));
-    } catch (error) {
-      return `what is on it is not known: ${error instanceof Error ? error.message : error}`;
-    }
-    const [seen] = found;
-    const without = (command: string) =>
-      `let the group run without its mounts, and say ${command} ${device} on its node`;
-    if (seen === undefined) {
-      const make = without(`mkfs.${type ?? "ext4"}`);
-      return `blkid sees no file system on ${device}; to make one, ${make}`;
-    }
-    if (type !== undefined && type !== seen) return `blkid sees ${seen} on ${device}; mend type`;
-    const check = without(REPAIR[seen] ?? `fsck.${seen}`);
-    return `blkid sees ${seen} on ${device}; dmesg may say more; if it is damaged, ${check}`;
   }
 
   /**
@@ -281,23 +256,38 @@ export class MountKind implements ResourceKind {
     return await foreignMounts(await this.#belongs());
   }
 
+  /** While the lease holds the device stays: what nobody has synced yet can still be written. */
   async #force(signal: AbortSignal): Promise<StopResult> {
-    const thaws = this.#context.leaseHolds?.() ?? true;
+    const device = this.#volumeDevice;
+    const isFrozen = this.#context.leaseHolds?.() === false;
+    const fails = isFrozen && Boolean(device?.path);
+    if (fails) await this.#timed("failing its device", device!.fail());
     const limit = new AbortController();
-    const timer = thaws
-      ? undefined
-      : setTimeout(() => limit.abort("it is frozen"), FROZEN_PATIENCE);
+    // Any other device may stand on a frozen volume, and cannot be failed from here.
+    const timer = isFrozen && device === undefined
+      ? setTimeout(() => limit.abort("it is frozen"), FROZEN_PATIENCE)
+      : undefined;
     const patience = AbortSignal.any([signal, limit.signal]);
     try {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
-        const ends = how !== null && await this.#end(how);
-        const why = await this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
-        if (why === null) return { clean: true };
+        const ends = how !== null && await this.#timed("looking for its users", this.#end(how));
+        const unmount = this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
+        if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
     } finally {
       clearTimeout(timer);
     }
-    return await this.#detach();
+    return await this.#timed("umount --lazy", this.#detach());
+  }
+
+  /** Tells how long a step of the forced stop took, and why not if that is its result. */
+  async #timed<T>(step: string, work: Promise<T>): Promise<T> {
+    const began = performance.now();
+    const result = await work;
+    const seconds = ((performance.now() - began) / 1000).toFixed(1);
+    const why = typeof result === "string" ? `, in vain: ${result}` : "";
+    this.#context.log("info", `${this.#config.id}: ${step} took ${seconds} s${why}`);
+    return result;
   }
 
   /** Tells the users of the file system to end, and detaches others on it. Returns whether it has users. */
@@ -352,17 +342,13 @@ export class MountKind implements ResourceKind {
     const belongs = await this.#belongs();
     const namespace = await ownNamespace();
     const here = [{ path }, ...(await this.#mounts()).filter(belongs)];
+    const { dev: covered } = await Deno.stat(dirname(path)).catch(() => ({ dev: undefined }));
     const places = here.map(({ path }) => ({ path, namespace }));
-    return await usersOf([...places, ...(await this.#foreign()).filter(belongs)], complain);
-  }
-
-  #run(
-    command: readonly string[],
-    signal: AbortSignal,
-    onLine = (line: string) => this.#context.log("info", `${this.#config.id}: ${line}`),
-  ): Promise<CommandResult> {
-    const environment = childEnvironment(this.#context, this.#config.id);
-    return runCommand({ command, environment, onLine }, signal);
+    return await usersOf(
+      [...places, ...(await this.#foreign()).filter(belongs)],
+      complain,
+      covered,
+    );
   }
 }
 
@@ -376,10 +362,6 @@ export async function checkMountPoint(path: string): Promise<void> {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new Lacking(`there is no directory ${path}; make it with mkdir -p ${path}`);
   }
-}
-
-function hasIoError(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "EIO";
 }
 
 function aborted(signal: AbortSignal): Promise<null> {

@@ -18,6 +18,10 @@ export class VolumeKind implements ResourceKind {
     return orAborted(signal, this.#control.demote(forced, signal));
   }
 
+  fail(): void {
+    void this.#control.device?.()?.fail();
+  }
+
   monitor(_signal: AbortSignal): Promise<Health> {
     return Promise.resolve(this.#control.health());
   }

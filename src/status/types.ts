@@ -232,6 +232,8 @@ export interface VolumeStatus {
   readonly discard?: boolean;
   /** The last finished verify that was led from here. */
   readonly verified?: Verified;
+  /** `/dev/nbdN`, where this node's kernel has the volume. */
+  readonly device?: string;
   /** What carries the I/O of the data plane here. */
   readonly engine?: {
     readonly name: "io_uring" | "epoll";

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
 import { bad, configOf, type Edit, edited } from "./sample.ts";
 
 const IP = '"ip:192.0.2.3/24"';
@@ -44,8 +45,25 @@ bad("mount of the device of a later volume", [
   '34:45: groups.web.resources[1].device: /dev/nbd1 is that of volume logs, which does not come before this mount in its group; put "volume:logs" before it',
 ]);
 
-bad("mount of a volume that has no device", [[IP, '"mount:/srv"']], [
-  '33:3: groups.web.resources[2]: volume logs is no device that could be mounted; add device = "/dev/nbd0" to [volumes.logs]',
+Deno.test("configuration: a mounted volume has a device, whatever the runtime directory", () => {
+  const text = edited([IP, '{ kind = "mount", path = "/srv", volume = "data", fsck = "always" }']);
+  const [one, other] = ["/run/a", "/run/b"].map((runtime) =>
+    parseConfig(text, "file", { runtime }).config!
+  );
+  assert.deepEqual(one!.volumes.map(({ device }) => device), ["auto", undefined]);
+  const mount = one!.groups[0]!.resources[2];
+  assert.ok(mount?.kind === "mount");
+  assert.deepEqual([mount.volume, mount.device, mount.fsck], ["data", "/run/a/data.dev", "always"]);
+  assert.equal(one!.hash, other!.hash);
+});
+
+bad("mounts of no volume, and of two things", [[
+  IP,
+  '{ kind = "mount", path = "/a", volume = "date" },\n' +
+  '{ kind = "mount", path = "/b", volume = "data", device = "/dev/sdd" }',
+]], [
+  '33:43: groups.web.resources[2].volume: there is no volume "date"; did you mean "data"?',
+  "34:58: groups.web.resources[3].device: a mount is of a volume or of a device; leave one of them out",
 ]);
 
 bad("mount before its volume", [['"volume:data",\n', '"mount:/srv", "volume:data",\n']], [

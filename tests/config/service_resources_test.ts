@@ -119,7 +119,7 @@ refused('{ kind = "ocf", name = "x/y", agent = "heartbeat:Dummy", check_level = 
 
 // As they stand in haresources.
 refused('"Filesystem::/dev/sdb1::/srv::ext4", "apache2"', [
-  '3: groups.web.resources[2]: "Filesystem" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; write "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
+  '3: groups.web.resources[2]: "Filesystem" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; a file system is a mount: write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
   '40: groups.web.resources[3]: "apache2" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; write "systemd:apache2" for a service',
 ]);
 

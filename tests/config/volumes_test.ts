@@ -107,7 +107,7 @@ bad("kernel devices that are none, or are taken", [
 ]);
 
 bad("kernel device that is a disk", [['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/sdd"']], [
-  `24:10: volumes.logs.device: "/dev/sdd" is no device of the kernel's NBD client; write "/dev/nbd0"`,
+  `24:10: volumes.logs.device: "/dev/sdd" is no device of the kernel's NBD client; write "auto" or "/dev/nbd0"`,
 ]);
 
 bad("volume without replicas", [[

@@ -10,7 +10,9 @@ const NAME = "the kernel has a volume as a device, through a lost connection, un
 const PATH = "/dev/nbd15";
 
 function deviceOf(state: string, notes: string[] = []): KernelDevice {
-  const settings = { path: PATH, volume: "data", state, freezeLimit: 60_000 };
+  const identity = { cluster: "web", node: "a", volume: "data", state };
+  const link = `${state}/data.dev`;
+  const settings = { ...identity, device: PATH, reserved: [], link, reconnect: 60_000 };
   return new KernelDevice(settings, (level, rule, text) => notes.push(`${level} ${rule}: ${text}`));
 }
 
@@ -49,7 +51,8 @@ else {
       const connections = watchConnections(replica);
       replica.worker.onServing = (entry) => device.serving(replica.worker, entry);
       await replica.until("ready", () => replica.ready !== null);
-      assert.equal(await device.sweep(), false);
+      await device.sweep();
+      assert.equal(notes.length, 0);
       await rig.promote(replica);
       await device.attach();
       try {
@@ -72,9 +75,12 @@ else {
         await writeAndRead(4 * MIB);
 
         // A successor with the same state directory.
-        assert.equal(await deviceOf(rig.directory).sweep(), true);
+        const successor = deviceOf(rig.directory, notes);
+        await successor.sweep();
+        await successor.close();
+        assert.match(notes.join("\n"), /disconnected .*, left by an earlier run/);
       } finally {
-        await device.detach(true);
+        await device.close();
       }
     }));
 }

@@ -9,7 +9,7 @@ import { deviceTest, type LoopDevice } from "./loop_device.ts";
 
 function kindOf({ device, path }: LoopDevice): MountKind {
   const config: MountResource = { kind: "mount", id: "mount:/srv", ...TIMES, path, device };
-  return new MountKind(config, testContext());
+  return new MountKind({ ...config, fsck: "never" }, testContext());
 }
 
 /** Runs this command, which is called `name` once it is ready, until the body is done. */

@@ -12,11 +12,15 @@ import { readAttribute } from "../disk/block_device.ts";
 import { BUSY_PATIENCE, openedBy, whenUnused } from "../disk/device_users.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
-import { bootId } from "../../os/clock.ts";
+import { deviceLink } from "../../config/volumes.ts";
+import type { Config, VolumeConfig } from "../../config/types.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { changeNbd, connectNbd, disconnectNbd, type NbdDevice } from "../../os/nbd_device.ts";
 import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/sockets.ts";
+import { instanceOf } from "../../resource/marked.ts";
+import { mountTable } from "../../resource/mount_table.ts";
 import { pause } from "../../resource/process_group.ts";
+import { type DeviceIdentity, DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -33,22 +37,43 @@ const CLOSE_PATIENCE = 10_000;
 const LOOK = 1_000;
 
 /** Which device, of what. */
-export interface KernelDeviceSettings {
-  /** `/dev/nbdN`. */
-  readonly path: string;
-  readonly volume: string;
-  /** The agent's state directory, which tells it from all others. */
-  readonly state: string;
-  /** Milliseconds, as in the configuration. */
-  readonly freezeLimit: number;
+export interface KernelDeviceSettings extends DeviceIdentity {
+  /** `/dev/nbdN`, or "auto" for any that is free. */
+  readonly device: string;
+  /** Devices that other volumes ask for by name. */
+  readonly reserved: readonly string[];
+  /** Leads to the device for as long as it is this volume's. */
+  readonly link: string;
+  /** How long the kernel lets requests wait for a connection in place of a broken one, milliseconds. */
+  readonly reconnect: number;
+}
+
+/** What a configuration says of the device of a volume on a node; null: it has none. */
+export function deviceSettings(
+  { cluster, paths, volumes }: Config,
+  node: string,
+  { name, device, freezeLimit }: VolumeConfig,
+): KernelDeviceSettings | null {
+  if (device === undefined) return null;
+  return {
+    cluster: cluster.name,
+    node,
+    state: instanceOf(paths.state),
+    volume: name,
+    device,
+    reserved: volumes.flatMap((each) => each.device ?? []).filter((each) => each !== "auto"),
+    link: deviceLink(paths.runtime, name),
+    reconnect: freezeLimit,
+  };
 }
 
 /** One volume as `/dev/nbdN`, attached while it is served here. */
 export class KernelDevice {
   readonly #settings: KernelDeviceSettings;
   readonly #note: (level: Note["level"], rule: Rule, text: string) => void;
-  readonly #device: NbdDevice;
-  readonly #sysfs: string;
+  readonly #owners: DeviceOwner;
+  /** Of the device that was used last; -1: none yet. */
+  #index = -1;
   /** Who serves the volume now. */
   #served: { readonly worker: VolumeWorker; readonly entry: NbdExport } | null = null;
   /** The kernel's end of the connection; -1: there is none. */
@@ -72,10 +97,12 @@ export class KernelDevice {
   ) {
     this.#settings = settings;
     this.#note = note;
-    const { path, state, volume } = settings;
-    const index = Number(path.slice("/dev/nbd".length));
-    this.#device = { index, backend: `bascule:${state}:${volume}` };
-    this.#sysfs = `/sys/block/nbd${index}`;
+    this.#owners = new DeviceOwner(settings);
+  }
+
+  /** `/dev/nbdN` while it is this volume's: connected, or failed and still open. Else null. */
+  get path(): string | null {
+    return this.#owner() === "us" ? this.#path : null;
   }
 
   /**
@@ -90,14 +117,14 @@ export class KernelDevice {
     done.catch((error) => this.#complain("device", `did not follow the volume: ${error.message}`));
   }
 
-  /** Takes away what an earlier run of this agent left connected. Returns whether there was anything. */
-  async sweep(): Promise<boolean> {
-    await loadNbdModule();
-    return await this.#do(async () => {
-      if (this.#socket >= 0 || this.#owner() !== "us") return false;
-      await disconnectNbd(this.#device);
-      return true;
-    });
+  /** Takes away what an earlier run of this agent left connected, and says so. Never rejects. */
+  async sweep(): Promise<void> {
+    try {
+      await loadNbdModule();
+      await this.#do(() => this.#sweep());
+    } catch (error) {
+      this.#note("error", "device", error instanceof Error ? error.message : String(error));
+    }
   }
 
   /** Resolves once the device has the size of the volume, which is being served. */
@@ -114,8 +141,8 @@ export class KernelDevice {
   async detach(forced: boolean): Promise<void> {
     const turn = ++this.#turn;
     if (!forced && this.#socket >= 0) {
-      await whenUnused(this.#settings.path, this.#complainOfUsers);
-      if (turn !== this.#turn) throw new Error(`${this.#settings.path} had to do something else`);
+      await whenUnused(this.#path, this.#complainOfUsers);
+      if (turn !== this.#turn) throw new Error(`${this.#path} had to do something else`);
     }
     this.#wanted = false;
     // Who sends to a Worker that hangs would hold up the kernel in what follows.
@@ -131,18 +158,36 @@ export class KernelDevice {
 
   /** For the end of the agent: disconnects the device by force, neither rejects nor waits for ever. */
   async close(): Promise<void> {
-    const done = this.detach(true).catch((error) =>
+    const patience = new AbortController();
+    await Promise.race([this.fail(), pause(CLOSE_PATIENCE, patience.signal)]);
+    patience.abort();
+    clearInterval(this.#timer);
+  }
+
+  /** Whoever uses the device, or waits for it, gets errors from now on. Never rejects. */
+  fail(): Promise<void> {
+    return this.detach(true).catch((error) =>
       this.#complain("device", `was not disconnected: ${error.message}`)
     );
-    const patience = new AbortController();
-    await Promise.race([done, pause(CLOSE_PATIENCE, patience.signal)]);
-    patience.abort();
   }
 
   #do<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#work.then(work);
     this.#work = done.catch(() => {});
     return done;
+  }
+
+  async #sweep(): Promise<void> {
+    if (this.#socket >= 0) return;
+    const left = this.#owners.own();
+    for (const index of left) {
+      await disconnectNbd({ ...this.#device, index });
+      this.#note("info", "leftover-swept", `disconnected /dev/nbd${index}, left by an earlier run`);
+    }
+    // The mount that is swept next finds its file system by this device.
+    const sources = (await mountTable()).map(({ source }) => source);
+    this.#index = left.find((index) => sources.includes(`/dev/nbd${index}`)) ?? left[0] ?? -1;
+    this.#keepLink();
   }
 
   async #resize(size: number): Promise<void> {
@@ -156,18 +201,11 @@ export class KernelDevice {
   }
 
   async #attach(): Promise<void> {
-    const { path } = this.#settings;
     const end = performance.now() + BUSY_PATIENCE;
     if (this.#owner() !== "us") this.#close();
+    const spared = this.#settings.reserved.map(indexOf);
     while (this.#socket < 0) {
-      const owner = this.#owner();
-      if (owner !== null && owner !== "us") {
-        throw new Error(
-          `${path} is connected by ${owner}; disconnect it there, or give the volume another device`,
-        );
-      }
-      // Left by an earlier run, whose last user may just have closed it.
-      if (owner === "us") await disconnectNbd(this.#device);
+      await this.#choose(spared);
       try {
         await this.#connect();
       } catch (error) {
@@ -175,21 +213,33 @@ export class KernelDevice {
         if (!busy || !this.#wanted) throw error;
         if (performance.now() > end) {
           throw new Error(
-            `${path} is still open since it was used last: ${await this.#openedBy()}`,
+            `${this.#path} is still open since it was used last: ${await this.#openedBy()}`,
           );
         }
+        spared.push(this.#index);
         await pause(RETRY);
       }
     }
-    clearInterval(this.#timer);
-    this.#timer = setInterval(() => this.#look(), LOOK);
+    this.#keepLink();
     const size = () => Number(readAttribute(this.#sysfs, "size")) * SECTOR;
     while (size() !== this.#served?.entry.size) {
       if (!this.#wanted || performance.now() > end) {
-        throw new Error(`${path} has ${size()} bytes, and not the volume's size`);
+        throw new Error(`${this.#path} has ${size()} bytes, and not the volume's size`);
       }
       await pause(RETRY);
     }
+  }
+
+  async #choose(spared: readonly number[]): Promise<void> {
+    const { device } = this.#settings;
+    this.#index = device === "auto" ? this.#owners.free(spared) : indexOf(device);
+    const owner = this.#owner();
+    // Left by an earlier run, whose last user may just have closed it.
+    if (owner === "us") return await disconnectNbd(this.#device);
+    if (owner === null || device === "auto") return;
+    throw new Error(
+      `${device} is connected by ${owner}; disconnect it there, or write device = "auto"`,
+    );
   }
 
   async #connect(): Promise<void> {
@@ -202,10 +252,10 @@ export class KernelDevice {
         // Partition tables count in these: the disk's own, as ever.
         blockSize: Math.max(SECTOR, worker.ready?.sector ?? 1),
         flags: transmissionFlags(entry, HeaderStyle.Simple, []),
-        reconnect: Math.ceil(this.#settings.freezeLimit / 1000),
+        reconnect: Math.ceil(this.#settings.reconnect / 1000),
       })
     );
-    this.#remember();
+    this.#owners.remember(this.#index);
     // Not waited for: the kernel lets requests under way end first, and a frozen volume answers none. If it
     // fails, requests are smaller.
     const attribute = `${this.#sysfs}/queue/max_sectors_kb`;
@@ -233,19 +283,20 @@ export class KernelDevice {
       contexts: [],
       reply: "",
       rest: "",
+      patient: true,
     };
     if (this.#served === null) closeQuietly(server);
     else this.#served.worker.adopt(client);
   }
 
   async #detach(): Promise<void> {
-    clearInterval(this.#timer);
-    if (this.#socket < 0) return;
+    if (this.#socket < 0) return this.#keepLink();
     try {
       // Somebody else may have disconnected it, and connected it to something else.
       if (this.#owner() === "us") await disconnectNbd(this.#device);
     } finally {
       this.#close();
+      this.#keepLink();
     }
     if (this.#owner() !== "us") return;
     this.#complain("device-open", `was disconnected while it was open: ${await this.#openedBy()}`);
@@ -258,11 +309,12 @@ export class KernelDevice {
 
   /** A connection that broke is made anew; meanwhile the kernel lets requests wait. */
   #look(): void {
+    if (!this.#wanted && this.path === null) return void this.fail();
     if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
     void this.#do(async () => {
       if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
       if (this.#owner() !== "us") {
-        clearInterval(this.#timer);
+        this.#keepLink();
         return this.#complain("device-lost", "was disconnected by somebody else");
       }
       // The kernel has to have seen it, too: else it takes no new connection, and says nothing.
@@ -279,44 +331,44 @@ export class KernelDevice {
     return this.#served;
   }
 
-  /** Who has connected the device: null for nobody, "us", or words for somebody else. */
   #owner(): string | null {
-    const pid = readAttribute(this.#sysfs, "pid");
-    if (pid === undefined) return null;
-    const backend = readAttribute(this.#sysfs, "backend") ?? this.#remembered(pid);
-    if (backend === this.#device.backend) return "us";
-    if (backend !== undefined) return backend;
-    const program = readAttribute(`/proc/${pid}`, "comm");
-    return `somebody else, pid ${pid}${program === undefined ? "" : ` (${program})`}`;
+    return this.#owners.of(this.#index);
   }
 
-  get #file(): string {
-    return `${this.#settings.state}/device-${this.#settings.volume}`;
+  get #path(): string {
+    return `/dev/nbd${this.#index}`;
   }
 
-  /** Kernels before 5.14 do not keep who a device belongs to. */
-  #remember(): void {
-    const pid = readAttribute(this.#sysfs, "pid");
-    if (readAttribute(this.#sysfs, "backend") !== undefined || pid === undefined) return;
-    Deno.writeTextFileSync(this.#file, `${bootId()} ${pid}`);
+  get #sysfs(): string {
+    return `/sys/block/nbd${this.#index}`;
   }
 
-  #remembered(pid: string): string | undefined {
+  get #device(): NbdDevice {
+    return { index: this.#index, backend: this.#owners.backend };
+  }
+
+  /** A link that outlived the connection would lead to whoever gets the device next. */
+  #keepLink(): void {
+    const { path } = this;
+    const { link } = this.#settings;
+    clearInterval(this.#timer);
     try {
-      const ours = Deno.readTextFileSync(this.#file) === `${bootId()} ${pid}`;
-      return ours ? this.#device.backend : undefined;
-    } catch {
-      return undefined;
+      Deno.removeSync(link);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
+    if (path === null) return;
+    Deno.symlinkSync(path, link);
+    this.#timer = setInterval(() => this.#look(), LOOK);
   }
 
   #openedBy(): Promise<string> {
-    return openedBy(this.#settings.path, this.#complainOfUsers);
+    return openedBy(this.#path, this.#complainOfUsers);
   }
 
   readonly #complainOfUsers = (text: string) => this.#complain("device-users", text);
 
   #complain(rule: Rule, text: string): void {
-    this.#note("warning", rule, `${this.#settings.path} ${text}`);
+    this.#note("warning", rule, `${this.#path} ${text}`);
   }
 }

@@ -3,7 +3,7 @@ import { runCommand } from "../../resource/child.ts";
 
 const MEND =
   "install the package with this kernel's module nbd, or a kernel that has it, or remove " +
-  "device from the volume and connect another NBD client to its export";
+  "the volume's mount and device and connect another NBD client to its export";
 /** How long loading it may take, in milliseconds. */
 const PATIENCE = 20_000;
 

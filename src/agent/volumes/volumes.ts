@@ -21,7 +21,7 @@ import type { VolumeAsk, VolumeOperation, VolumeOrder, VolumeReport } from "../.
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
-import { KernelDevice } from "./kernel_device.ts";
+import { deviceSettings, KernelDevice } from "./kernel_device.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { VolumeOperations } from "./volume_operations.ts";
@@ -192,16 +192,12 @@ export class Volumes {
 
   /** Disconnects kernel devices that an earlier run left, so that whoever uses them waits no more. */
   async sweepDevices(): Promise<void> {
-    for (const managed of this.#managed.values()) {
-      try {
-        if (await managed.device?.sweep() !== true) continue;
-        const text = `disconnected ${managed.config.device}, left by an earlier run`;
-        this.#note(managed, "info", "leftover-swept", text);
-      } catch (error) {
-        const reason = error instanceof Error ? error.message : String(error);
-        this.#note(managed, "error", "device", `${managed.config.device}: ${reason}`);
-      }
-    }
+    for (const { device } of this.#managed.values()) await device?.sweep();
+  }
+
+  /** The kernel's device of a volume; null if the configuration gives it none. */
+  device(volume: string): KernelDevice | null {
+    return this.#managed.get(volume)?.device ?? null;
   }
 
   /**
@@ -297,11 +293,10 @@ export class Volumes {
     await this.#tls.close();
   }
 
-  #deviceOf({ name, device, freezeLimit }: VolumeConfig): KernelDevice | null {
-    if (device === undefined) return null;
-    const { config: { paths: { state } }, node } = this.#init;
-    const settings = { path: device, volume: name, state, freezeLimit };
-    return new KernelDevice(settings, (level, rule, text) => {
+  #deviceOf(volume: VolumeConfig): KernelDevice | null {
+    const [{ config, node }, { name }] = [this.#init, volume];
+    const settings = deviceSettings(config, node, volume);
+    return settings && new KernelDevice(settings, (level, rule, text) => {
       this.#tell({ level, rule, node, text: `volume ${name}: ${text}`, known: { volume: name } });
     });
   }

@@ -250,6 +250,7 @@ export class ExportServer implements ConnectionHost {
     const bytes = (text: string) => Uint8Array.fromBase64(text);
     const negotiated = negotiatedWith(this.#own, client.style, client.contexts);
     const connection = this.#connect(client.fd, index);
+    connection.patient = client.patient === true;
     connection.goOn(negotiated, bytes(client.reply), bytes(client.rest));
   }
 
@@ -316,7 +317,8 @@ export class ExportServer implements ConnectionHost {
     }
     const patience = slow ? SLOW_PATIENCE * freezeLimit : freezeLimit;
     for (const connection of this.#connections) {
-      connection?.tick(this.memory.crowded, patience);
+      // A full disk does not mend itself, and is told to everybody.
+      connection?.tick(this.memory.crowded, connection.patient && !this.full ? Infinity : patience);
     }
     this.stats.clients = this.clients;
   }

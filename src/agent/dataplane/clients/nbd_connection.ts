@@ -51,6 +51,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   readonly index: number;
   /** Kept by `ClientMemory`. */
   readonly share = new ClientShare();
+  /** Its requests wait however long the volume is frozen. */
+  patient = false;
   readonly #server: ConnectionHost;
   #session: NbdSession;
   readonly #receiver: RequestReceiver;
@@ -192,7 +194,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
 
   writeReady(index: number): void {
     const slot = this.#places.all[index]!;
-    const { refusal } = this.#server;
+    const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
     if (refusal !== NBD_ERROR.OK) {
       if (slot.isLast) this.#replies.reply(slot, refusal);
       else this.#incoming.fail(refusal);
@@ -253,7 +255,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
 
   /** Answers what waits for the volume, and what comes from here on, with this error; with OK, goes on. */
   refuse(error: NbdError): void {
-    if (this.#closed) return;
+    if (this.#closed || this.patient) return;
     if (!this.#leaving) this.#session.refuse(error);
     if (error !== NBD_ERROR.OK) this.#expire(Infinity, error);
     this.#server.touch(this);
@@ -274,7 +276,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (this.negotiating && since >= patience) {
       return this.close(`its handshake took more than ${patience / 1000} s`);
     }
-    if (!crowded) return;
+    if (!crowded || this.patient) return;
     const { sends, since: sending } = this.#replies;
     if (sends > 0 && now - sending >= CROWDED_PATIENCE) {
       this.close("it does not read its answers, and others wait for the memory");
@@ -468,7 +470,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   /** The next parts of long requests; not asked for within an answer of the volume. */
   #goOnWithParts(): void {
     for (let slot = this.#parted.pop(); slot !== undefined; slot = this.#parted.pop()) {
-      const { refusal } = this.#server;
+      const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
       if (this.#closed || refusal !== NBD_ERROR.OK) {
         if (!this.#closed) this.#replies.reply(slot, refusal);
         this.release(slot);

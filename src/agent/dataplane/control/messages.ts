@@ -109,6 +109,8 @@ export interface PassedClient {
   readonly reply: string;
   /** What it sent after that. */
   readonly rest: string;
+  /** It waits beyond `freeze_limit`: this node's own device, whose file system one error would abort. */
+  readonly patient?: boolean;
 }
 
 /** What goes through the socket pair. `wake` says only that the lease changed. */

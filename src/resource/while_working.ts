@@ -2,31 +2,32 @@
 
 import { deviceNumber } from "./mount_table.ts";
 
-/** A disk that has written nothing for so long will not go on, milliseconds. */
+/** A disk that has done nothing for so long will not go on, milliseconds. */
 const STALL_PATIENCE = 30_000;
 /** Looks in that time. */
 const LOOKS = 10;
 
 /**
- * Does something under a signal that is aborted, too, when this block device has written nothing for as long as
- * `patience`, in milliseconds.
+ * Does something under a signal that is aborted, too, when this block device has done nothing for as long as
+ * `patience`, in milliseconds. The time in which it `isExcused` does not count.
  */
-export async function whileWriting<T>(
+export async function whileWorking<T>(
   device: string,
   signal: AbortSignal,
   action: (signal: AbortSignal) => Promise<T>,
   patience = STALL_PATIENCE,
+  isExcused = () => false,
 ): Promise<T> {
   const statistics = await Deno.stat(device)
     .then((info) => `/sys/dev/block/${deviceNumber(info)}/stat`, () => "");
   const stalled = new AbortController();
-  let written = sectorsWritten(statistics);
+  let moved = sectorsMoved(statistics);
   let since = performance.now();
   const timer = setInterval(() => {
-    const now = sectorsWritten(statistics);
-    if (now !== written) since = performance.now();
-    written = now;
-    if (performance.now() - since >= patience) stalled.abort("its disk writes nothing");
+    const now = sectorsMoved(statistics);
+    if (now !== moved || isExcused()) since = performance.now();
+    moved = now;
+    if (performance.now() - since >= patience) stalled.abort("its disk does nothing");
   }, patience / LOOKS);
   try {
     return await action(AbortSignal.any([signal, stalled.signal]));
@@ -36,9 +37,10 @@ export async function whileWriting<T>(
 }
 
 /** Undefined where the kernel does not say. */
-function sectorsWritten(statistics: string): string | undefined {
+function sectorsMoved(statistics: string): string | undefined {
   try {
-    return Deno.readTextFileSync(statistics).trim().split(/\s+/)[6];
+    const [, , read, , , , written] = Deno.readTextFileSync(statistics).trim().split(/\s+/);
+    return `${read} ${written}`;
   } catch {
     return undefined;
   }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { whileWriting } from "../../src/resource/while_writing.ts";
+import { whileWorking } from "../../src/resource/while_working.ts";
 import { pause } from "../../src/resource/process_group.ts";
 import { must } from "../e2e/network.ts";
 import { never } from "./fixtures.ts";
@@ -8,14 +8,14 @@ import { deviceTest } from "./loop_device.ts";
 await deviceTest("ext4", "a disk is waited for as long as it writes", async ({ device }) => {
   const write = ["dd", "if=/dev/urandom", `of=${device}`, "bs=64k", "count=1", "oflag=direct"];
   let writes = 0;
-  await whileWriting(device, never(), async (signal) => {
+  await whileWorking(device, never(), async (signal) => {
     for (; writes < 30; writes++) {
       await must([...write, "status=none"]);
       await pause(100, signal);
       assert.ok(!signal.aborted, `given up after ${writes} writes`);
     }
     await pause(60_000, signal);
-    assert.equal(signal.reason, "its disk writes nothing");
+    assert.equal(signal.reason, "its disk does nothing");
   }, 2_000);
   assert.equal(writes, 30);
 });

@@ -1,0 +1,137 @@
+/**
+ * How a command gets at the device of a volume that is not mounted. A group whose mount has failed runs nowhere,
+ * and its volume is no device anywhere: it is started again, and held before its mount.
+ *
+ * @module
+ */
+import { mountOf } from "../config/mounts.ts";
+import type { Config } from "../config/types.ts";
+import { isClaimed } from "../os/claimed.ts";
+import { holdMount, type MountHold } from "../resource/mount_hold.ts";
+import { pause } from "../resource/process_group.ts";
+import type { GroupStatus, StatusDocument } from "../status/types.ts";
+import { askAgent, hasSocket } from "./ask_agent.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { printError } from "./output.ts";
+import { findVolume } from "./volume.ts";
+
+/** How often the agent is asked, how long in silence, and how long at all; milliseconds. */
+const INTERVAL = 250;
+const QUIET = 3_000;
+const PATIENCE = 300_000;
+/** A failure here that outlasts so many cleanups is not the mount's. */
+const CLEANUPS = 2;
+
+/** Where a volume is now. */
+export interface Place {
+  readonly node: string;
+  readonly group: GroupStatus;
+  /** On this node. */
+  readonly device: string | undefined;
+  /** Nodes whose replicas have the newest data. */
+  readonly upToDate: readonly string[];
+}
+
+/** Asks the agent where a volume is. */
+export async function placeOf(config: Config, name: string): Promise<Place> {
+  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const of = config.groups.find(({ resources }) =>
+    resources.some((each) => each.kind === "volume" && each.volume === name)
+  );
+  const group = status.groups.find((each) => each.name === of?.name);
+  const volume = status.volumes.find((each) => each.name === name);
+  if (group === undefined || volume === undefined) {
+    throw new CommandError(
+      `no group of the running agent has volume ${name}; add "volume:${name}" to one, ` +
+        "and say bascule config push",
+    );
+  }
+  return { node: status.node, group, device: volume.device, upToDate: volume.upToDate };
+}
+
+/**
+ * Lets `work` have the device of a volume, which is not mounted meanwhile; then its group goes on. After a
+ * question `work` calls `stillOurs`: the device may be another volume's by then.
+ *
+ * @throws {CommandError} if it is mounted, or cannot be had on this node
+ */
+export async function withUnmountedDevice(
+  config: Config,
+  name: string,
+  work: (device: string, stillOurs: () => Promise<void>) => Promise<void>,
+): Promise<void> {
+  await checkAskable(config, name);
+  using hold = holdMount(config.paths.runtime, name);
+  if (hold === null) throw new CommandError(`another command works on volume ${name}; wait for it`);
+  const { device, group } = await awaitDevice(config, name, hold);
+  if (await isClaimed(device)) {
+    throw new CommandError(`volume ${name} is in use; lsblk ${device} shows by what`);
+  }
+  await work(device, async () => {
+    const now = await placeOf(config, name);
+    if (now.device === device && now.group.epoch === group.epoch) return;
+    throw new CommandError(`nothing was done: ${group.name} was stopped meanwhile; say it again`);
+  });
+  // The other server has failed for what is mended now.
+  if (Object.keys(group.failed ?? {}).length > 0) await cleanUp(config, group);
+}
+
+async function checkAskable(config: Config, name: string): Promise<void> {
+  const { device, replicas } = findVolume(config, name);
+  if (device === undefined) {
+    throw new CommandError(
+      `${config.file}: volume ${name} is no device of the kernel; write "mount:/srv" after ` +
+        `"volume:${name}" in its group, or device = "auto" under [volumes.${name}]`,
+      EXIT.usage,
+    );
+  }
+  if (Deno.uid() !== 0) throw new CommandError("only root may use a volume's device; say sudo");
+  if (!hasSocket(config.paths.runtime)) {
+    throw new CommandError(
+      "no agent runs here, and the replicas are written through it: start the agents " +
+        "(systemctl start bascule), and say this again",
+    );
+  }
+  const { node } = await placeOf(config, name);
+  const nodes = replicas.map((replica) => replica.node);
+  if (nodes.includes(node)) return;
+  throw new CommandError(`${node} has no replica of ${name}; say this on ${nodes.join(" or ")}`);
+}
+
+async function awaitDevice(
+  config: Config,
+  name: string,
+  hold: MountHold,
+): Promise<{ device: string; group: GroupStatus }> {
+  const mount = mountOf(config.groups, name);
+  const began = performance.now();
+  for (let cleanups = 0, told = "";; await pause(INTERVAL)) {
+    const { node, group, device, upToDate } = await placeOf(config, name);
+    const runs = group.state === "running";
+    if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
+    if (runs) throw new CommandError(whyTaken(name, group, mount?.path));
+    const failure = group.failed?.[node];
+    if (failure !== undefined) {
+      if (++cleanups > CLEANUPS) throw new CommandError(`${group.name} fails before: ${failure}`);
+      await cleanUp(config, group);
+    }
+    const reason = upToDate.length > 0 && !upToDate.includes(node)
+      ? `its replica here is not up to date yet; on ${upToDate.join(" or ")} this need not wait`
+      : group.reason ?? group.state;
+    const waited = performance.now() - began;
+    if (waited > PATIENCE) throw new CommandError(`volume ${name} does not come here: ${reason}`);
+    if (waited > QUIET && reason !== told) {
+      printError(`waiting for volume ${name}: ${told = reason}`);
+    }
+  }
+}
+
+function whyTaken(volume: string, { owner }: GroupStatus, path: string | undefined): string {
+  return path === undefined
+    ? `volume ${volume} is served by ${owner}; say this there`
+    : `volume ${volume} has a file system, which ${owner} has mounted on ${path}; nothing was done`;
+}
+
+async function cleanUp({ paths }: Config, { name }: GroupStatus): Promise<void> {
+  await askAgent(paths.runtime, "POST", "/v1/command", { type: "cleanup", group: name });
+}

@@ -1,0 +1,130 @@
+/** What comes before a mount, checks and holds, and the mount of a volume's own device. */
+import assert from "node:assert/strict";
+import type { MountResource } from "../../src/config/types.ts";
+import { checkProgress } from "../../src/resource/file_systems.ts";
+import type { VolumeControl, VolumeDevice } from "../../src/resource/kind.ts";
+import { MountKind } from "../../src/resource/mount.ts";
+import { MountHealth } from "../../src/resource/mount_health.ts";
+import { holdMount } from "../../src/resource/mount_hold.ts";
+import { mountTable } from "../../src/resource/mount_table.ts";
+import { must } from "../e2e/network.ts";
+import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
+import { deviceTest, type LoopDevice } from "./loop_device.ts";
+
+function configOf({ device, path }: LoopDevice, more: Partial<MountResource> = {}): MountResource {
+  return { kind: "mount", id: "mount:/srv", ...TIMES, path, device, ...more };
+}
+
+const volumeWith = (device: VolumeDevice) => () => ({ device: () => device }) as VolumeControl;
+const damage = ({ device }: LoopDevice, how: string) => must(["debugfs", "-w", "-R", how, device]);
+const mountOn = async ({ path }: LoopDevice) =>
+  (await mountTable()).find((mount) => mount.path === path);
+
+/** Mounts and unmounts; gives what was logged. */
+async function cycle(loop: LoopDevice, more: Partial<MountResource> = {}): Promise<string> {
+  const context = testContext();
+  const kind = new MountKind(configOf(loop, more), context);
+  await kind.start(never());
+  assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  return context.lines.join("\n");
+}
+
+Deno.test("the progress of e2fsck is told from its other lines", () => {
+  assert.equal(checkProgress("2 30 120 /dev/nbd0"), "pass 2 of 5, 25 %");
+  assert.equal(checkProgress("/dev/nbd0: clean, 11/8192 files"), null);
+});
+
+await deviceTest("ext4", "a file system is checked as its policy says", async (loop) => {
+  const miscount = () => damage(loop, "set_inode_field lost+found links_count 7");
+  await miscount();
+  assert.doesNotMatch(await cycle(loop), /FIXED/);
+  assert.match(await cycle(loop, { fsck: "always" }), /ref count is 7.*FIXED/);
+  await miscount();
+  await damage(loop, "set_super_value state 3");
+  assert.doesNotMatch(await cycle(loop, { fsck: "never" }), /FIXED/);
+  const log = await cycle(loop);
+  assert.match(log, /with errors, check forced[^]*FIXED/);
+  assert.doesNotMatch(log, /: \d \d+ \d+ /);
+
+  await damage(loop, "clri <2>");
+  await assert.rejects(cycle(loop, { fsck: "always" }), /is damaged .*; say e2fsck -f \/dev\/loop/);
+  assert.equal(await mountOn(loop), undefined);
+});
+
+await deviceTest("xfs", "a journal is replayed before a check that cannot do it", async (loop) => {
+  await must(["mount", loop.device, loop.path]);
+  await Deno.writeTextFile(`${loop.path}/file`, "text");
+  await must(["xfs_io", "-x", "-c", "shutdown -f", loop.path]);
+  await must(["umount", loop.path]);
+  assert.match(await cycle(loop, { fsck: "always" }), /Phase 7/);
+});
+
+await deviceTest("ext4", "an aborted journal shows though the table says rw", async (loop) => {
+  await must(["mount", "-o", "errors=continue", loop.device, loop.path]);
+  const [health, before] = [new MountHealth(configOf(loop)), (await mountOn(loop))!];
+  const sysfs = loop.device.replace("/dev/", "/sys/fs/ext4/");
+  const count = (errors: number) =>
+    eventually(
+      "it is counted",
+      () => Number(Deno.readTextFileSync(`${sysfs}/errors_count`)) >= errors,
+    );
+  await Deno.writeTextFile(`${sysfs}/trigger_fs_error`, "test");
+  await count(1);
+  assert.equal(await health.fault(before), null);
+  await must(["mount", "-o", "remount,abort", loop.path]);
+  await eventually("it shows", async () => /aborted/.test(await health.fault(before) ?? ""));
+});
+
+await deviceTest("ext4", "who only uses the directory below the mount lives on", async (loop) => {
+  const sleeper = () => new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
+  const kind = new MountKind(configOf(loop), testContext());
+  await using below = sleeper();
+  await kind.start(never());
+  await using within = sleeper();
+  assert.deepEqual(await kind.stop(never(), true), { clean: true });
+  assert.equal((await within.status).signal, "SIGTERM");
+  assert.ok(lives(below.pid));
+});
+
+await deviceTest("ext4", "a start waits while a command holds the mount", async (loop) => {
+  const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve() });
+  const context = testContext({ volumes, runtimeDir: loop.directory });
+  const kind = new MountKind(configOf(loop, { volume: "data" }), context);
+  await must(["wipefs", "--quiet", "--all", loop.device]);
+  await assert.rejects(kind.start(never()), /if it is new, say bascule volume format data$/);
+  let started;
+  {
+    using hold = holdMount(loop.directory, "data")!;
+    assert.equal(holdMount(loop.directory, "data"), null);
+    assert.equal(hold.isHeeded(), false);
+    started = kind.start(never());
+    await eventually("the start waits", hold.isHeeded);
+    await must(["mkfs.ext4", "-q", loop.device]);
+    assert.equal(await mountOn(loop), undefined);
+  }
+  await started;
+  assert.deepEqual(await kind.stop(never(), false), { clean: true });
+});
+
+await deviceTest("ext4", "a device that is another volume's by now stays mounted", async (loop) => {
+  await must(["mount", loop.device, loop.path]);
+  const volumes = volumeWith({ path: null, fail: () => Promise.resolve() });
+  const kind = new MountKind(configOf(loop, { volume: "data" }), testContext({ volumes }));
+  assert.equal((await kind.leftover()).state, "stopped");
+  await kind.stop(never(), true);
+  assert.ok(await mountOn(loop));
+});
+
+await deviceTest("ext4", "a forced stop fails the device first, if it is frozen", async (loop) => {
+  for (const holds of [true, false]) {
+    let fails = 0;
+    const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve(void fails++) });
+    const context = testContext({ volumes, leaseHolds: () => holds });
+    const kind = new MountKind(configOf(loop, { volume: "data", fsck: "never" }), context);
+    await kind.start(never());
+    assert.deepEqual(await kind.stop(never(), true), { clean: holds });
+    assert.equal(fails, holds ? 0 : 1);
+    const steps = context.lines.flatMap((line) => /: (.*) took [\d.]+ s/.exec(line)?.[1] ?? []);
+    assert.equal(steps[0], holds ? "umount" : "failing its device");
+  }
+});
