@@ -12,15 +12,16 @@
 import {
   ABORT_GRACE,
   type Action,
-  BACKOFF_FIRST,
-  BACKOFF_MOST,
+  backoff,
   type Operation,
   type ResourceState,
   type RunnerEffect,
   type RunnerEvent,
   type RunnerResource,
   type Slot,
+  slotOf,
   type Start,
+  stateOf,
 } from "./runner_types.ts";
 import type { Rule } from "../journal/rules.ts";
 
@@ -44,21 +45,14 @@ export class Runner {
   #only: readonly number[] | null = null;
   /** From this resource on, all have to stop before any starts. */
   #rewind = Infinity;
+  /** That waits for the lease, without which a mount or a volume would not stop. */
+  #lost = false;
   #retryAt = 0;
   #nextOperation = 1;
   #effects: RunnerEffect[] = [];
 
   constructor(resources: readonly RunnerResource[]) {
-    this.#slots = resources.map((config) => ({
-      config,
-      state: "stopped",
-      operation: null,
-      monitor: null,
-      nextMonitor: Infinity,
-      restarts: [],
-      pending: null,
-      givenUp: false,
-    }));
+    this.#slots = resources.map(slotOf);
   }
 
   /** Takes an event; gives what is to be done, in order. */
@@ -88,13 +82,7 @@ export class Runner {
 
   /** State of each resource, in order. */
   states(): ResourceState[] {
-    return this.#slots.map((slot) => {
-      if (slot.operation !== null) {
-        return slot.operation.action === "start" ? "starting" : "stopping";
-      }
-      const suspended = this.#suspended && slot.state === "running" && slot.config.suspends;
-      return suspended ? "suspended" : slot.state;
-    });
+    return this.#slots.map((slot) => stateOf(slot, this.#suspended));
   }
 
   #handle(now: number, event: RunnerEvent): void {
@@ -113,8 +101,8 @@ export class Runner {
         return this.#handleFinished(now, event.operation, event.failure, event.unclean);
       case "died":
         return this.#handleDied(now, event.resource, event.reason);
-      case "tick":
-        return;
+      case "lost":
+        return this.#handleLost(now, event.resources);
     }
   }
 
@@ -209,6 +197,17 @@ export class Runner {
     this.#dropMonitor(slot, "it ended");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
+  }
+
+  #handleLost(now: number, resources: readonly number[]): void {
+    if (this.#goal === "down") return;
+    this.#lost = true;
+    for (const slot of resources.map((resource) => this.#slots[resource]!)) {
+      if (slot.state === "running") slot.state = "failed";
+      slot.pending = null;
+      this.#dropMonitor(slot, "it ended");
+    }
+    this.#rewindTo(now, Math.min(...resources), "the lease ended");
   }
 
   #handleFinished(
@@ -339,19 +338,16 @@ export class Runner {
     }
     slot.restarts.push(now);
     const nth = slot.restarts.length;
-    const pause = nth === 1 ? 0 : Math.min(BACKOFF_FIRST * 2 ** (nth - 2), BACKOFF_MOST);
-    this.#retryAt = Math.max(this.#retryAt, now + pause);
+    this.#retryAt = Math.max(this.#retryAt, now + backoff(nth));
+    const text = `${id}: ${reason}; restarting it in place, ${nth} of ${restarts}`;
+    this.#note("warning", "restart", resource, text);
+    this.#rewindTo(now, resource, `${id} below it failed`);
+  }
+
+  #rewindTo(now: number, resource: number, reason: string): void {
     this.#rewind = Math.min(this.#rewind, resource);
-    this.#note(
-      "warning",
-      "restart",
-      resource,
-      `${id}: ${reason}; restarting it in place, ${nth} of ${restarts}`,
-    );
-    for (const above of this.#slots.slice(resource)) {
-      if (above.operation?.action === "start") {
-        this.#abort(now, above.operation, `${id} below it failed`);
-      }
+    for (const { operation } of this.#slots.slice(resource)) {
+      if (operation?.action === "start") this.#abort(now, operation, reason);
     }
   }
 
@@ -380,7 +376,7 @@ export class Runner {
   /** The next operation towards the goal, unless one is in progress. */
   #advance(now: number): void {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
-    if (this.#goal === "up" && this.#halted) return;
+    if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
     const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
     const resource = this.#slots.findLastIndex((slot, index) =>
       index >= down && slot.state !== "stopped" && !slot.givenUp
@@ -391,6 +387,7 @@ export class Runner {
     if (!this.#held) {
       if (now < this.#retryAt) return;
       this.#rewind = Infinity;
+      this.#lost = false;
       this.#retryAt = 0;
       const next = this.#slots.findIndex((slot, index) =>
         slot.state === "stopped" && this.#isWanted(index)

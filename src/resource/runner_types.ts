@@ -10,6 +10,11 @@ export const BACKOFF_FIRST = 1_000;
 /** Longest pause before a restart in place, in milliseconds. */
 export const BACKOFF_MOST = 30_000;
 
+/** The pause before the n-th restart in place, in milliseconds. */
+export function backoff(nth: number): number {
+  return nth === 1 ? 0 : Math.min(BACKOFF_FIRST * 2 ** (nth - 2), BACKOFF_MOST);
+}
+
 /** What the machine has to know of a resource. */
 export interface RunnerResource extends ResourceBase {
   readonly kind: ResourceConfig["kind"];
@@ -56,6 +61,8 @@ export type RunnerEvent =
   }
   /** A running resource ended by itself, or could not be resumed. */
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
+  /** For want of a lease these have ended, or did not start. They start anew, and no failure is counted. */
+  | { readonly type: "lost"; readonly resources: readonly number[] }
   | { readonly type: "tick" };
 
 /** A group is to be up. */
@@ -97,6 +104,29 @@ export interface Slot {
   pending: string | null;
   /** Withstood the forced stop: not tried again before the next start or stop of the group. */
   givenUp: boolean;
+}
+
+/** A resource that was never started. */
+export function slotOf(config: RunnerResource): Slot {
+  return {
+    config,
+    state: "stopped",
+    operation: null,
+    monitor: null,
+    nextMonitor: Infinity,
+    restarts: [],
+    pending: null,
+    givenUp: false,
+  };
+}
+
+/** What `status` shows of it. */
+export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
+  if (slot.operation !== null) {
+    return slot.operation.action === "start" ? "starting" : "stopping";
+  }
+  const suspended = isFrozen && slot.state === "running" && slot.config.suspends;
+  return suspended ? "suspended" : slot.state;
 }
 
 /** What is to be done, in order. */
