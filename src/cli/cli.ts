@@ -15,6 +15,10 @@ import { globalOptions } from "./options.ts";
 import { printError, printLine } from "./output.ts";
 import { VERSION } from "./version.ts";
 
+/** What the program is, for the help and the manual page. */
+export const BRIEF: Message =
+  message`Two machines that stand in for each other: addresses, services and disks.`;
+
 /**
  * Runs the command line `args` (without the program's name) and resolves to the exit code: 0 done,
  * 1 failed, 2 bad usage or bad configuration. Never rejects.
@@ -50,7 +54,7 @@ function parse(args: readonly string[]): () => Promise<number> {
     "bascule",
     args,
     {
-      brief: message`Two machines that stand in for each other: addresses, services and disks.`,
+      brief: BRIEF,
       // Every command with all its options would fill screens.
       usageLine: [{ type: "argument", metavar: "COMMAND" }],
       description: message`What a command takes: bascule COMMAND --help`,

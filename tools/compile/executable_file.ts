@@ -59,15 +59,15 @@ const COMPILER_FLAGS = [
 ];
 
 /**
- * Compiles the launcher with the system's C compiler.
+ * Compiles the launcher with the system's C compiler, or with one for another processor.
  *
  * @throws naming the Debian packages to install when there is no compiler
  */
-export async function compileLauncher(): Promise<Uint8Array> {
+export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
   const source = new URL("launcher.c", import.meta.url).pathname;
   const output = await Deno.makeTempFile({ prefix: "bascule-launcher-" });
   try {
-    const command = new Deno.Command("cc", {
+    const command = new Deno.Command(compiler, {
       args: [...COMPILER_FLAGS, "-o", output, source],
       stdin: "null",
       env: { LC_ALL: "C" },

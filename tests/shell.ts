@@ -1,0 +1,37 @@
+/** Programs, as a user's shell runs them. */
+import assert from "node:assert/strict";
+
+/** Runs a command to its end: exit code, standard output, standard error. */
+export async function ran(
+  [program = "", ...args]: readonly string[],
+  options: Deno.CommandOptions = {},
+): Promise<[number, string, string]> {
+  const { code, stdout, stderr } = await new Deno.Command(program, {
+    args,
+    stdin: "null",
+    ...options,
+  }).output();
+  return [code, new TextDecoder().decode(stdout), new TextDecoder().decode(stderr)];
+}
+
+/** What a script prints in a directory; it has to succeed. */
+export async function sh(cwd: string, script: string): Promise<string> {
+  const [code, out, err] = await ran(["sh", "-ec", script], { cwd });
+  assert.equal(code, 0, `${script}\n${out}${err}`);
+  return out;
+}
+
+/** A test in a directory of its own, where this machine passes `probe`, a script. */
+export function testWhere(probe: string, name: string, body: (dir: string) => Promise<void>): void {
+  if (!new Deno.Command("sh", { args: ["-ec", probe], stdin: "null" }).outputSync().success) {
+    return Deno.test.ignore(`not run here (needs ${probe}): ${name}`, () => {});
+  }
+  Deno.test(name, async () => {
+    const dir = await Deno.makeTempDir({ prefix: "bascule-test-" });
+    try {
+      await body(dir);
+    } finally {
+      await Deno.remove(dir, { recursive: true });
+    }
+  });
+}

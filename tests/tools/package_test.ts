@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { writePackage } from "../../tools/package/debian.ts";
+import { NATIVE } from "../../tools/package/executable.ts";
+import { manualPage, roff } from "../../tools/package/manual_page.ts";
+import { ROOT } from "../../tools/source_tree.ts";
+import { bascule } from "../cli/program.ts";
+import { sh, testWhere } from "../shell.ts";
+
+const date = new Date("2026-01-01");
+
+// Breaks when a purge takes the key along, or the unit names another program than the package has.
+testWhere(
+  "which dpkg; test $(id -u) = 0",
+  "dpkg installs, upgrades and purges; key and state stay",
+  async (dir) => {
+    const made = (version: string) => {
+      const executable = new TextEncoder().encode(`#!/bin/sh\necho ${version}\n`);
+      return writePackage({ version, date, architecture: NATIVE, executable }, dir);
+    };
+    const dpkg = (what: string) =>
+      sh(
+        dir,
+        `dpkg --root="$PWD" --log=/dev/null --force-depends,script-chrootless,unsafe-io ${what}`,
+      );
+    assert.match(await dpkg(`-i ${await made("1")}`), /bascule init/);
+    assert.equal(await dpkg("--verify bascule"), "");
+    assert.match(await sh(dir, "cat lib/systemd/system/*"), /^ExecStart=\/usr\/bin\/bascule run$/m);
+    assert.equal(await sh(dir, "stat -c %a usr usr/bin/* usr/share/man/man8/*"), "755\n755\n644\n");
+    const words = (text: string) => text.trim().split(/\s+/);
+    assert.deepEqual(
+      words(await sh(dir, "cat usr/share/bash-completion/completions/bascule")),
+      words((await bascule("completions", "bash"))[1]),
+    );
+    const own =
+      "etc/bascule/bascule.toml etc/bascule/key usr/local/bin/bascule var/lib/bascule/voter.log";
+    await sh(dir, `mkdir -p usr/local/bin var/lib/bascule; touch ${own}`);
+    assert.match(await dpkg(`-i ${await made("2")}`), /local\/bin\/bascule is used in place of/);
+    assert.equal(await sh(dir, "usr/bin/bascule"), "2\n");
+    assert.match(await dpkg("--purge bascule"), /\/etc\/bascule is kept/);
+    assert.deepEqual(
+      words(await sh(dir, "find etc usr var/lib/bascule -type f")).sort(),
+      words(own),
+    );
+  },
+);
+
+// Breaks when an upgrade moves groups, or a removal leaves an agent without its program.
+testWhere(
+  "unshare -m true",
+  "an upgrade leaves the agent alone, a removal stops it",
+  async (dir) => {
+    await Deno.writeTextFile(`${dir}/systemctl`, '#!/bin/sh\necho "asked: $*"\n', { mode: 0o755 });
+    await Deno.symlink("systemctl", `${dir}/deb-systemd-invoke`);
+    const underSystemd = (...calls: string[]) =>
+      sh(
+        dir,
+        `PATH=$PWD:$PATH unshare -m sh -ec 'mount -t tmpfs run /run; mkdir -p /run/systemd/system
+      cd "${ROOT}/tools/package/debian"; ${calls.map((call) => `sh ${call}`).join("; ")}'`,
+      );
+    const said = await underSystemd(
+      "prerm.sh upgrade 2",
+      "postrm.sh upgrade 2",
+      "postinst.sh configure 1",
+    );
+    assert.deepEqual(said.match(/(?<=asked: ).*/g), [
+      "--system daemon-reload",
+      "--quiet is-active bascule.service",
+    ]);
+    assert.match(said, /^ {2}systemctl restart bascule$/m);
+    assert.equal(await underSystemd("prerm.sh remove"), "asked: stop bascule.service\n");
+  },
+);
+
+testWhere(
+  "which groff",
+  "the manual page has commands and options, and text stays text",
+  async (dir) => {
+    const odd = ".so \\fB'a' \"b\" `c` --d ~^ témoin";
+    await Deno.writeTextFile(`${dir}/page`, `${manualPage("1", date)}.PP\n${roff(odd)}\n`);
+    assert.equal(await sh(dir, "groff -man -Tutf8 -ww -z page 2>&1"), "");
+    const shown = await sh(dir, "groff -man -Tutf8 -P-cbou page");
+    for (
+      const text of [
+        odd,
+        "bascule volume create [--keep-data]",
+        "-c, --config FILE",
+        "bascule demo",
+      ]
+    ) {
+      assert.ok(shown.includes(text), text);
+    }
+    assert.doesNotMatch(shown, /--role|config receive/);
+  },
+);

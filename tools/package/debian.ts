@@ -1,0 +1,114 @@
+/** What is in the Debian package, and how it is put together: deb(5), deb-control(5). */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { dirname } from "node:path";
+import { gzipSync } from "node:zlib";
+import { bash, fish, zsh } from "@optique/core/completion";
+import { filesUnder, textOf } from "../source_tree.ts";
+import type { Architecture } from "./executable.ts";
+import { manualPage } from "./manual_page.ts";
+import { outputOf } from "./programs.ts";
+
+/** What differs from one package to the next. The same release gives the same bytes. */
+export interface Release {
+  readonly version: string;
+  readonly date: Date;
+  readonly architecture: Architecture;
+  readonly executable: Uint8Array;
+}
+
+type Files = Readonly<Record<string, string | Uint8Array>>;
+
+const MAINTAINER = "the bascule authors <bascule@example.org>";
+const EXECUTABLE = "usr/bin/bascule";
+const DOC = "usr/share/doc/bascule";
+const NEEDRESTART = "etc/needrestart/conf.d/bascule.conf";
+const SCRIPTS = ["postinst", "prerm", "postrm"];
+
+/** Writes the package into a folder, whole or not at all, and gives its path. */
+export async function writePackage(release: Release, folder: string): Promise<string> {
+  const output = `${folder}/bascule_${release.version}_${release.architecture}.deb`;
+  const draft = `${output}.${Deno.pid}.tmp`;
+  const tree = await Deno.makeTempDir({ prefix: "bascule-package-" });
+  try {
+    const content = contentOf(release);
+    const programs = [EXECUTABLE, ...SCRIPTS.map((name) => `DEBIAN/${name}`)];
+    for (const [path, data] of Object.entries({ ...content, ...controlOf(release, content) })) {
+      await Deno.mkdir(dirname(`${tree}/${path}`), { recursive: true });
+      const mode = programs.includes(path) ? 0o700 : 0o600;
+      await Deno.writeFile(`${tree}/${path}`, Buffer.from(data), { mode });
+    }
+    await Deno.mkdir(`${tree}/etc/bascule`);
+    // Whatever the umask is.
+    await outputOf(["chmod", "-R", "u=rwX,go=rX", tree], "coreutils");
+    await outputOf(["dpkg-deb", "--root-owner-group", "-Zxz", "-z2", "-b", tree, draft], "dpkg", {
+      env: { SOURCE_DATE_EPOCH: String(Math.floor(release.date.getTime() / 1000)) },
+    });
+    await Deno.rename(draft, output);
+    return output;
+  } finally {
+    await Deno.remove(draft).catch(() => {});
+    await Deno.remove(tree, { recursive: true });
+  }
+}
+
+/** No file in /etc/bascule is the package's: a purge would take it along. */
+function contentOf({ version, date, executable }: Release): Files {
+  const packed = (text: string) => gzipSync(text, { level: 9 });
+  // In their places, so that their links lead somewhere.
+  const pages = ["README.md", "config/bascule.toml", ...filesUnder("docs")];
+  return {
+    [EXECUTABLE]: executable,
+    [NEEDRESTART]: textOf("tools/package/debian/needrestart.conf"),
+    // Its first lines say how it is installed by hand.
+    "lib/systemd/system/bascule.service": textOf("config/bascule.service")
+      .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8)\n")
+      .replaceAll("/usr/local/bin/bascule", `/${EXECUTABLE}`),
+    "usr/share/bash-completion/completions/bascule": bash.generateScript("bascule", [
+      "completions",
+      "bash",
+    ]),
+    "usr/share/zsh/vendor-completions/_bascule": zsh.generateScript("bascule", [
+      "completions",
+      "zsh",
+    ]),
+    "usr/share/fish/vendor_completions.d/bascule.fish": fish.generateScript("bascule", [
+      "completions",
+      "fish",
+    ]),
+    "usr/share/man/man8/bascule.8.gz": packed(manualPage(version, date)),
+    ...Object.fromEntries(pages.map((page) => [`${DOC}/${page}`, textOf(page)])),
+    [`${DOC}/copyright`]: `${textOf("LICENSE")}\n${textOf("tools/package/debian/bundled.txt")}`,
+    [`${DOC}/changelog.gz`]: packed(
+      `bascule (${version}) unstable; urgency=medium\n\n  * The commits say what has changed.\n\n` +
+        ` -- ${MAINTAINER}  ${date.toUTCString().replace("GMT", "+0000")}\n`,
+    ),
+  };
+}
+
+function controlOf({ version, architecture }: Release, content: Files): Files {
+  const files = Object.entries(content);
+  const kibibytes = files.reduce((sum, [, data]) => sum + Math.ceil(data.length / 1024), 0);
+  return {
+    "DEBIAN/control": `Package: bascule
+Version: ${version}
+Architecture: ${architecture}
+Maintainer: ${MAINTAINER}
+Installed-Size: ${kibibytes}
+Depends: libc6 (>= 2.27), libgcc-s1 | libgcc1
+Recommends: kmod, libssl3, openssh-client
+Suggests: gnutls-bin, openssh-server, resource-agents
+Section: admin
+Priority: optional
+Description: high availability for two or three Linux machines
+ Authenticated heartbeats, service addresses that move, ordered groups of
+ resources, and replicated block volumes, all from one configuration file.
+`,
+    "DEBIAN/conffiles": `/${NEEDRESTART}\n`,
+    "DEBIAN/md5sums": files.filter(([path]) => path !== NEEDRESTART)
+      .map(([path, data]) => `${createHash("md5").update(data).digest("hex")}  ${path}\n`).join(""),
+    ...Object.fromEntries(
+      SCRIPTS.map((name) => [`DEBIAN/${name}`, textOf(`tools/package/debian/${name}.sh`)]),
+    ),
+  };
+}

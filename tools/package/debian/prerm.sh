@@ -1,0 +1,6 @@
+#!/bin/sh
+# Only a removal stops the agent, which hands its groups over. If that fails, the program stays.
+set -e
+if [ "$1" = remove ] && [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+  deb-systemd-invoke stop bascule.service
+fi

@@ -1,0 +1,49 @@
+/** The executable of a package, for the processor of this machine or for the other one. */
+import { Buffer } from "node:buffer";
+import { bundle } from "../compile/bundle.ts";
+import { compileLauncher, DENO_ENVIRONMENT, joinParts } from "../compile/executable_file.ts";
+import { ROOT } from "../source_tree.ts";
+import { outputOf } from "./programs.ts";
+
+/** By Debian's names: the package of npm with Deno for it, the cross compiler and its packages. */
+const FOREIGN = {
+  amd64: {
+    deno: "@deno/linux-x64-glibc",
+    compiler: "x86_64-linux-gnu-gcc",
+    from: "gcc-x86-64-linux-gnu libc6-dev-amd64-cross",
+  },
+  arm64: {
+    deno: "@deno/linux-arm64-glibc",
+    compiler: "aarch64-linux-gnu-gcc",
+    from: "gcc-aarch64-linux-gnu libc6-dev-arm64-cross",
+  },
+} as const;
+
+/** A processor, as Debian calls it. */
+export type Architecture = keyof typeof FOREIGN;
+
+/** That of this machine. */
+export const NATIVE: Architecture = Deno.build.arch === "aarch64" ? "arm64" : "amd64";
+
+/** Always with the launcher, so that a package does not depend on what Deno's cache holds. */
+export async function executableFor(architecture: Architecture): Promise<Uint8Array> {
+  const runtime = architecture === NATIVE
+    ? { launcher: await compileLauncher(), deno: await Deno.readFile(Deno.execPath()) }
+    : await foreignRuntime(architecture);
+  const program = await bundle(ROOT, `${ROOT}/main.ts`, Object.keys(DENO_ENVIRONMENT));
+  return Buffer.concat(joinParts({ ...runtime, program }));
+}
+
+async function foreignRuntime(architecture: Architecture) {
+  const { deno, compiler, from } = FOREIGN[architecture];
+  await outputOf([compiler, "--version"], from);
+  const launcher = await compileLauncher(compiler);
+  const cwd = await Deno.makeTempDir({ prefix: "bascule-deno-" });
+  try {
+    const archive = await outputOf(["npm", "pack", `${deno}@${Deno.version.deno}`], "npm", { cwd });
+    await outputOf(["tar", "-xzf", archive.trim(), "package/deno"], "tar", { cwd });
+    return { launcher, deno: await Deno.readFile(`${cwd}/package/deno`) };
+  } finally {
+    await Deno.remove(cwd, { recursive: true });
+  }
+}

@@ -1,0 +1,23 @@
+/** The other programs that make a package. */
+
+/**
+ * What a program prints.
+ *
+ * @throws with what it said when it fails, and with the Debian package `from` when it is missing
+ */
+export async function outputOf(
+  [program = "", ...args]: readonly string[],
+  from: string,
+  options: Pick<Deno.CommandOptions, "cwd" | "env"> = {},
+): Promise<string> {
+  let result: Deno.CommandOutput;
+  try {
+    result = await new Deno.Command(program, { args, stdin: "null", ...options }).output();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    throw new Error(`there is no ${program} on this machine; apt install ${from}`);
+  }
+  const decoder = new TextDecoder();
+  if (result.success) return decoder.decode(result.stdout);
+  throw new Error(`${program} failed: ${decoder.decode(result.stderr).trim()}`);
+}
