@@ -1,0 +1,197 @@
+/** What `init` was told, and the configuration that it stands for. Its judge is that of `check`. */
+import { dirname, join } from "node:path";
+import { parseIp } from "../../config/address.ts";
+import { parseConfig } from "../../config/parse.ts";
+import type { PathsConfig } from "../../config/types.ts";
+
+/** As they were typed, on a terminal or as options. */
+export interface Answers {
+  /** Where the configuration goes, absolute; the key goes beside it. */
+  readonly file: string;
+  readonly paths: Partial<PathsConfig>;
+  readonly cluster?: string | undefined;
+  /** Each `NAME=ADDRESS,ADDRESS`, as the witness is. */
+  readonly servers: readonly string[];
+  readonly witnessNode?: string | undefined;
+  readonly fence?: string | undefined;
+  readonly survivor?: boolean;
+  readonly port?: number | undefined;
+  /** One for both servers, or one for each. */
+  readonly disks: readonly string[];
+  readonly size?: string | undefined;
+  readonly mount?: string | undefined;
+  readonly services: readonly string[];
+  readonly addresses: readonly string[];
+}
+
+/** A text, and the option that it comes from. */
+export type OfOption = readonly [text: string, option?: string];
+
+/** Of the cluster, and of its group. */
+export const DEFAULT_NAME = "main";
+/** Of heartbeats; replication has the next one. */
+export const DEFAULT_PORT = 6940;
+
+/** The text of the file, for answers without mistakes. */
+export function configurationOf(answers: Answers): string {
+  return linesOf(answers).map(([text]) => `${text}\n`).join("");
+}
+
+/** What is wrong with the answers so far. */
+export function mistakesIn(answers: Answers): OfOption[] {
+  const unread = machineMistakes(answers);
+  if (unread.length > 0) return unread;
+  const lines = linesOf(answers);
+  const { problems } = parseConfig(configurationOf(answers), answers.file);
+  // How many nodes there are is for `gapsIn`.
+  const errors = problems.filter(({ severity, key }) => severity === "error" && key !== "nodes");
+  return [...new Map(errors.map(({ message, line }) => [message, lines[line - 1]?.[1] ?? ""]))];
+}
+
+/** What all answers together lack, or have too much of. */
+export function gapsIn(answers: Answers): string[] {
+  const { servers, witnessNode, fence, survivor, disks, size, mount } = answers;
+  const isPair = servers.length === 2 && witnessNode === undefined;
+  const rules = Number(fence !== undefined) + Number(survivor === true);
+  return [
+    (servers.length < 2 || servers.length > 3) &&
+    "--server: name two or three, each as in --server serveur-a=192.0.2.1,198.51.100.1",
+    isPair && rules !== 1 &&
+    "two servers cannot tell a dead peer from a cut cable; give one of --witness-node NAME=ADDRESS " +
+      "(the safest), --fence PROGRAM and --survivor",
+    !isPair && rules > 0 && "--fence and --survivor are for two servers alone; leave them out",
+    disks.length > 2 && "--disk: a volume has two copies; name one disk for both, or one for each",
+    disks.length > 0 && size === undefined &&
+    "--size: only an empty device of this machine tells it; give it, as in --size 20GiB",
+    disks.length === 0 && (size ?? mount) !== undefined &&
+    "--size and --mount are those of a volume; name its --disk",
+  ].filter((gap) => gap !== false);
+}
+
+/** Name and addresses of `NAME=ADDRESS,ADDRESS`. */
+export function machineOf(text: string): { name: string; hosts: string[] } {
+  const [name = "", ...hosts] = text.trim().split(/[=,\s]+/);
+  return { name, hosts: hosts.filter((host) => host !== "") };
+}
+
+/** A basic string of TOML. JSON's differs in one control character. */
+export function tomlString(text: string): string {
+  return JSON.stringify(text).replaceAll("\x7f", "\\u007f");
+}
+
+/** The table of a node. */
+export function nodeTable(name: string, hosts: readonly string[], port: number): string[] {
+  const links = hosts.map((host) => `udp://${endpoint(host, port)}`);
+  return [`[nodes.${tomlKey(name)}]`, `links = ${tomlArray(links)}`];
+}
+
+function machinesOf({ servers, witnessNode }: Answers) {
+  return [
+    ...servers.map((text) => ({ ...machineOf(text), option: "--server" })),
+    ...(witnessNode === undefined ? [] : [{ ...machineOf(witnessNode), option: "--witness-node" }]),
+  ];
+}
+
+function machineMistakes(answers: Answers): OfOption[] {
+  return machinesOf(answers).flatMap(({ name, hosts, option }, index, all): OfOption[] => {
+    if (hosts.length === 0 || parseIp(name) !== undefined) {
+      return [["a node has a name and addresses; write NAME=ADDRESS,ADDRESS", option]];
+    }
+    if (all.findIndex((other) => other.name === name) < index) {
+      return [[`${tomlString(name)} is named twice; give each machine its own name`, option]];
+    }
+    return hosts.filter((host) => parseIp(host) === undefined).map((
+      host,
+    ) => [
+      `${tomlString(host)} is no IP address; write one as 192.0.2.1, without prefix or port`,
+      option,
+    ]);
+  });
+}
+
+function linesOf(answers: Answers): OfOption[] {
+  const { cluster = DEFAULT_NAME, port = DEFAULT_PORT, fence, survivor } = answers;
+  const paths = Object.entries(answers.paths)
+    .map(([key, path]): OfOption => [`${key} = ${tomlString(path)}`, `--${key}-dir`]);
+  const nodes = machinesOf(answers).flatMap(({ name, hosts, option }) => [
+    ...from(option, "", ...nodeTable(name, hosts, port)),
+    ...(option === "--server" ? [] : from(option, "witness = true")),
+    ...(fence === undefined
+      ? []
+      : from("--fence", `fence = { command = ${tomlArray([fence, name])} }`)),
+  ]);
+  return [
+    ["# The same on every node. After a change: bascule check, then bascule config push."],
+    ...from("--cluster", "", "[cluster]", `name = ${tomlString(cluster)}`),
+    [`key_file = ${tomlString(join(dirname(answers.file), "key"))}`, "--config"],
+    ['keepalive = "200ms"'],
+    ["# A node that is unheard for so long is dead, and what it ran moves."],
+    ['deadtime = "1s"'],
+    [`quorum = "${fence !== undefined ? "fencing" : survivor ? "survivor" : "majority"}"`],
+    ...(paths.length === 0 ? [] : [...from("", "", "[paths]"), ...paths]),
+    ...nodes,
+    ...volumeLines(answers),
+    ...groupLines(answers),
+  ];
+}
+
+/** The disk is asked for before the size, and has to be judged with some. */
+function volumeLines(
+  { servers, disks, size = "1GiB", mount, port = DEFAULT_PORT }: Answers,
+): OfOption[] {
+  if (disks.length === 0) return [];
+  const pair = servers.slice(0, 2).map(machineOf);
+  // The last network that both have: clients come by the first, as a rule.
+  const network = Math.min(...pair.map(({ hosts }) => hosts.length)) - 1;
+  const replicas = pair.map(({ name, hosts }, index) =>
+    `${tomlKey(name)} = { disk = ${tomlString(disks[index] ?? disks[0]!)}, ` +
+    `address = ${tomlString(endpoint(hosts[network]!, port + 1))} }`
+  );
+  return [
+    ...from("--size", "", "[volumes.data]", `size = ${tomlString(size)}`),
+    ...(mount === undefined ? [] : from("--mount", 'device = "/dev/nbd0"')),
+    ...from("--disk", "", "[volumes.data.replicas]", ...replicas),
+  ];
+}
+
+function groupLines(answers: Answers): OfOption[] {
+  const { cluster = DEFAULT_NAME, servers, disks, mount, services, addresses } = answers;
+  const entry = (resource: string) => `  ${tomlString(resource)},`;
+  const resources = [
+    ...(disks.length === 0 ? [] : from("--disk", entry("volume:data"))),
+    ...(mount === undefined ? [] : from("--mount", entry(`mount:${mount}`))),
+    ...from(
+      "--service",
+      ...services.map((name) => entry(name.includes(":") ? name : `systemd:${name}`)),
+    ),
+    ...from("--address", ...addresses.map((address) => entry(`ip:${address}`))),
+  ];
+  if (resources.length === 0) return [];
+  const prefer = (disks.length === 0 ? servers : servers.slice(0, 2)).map((text) =>
+    machineOf(text).name
+  );
+  return [
+    ...from("--cluster", "", `[groups.${tomlKey(cluster)}]`),
+    [`prefer = ${tomlArray(prefer)}`, "--server"],
+    ["# Started in this order, stopped in reverse."],
+    ["resources = ["],
+    ...resources,
+    ["]"],
+  ];
+}
+
+function from(option: string, ...lines: string[]): OfOption[] {
+  return lines.map((line) => [line, option]);
+}
+
+function endpoint(host: string, port: number): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+function tomlKey(name: string): string {
+  return /^[\w-]+$/.test(name) ? name : tomlString(name);
+}
+
+function tomlArray(texts: readonly string[]): string {
+  return `[${texts.map(tomlString).join(", ")}]`;
+}

@@ -1,0 +1,121 @@
+/** The questions of `init`. A wrong answer is asked for again, and the earlier ones stand. */
+import { CommandError } from "../exit.ts";
+import { printError, writeText } from "../output.ts";
+import { ownAddresses } from "../own_addresses.ts";
+import { type Answers, DEFAULT_NAME, mistakesIn } from "./answers.ts";
+import { sizeThatFits } from "./own_disk.ts";
+
+/** The longest line that a terminal hands over: termios(3). */
+const LINE_BYTES = 4096;
+
+interface Question {
+  readonly text: string;
+  /** Where earlier answers may rule it out. */
+  readonly isOpen?: (answers: Answers) => boolean;
+  /** What Enter stands for. */
+  readonly proposal?: (answers: Answers) => string | undefined;
+  /** Enter passes over it. */
+  readonly optional?: true;
+  readonly meaning: (typed: string, answers: Answers) => Partial<Answers>;
+}
+
+const wordsOf = (typed: string) => typed.split(/[\s,]+/).filter((word) => word !== "");
+const oneMoreServer = (typed: string, { servers }: Answers) => ({ servers: [...servers, typed] });
+const isPair = ({ servers, witnessNode }: Answers) =>
+  servers.length === 2 && witnessNode === undefined;
+const hasVolume = ({ disks }: Answers) => disks.length > 0;
+
+const QUESTIONS: readonly Question[] = [{
+  text: "Name of the cluster",
+  proposal: () => DEFAULT_NAME,
+  meaning: (cluster) => ({ cluster }),
+}, {
+  text:
+    "\nA node is its host name and its address on each network, best two, in the same order on all:\n" +
+    "serveur-a=192.0.2.1,198.51.100.1\nThis server",
+  proposal() {
+    const own = ownAddresses().slice(0, 2);
+    return own.length === 0 ? undefined : `${Deno.hostname()}=${own.join(",")}`;
+  },
+  meaning: oneMoreServer,
+}, {
+  text: "The other server",
+  meaning: oneMoreServer,
+}, {
+  text: "The witness, a small machine that votes and holds no data",
+  isOpen: isPair,
+  optional: true,
+  meaning: (witnessNode) => ({ witnessNode }),
+}, {
+  text: "A third server",
+  isOpen: isPair,
+  optional: true,
+  meaning: oneMoreServer,
+}, {
+  text:
+    "\nTwo alone cannot tell a dead peer from a cut cable. Name a program that switches off the node\n" +
+    "in its argument. With the word survivor both serve after a cut, and one side's writes are lost.\n" +
+    "Path of the program, or survivor",
+  isOpen: isPair,
+  meaning: (typed) => typed === "survivor" ? { survivor: true } : { fence: typed },
+}, {
+  text: "\nDevice or file for a replicated volume; nothing is written to it yet",
+  optional: true,
+  meaning: (disk) => ({ disks: [disk] }),
+}, {
+  text: "That of the other server",
+  isOpen: hasVolume,
+  proposal: ({ disks }) => disks[0],
+  meaning: (disk, { disks }) => ({ disks: [...disks, disk] }),
+}, {
+  text: "Size of the volume, as in 20GiB",
+  isOpen: hasVolume,
+  proposal: sizeThatFits,
+  meaning: (size) => ({ size }),
+}, {
+  text: "Where it is mounted",
+  isOpen: hasVolume,
+  optional: true,
+  meaning: (mount) => ({ mount }),
+}, {
+  text: "\nServices in the order of their start, as in nginx or lsb:apache2",
+  optional: true,
+  // Arguments of Heartbeat's scripts may have commas.
+  meaning: (typed) => ({ services: typed.split(/,?\s+/) }),
+}, {
+  text: "The address that clients use, as in 192.0.2.3/24",
+  optional: true,
+  meaning: (typed) => ({ addresses: wordsOf(typed) }),
+}];
+
+/** Asks on the terminal for all but the paths. */
+export function interview(given: Answers): Answers {
+  let answers = given;
+  for (const question of QUESTIONS) {
+    if (question.isOpen?.(answers) ?? true) answers = ask(question, answers);
+  }
+  printError("");
+  return answers;
+}
+
+function ask(question: Question, answers: Answers): Answers {
+  const proposal = question.proposal?.(answers);
+  const hint = question.optional ? " [none]" : proposal === undefined ? "" : ` [${proposal}]`;
+  for (let text = question.text;; text = text.split("\n").at(-1)!) {
+    const typed = readAnswer(`${text}${hint}: `) || proposal;
+    if (question.optional && (typed ?? "none") === "none") return answers;
+    if (typed === undefined) continue;
+    const next = { ...answers, ...question.meaning(typed, answers) };
+    const mistakes = mistakesIn(next);
+    if (mistakes.length === 0) return next;
+    for (const [why] of mistakes) printError(`  ${why}`);
+  }
+}
+
+function readAnswer(question: string): string {
+  writeText(Deno.stderr, question);
+  const line = new Uint8Array(LINE_BYTES);
+  const length = Deno.stdin.readSync(line);
+  if (length === null) throw new CommandError("\ninit: the input has ended; nothing is written");
+  return new TextDecoder().decode(line.subarray(0, length)).trim();
+}

@@ -1,0 +1,48 @@
+/** What `init` sees of a disk. It only reads. */
+import { contentOf } from "../../agent/disk/disk_content.ts";
+import { parseIp } from "../../config/address.ts";
+import { formatSize } from "../../config/units.ts";
+import { metadataSize } from "../../volume/disk/layout.ts";
+import { statIfThere } from "../new_file.ts";
+import { hasOneOf } from "../own_addresses.ts";
+import { type Answers, machineOf } from "./answers.ts";
+
+const MIB = 1 << 20;
+
+/** A file or a block device. */
+export interface SeenDisk {
+  readonly path: string;
+  readonly size: number;
+  readonly block: boolean;
+  /** In words; null: nothing is found on it. */
+  readonly content: string | null;
+}
+
+/** Undefined: it is not there, is no disk, or cannot be read. */
+export function lookAtDisk(path: string): SeenDisk | undefined {
+  const info = statIfThere(path);
+  if (!info?.isFile && !info?.isBlockDevice) return undefined;
+  let file: Deno.FsFile | undefined;
+  try {
+    file = Deno.openSync(path);
+    const disk = { path, size: file.seekSync(0, Deno.SeekMode.End), block: !info.isFile };
+    return { ...disk, content: contentOf(disk) };
+  } catch {
+    return undefined;
+  } finally {
+    file?.close();
+  }
+}
+
+/** The largest volume that this machine's device holds, if it is empty: data may reach to its end. */
+export function sizeThatFits({ servers, disks }: Answers): string | undefined {
+  const own = servers.slice(0, 2)
+    .findIndex((text) =>
+      hasOneOf(machineOf(text).hosts.flatMap((host) => parseIp(host)?.text ?? []))
+    );
+  const disk = own < 0 ? undefined : lookAtDisk(disks[own] ?? disks[0] ?? "");
+  if (!disk?.block || disk.content !== null || disk.size < MIB) return undefined;
+  const whole = (bytes: number) => Math.floor(bytes / MIB) * MIB;
+  const size = whole(disk.size - metadataSize(whole(disk.size), "auto"));
+  return size > 0 ? formatSize(size) : undefined;
+}

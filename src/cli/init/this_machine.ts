@@ -1,0 +1,107 @@
+/** What `init` does with the machine that it runs on: finds its node, writes its files, looks around. */
+import { dirname } from "node:path";
+import { checkSize, DiskError } from "../../agent/disk/disk.ts";
+import { createKeyFile, loadKeys } from "../../config/key_file.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
+import { hostFindings } from "../check_host.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { reasonOf, statIfThere, writeNewFile } from "../new_file.ts";
+import { findLocalNode, type GlobalOptions, localNode } from "../options.ts";
+import { printError, printLine } from "../output.ts";
+import { addressesOf, hasOneOf } from "../own_addresses.ts";
+import { lookAtDisk } from "./own_disk.ts";
+
+/** By `--node`, else by the host name, else by an address. */
+export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | undefined {
+  if (options.node !== undefined) return localNode(config, options);
+  return findLocalNode(config, options) ?? config.nodes.find((node) => hasOneOf(addressesOf(node)));
+}
+
+/** Throws a {@link CommandError} unless a new configuration can go there: before anything is asked. */
+export function checkRoom(file: string): void {
+  if (statIfThere(file) !== undefined) {
+    throw new CommandError(
+      `${file}: exists already and is left as it is; edit it, move it away, or name another with --config`,
+    );
+  }
+  let dir = dirname(file);
+  while (statIfThere(dir) === undefined) dir = dirname(dir);
+  try {
+    Deno.removeSync(Deno.makeTempFileSync({ dir }));
+  } catch (error) {
+    throw notWritten(file, error);
+  }
+}
+
+/** Throws a {@link CommandError} unless the key file is good. */
+export function checkKey(path: string): void {
+  try {
+    loadKeys(path);
+  } catch (error) {
+    throw new CommandError(reasonOf(error), EXIT.usage);
+  }
+}
+
+/** Writes configuration and key, both or neither. A key that is here stays; without `key` a new one is drawn. */
+export function writeFiles(
+  { file, cluster: { keyFile } }: Config,
+  text: string,
+  key?: string,
+): void {
+  const hasKey = statIfThere(keyFile) !== undefined;
+  if (hasKey) checkKey(keyFile);
+  const encoder = new TextEncoder();
+  let isKeyNew = false;
+  try {
+    for (const path of [file, keyFile]) {
+      Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
+    }
+    if (!hasKey) {
+      if (key === undefined) createKeyFile(keyFile);
+      else writeNewFile(keyFile, encoder.encode(key), 0o600);
+      isKeyNew = true;
+    }
+    // One that was fetched may hold passwords.
+    writeNewFile(file, encoder.encode(text), key === undefined ? 0o644 : 0o600);
+  } catch (error) {
+    if (isKeyNew) Deno.removeSync(keyFile);
+    throw notWritten(hasKey || isKeyNew ? file : keyFile, error);
+  }
+  printLine(`${file}: written`);
+  printLine(`${keyFile}: ${hasKey ? "was there, and is used" : "written; keep it secret"}`);
+}
+
+/** Warns of what this machine lacks: addresses, free ports, disks, programs. */
+export async function reportLacks(config: Config, here: NodeConfig | undefined): Promise<void> {
+  const lacks = [...await hostFindings(config, here), ...unfitDisks(config, here)];
+  for (const text of lacks) printError(`warning: ${text}`);
+  if (lacks.length === 0) printLine(`this machine has all that ${here?.name} needs`);
+}
+
+function unfitDisks({ volumes }: Config, here: NodeConfig | undefined): string[] {
+  return volumes.flatMap(({ name, size, alExtents, replicas }) => {
+    const own = replicas.find(({ node }) => node === here?.name);
+    if (own === undefined || statIfThere(own.disk) === undefined) return [];
+    const disk = lookAtDisk(own.disk);
+    if (disk === undefined) {
+      return [
+        `${own.disk} is no device or file that this user can read; correct it, or become root`,
+      ];
+    }
+    try {
+      if (disk.block) checkSize(disk, { ...own, volume: name, size, alExtents });
+      return [];
+    } catch (error) {
+      if (error instanceof DiskError) return [error.message];
+      throw error;
+    }
+  });
+}
+
+function notWritten(path: string, error: unknown): CommandError {
+  return new CommandError(
+    `${path}: cannot be written, ${
+      reasonOf(error)
+    }; become root, or name another file with --config`,
+  );
+}

@@ -1,0 +1,57 @@
+/** Commands on other machines, by the user's own ssh, keys and known hosts. */
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import { path } from "@optique/run/valueparser";
+import { CommandError } from "./exit.ts";
+import { shellLine } from "./shell_line.ts";
+
+/** The exit code of ssh when it fails itself. */
+export const SSH_FAILED = 255;
+
+/** Nothing is asked, and a machine that has died is not waited for. */
+const SETTINGS = ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=10"];
+
+/** Values of {@linkcode sshOptions}. */
+export interface SshOptions {
+  readonly sshConfig: string | undefined;
+  readonly sudo: boolean;
+}
+
+/** Options of the commands that log in elsewhere. */
+export const sshOptions = {
+  sshConfig: optional(option("--ssh-config", path({ metavar: "FILE" }), {
+    description: message`Users, ports and keys for ssh, in place of ~/.ssh/config.`,
+  })),
+  sudo: option("--sudo", {
+    description: message`Where ssh logs in as another user, become root by sudo.`,
+  }),
+};
+
+/** Starts `command` on a host, with all three streams piped. */
+export function startOn(
+  host: string,
+  command: readonly string[],
+  { sshConfig, sudo }: SshOptions,
+): Deno.ChildProcess {
+  const args = [
+    ...(sshConfig === undefined ? [] : ["-F", sshConfig]),
+    ...SETTINGS.map((setting) => `-o${setting}`),
+    "-T",
+    "--",
+    host,
+    shellLine(...(sudo ? ["sudo", "-n"] : []), ...command),
+  ];
+  try {
+    return new Deno.Command("ssh", { args, stdin: "piped", stdout: "piped", stderr: "piped" })
+      .spawn();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    throw new CommandError("there is no ssh on this machine; apt install openssh-client");
+  }
+}
+
+/** Why ssh or its command has failed: banners and warnings come first. */
+export function lastWords(said: string): string {
+  return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection has ended";
+}

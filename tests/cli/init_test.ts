@@ -1,0 +1,133 @@
+import assert from "node:assert/strict";
+import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
+import { nextSteps } from "../../src/cli/init/next_steps.ts";
+import { shellLine } from "../../src/cli/shell_line.ts";
+import { configOf } from "../config/sample.ts";
+import { sh } from "../shell.ts";
+import { NODES, withMachines } from "./machines.ts";
+
+const GOOD: Answers = {
+  file: "/etc/bascule/bascule.toml",
+  paths: {},
+  servers: ["a.example.org=192.0.2.1,2001:db8::1", "b 192.0.2.2 2001:db8::2"],
+  witnessNode: "w=192.0.2.9",
+  disks: ["/dev/none"],
+  size: "1GiB",
+  mount: "/srv",
+  services: ["nginx", "lsb:cron"],
+  addresses: ["192.0.2.3/24"],
+};
+const configWith = (change: Partial<Answers>) => configOf(configurationOf({ ...GOOD, ...change }));
+
+Deno.test("answers become a configuration, in each quorum mode", () => {
+  const { groups, volumes } = configWith({});
+  assert.deepEqual(groups[0]!.resources.map(({ kind }) => kind), [
+    "volume",
+    "mount",
+    "systemd",
+    "lsb",
+    "ip",
+  ]);
+  assert.equal(volumes[0]!.replicas[1]!.host, "2001:db8::2");
+  const alone = { witnessNode: undefined };
+  assert.equal(configWith({ ...alone, survivor: true }).cluster.quorum, "survivor");
+  assert.deepEqual(configWith({ ...alone, fence: "/off" }).nodes[1]!.fence[0]!.command, [
+    "/off",
+    "b",
+  ]);
+  assert.equal(configWith({ ...alone, servers: [...GOOD.servers, "c=192.0.2.4"] }).nodes.length, 3);
+});
+
+Deno.test("a mistake names its option", () => {
+  const cases: [Partial<Answers>, RegExp][] = [
+    [{ cluster: 'x"\n[y]' }, /cannot be a name.*--cluster$/],
+    [{ witnessNode: "w" }, /NAME=ADDRESS.*--witness-node$/],
+    [{ witnessNode: "b=192.0.2.9" }, /named twice/],
+    [{ witnessNode: "w=192.0.2.9/24" }, /no IP address/],
+    [{ witnessNode: undefined }, /give one of --witness-node/],
+    [{ survivor: true }, /two servers alone/],
+    [{ disks: ["sdb"] }, /--disk$/],
+    [{ size: "big" }, /--size$/],
+    [{ size: undefined }, /^--size/],
+    [{ addresses: ["192.0.2.3"] }, /--address$/],
+  ];
+  for (const [change, expected] of cases) {
+    const answers = { ...GOOD, ...change };
+    assert.match([...gapsIn(answers), ...mistakesIn(answers)].join(), expected);
+  }
+});
+
+Deno.test("what was typed stays text, in the file and in a shell", async () => {
+  const odd = `/a "b" 'c' \\n $(d) \`e\` # é * ;`;
+  assert.equal(configWith({ disks: [odd] }).volumes[0]!.replicas[0]!.disk, odd);
+  assert.equal(await sh("/", shellLine("printf", "%s|", odd, "", "~", "\n")), `${odd}||~|\n|`);
+});
+
+Deno.test("no step formats a disk that nobody has looked at", () => {
+  assert.match(nextSteps(configWith({}), undefined).find((line) => line.includes("mkfs"))!, /^ *#/);
+});
+
+withMachines(
+  "the steps that init prints work, and a second init loses nothing",
+  async (machines) => {
+    const volume = [`--disk=${machines.home}/disk`, "--size=8MiB", `--mount=${machines.home}/srv`];
+    const init = () => machines.bascule("a", "init", ...NODES, ...volume);
+    assert.equal((await machines.bascule("a", "init", ...NODES, "--address=x"))[0], 2);
+    assert.equal(await machines.sh("ls -A a"), "");
+    const [code, out, err] = await init();
+    assert.equal(code, 0, err);
+    assert.match(err, /warning: groups.main: mount:/);
+    const steps = out.match(/^ {2}(mkdir|mkfs|.*--keep-data).*/gm)!.join("\n");
+    assert.match(
+      (await machines.on("a", "sh", "-ec", steps)).join(),
+      /^0,.*kept: the volume begins/s,
+    );
+    const files = await machines.sh("cat a/etc/*");
+    assert.match((await init()).join(), /^1,.*exists already/);
+    await machines.sh("rm a/etc/bascule.toml");
+    const [, again] = await init();
+    assert.match(again, /The disk holds .*ext/);
+    assert.doesNotMatch(again, /mkfs/);
+    assert.equal(await machines.sh("cat a/etc/*"), files);
+  },
+);
+
+withMachines("a terminal is asked, and again after a mistake", async (machines) => {
+  const init = shellLine(
+    "script",
+    "-qec",
+    shellLine("bascule", "init", "-c", machines.file),
+    "/dev/null",
+  );
+  const type = (...lines: string[]) =>
+    machines.on("a", "sh", "-c", `${shellLine("printf", "%s\n", ...lines)} | ${init}`);
+  assert.match((await type("web", "\x04")).join(), /^1,.*nothing is written/s);
+  const said = await type(
+    "",
+    "a=192.0.2.1",
+    "b=x",
+    "b=192.0.2.2",
+    "",
+    "",
+    "survivor",
+    "",
+    "",
+    "192.0.2.3/24",
+  );
+  assert.match(said.join(), /^0,.*"x" is no IP address/s);
+  const { cluster, groups } = configOf(await machines.sh("cat a/etc/bascule.toml"));
+  assert.deepEqual([cluster.name, cluster.quorum, groups[0]!.prefer], ["main", "survivor", [
+    "a",
+    "b",
+  ]]);
+});
+
+withMachines("a witness fetches file and key, and no other machine does", async (machines) => {
+  await machines.bascule("a", "init", ...NODES);
+  const fetch = async (name: string) =>
+    (await machines.bascule(name, "init", "--witness", "--from=a", machines.ssh)).join();
+  await machines.sh("echo hostname small | tee b.boot >w.boot; echo ip address flush lo >>b.boot");
+  assert.match(await fetch("b"), /^2,.*in place of w:\n {2}\[nodes.small\]/);
+  assert.match(await fetch("w"), /^0,.*witness of cluster main.*set-hostname w/s);
+  assert.equal(await machines.sh("diff -r a w; ls -A b; stat -c %a w/etc/key"), "600\n");
+});
