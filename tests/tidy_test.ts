@@ -279,8 +279,8 @@ Deno.test("files are small and named for what they are", () => {
   assertNone(vague, "name a file by the one thing it is about");
 });
 
-Deno.test("no package.json: deno would resolve imports by it", () => {
-  assertNone(FILES.filter((path) => /(^|\/)package(-lock)?\.json$/.test(path)), "remove");
+Deno.test("no package.json below the root, and no lock of npm: deno would resolve imports by them", () => {
+  assertNone(FILES.filter((path) => /(\/package|package-lock)\.json$/.test(path)), "remove");
 });
 
 Deno.test("each part has its tests, in the folder of the same name", () => {

@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { shellLine } from "../../src/cli/shell_line.ts";
+import { VERSION } from "../../src/cli/version.ts";
+import { currentSurroundings } from "../../tools/compile/denort.ts";
+import { ROOT, textOf } from "../../tools/source_tree.ts";
+import { ran, sh, testWhere } from "../shell.ts";
+
+// Deno takes dependencies into its lock file, though not optional ones, and scripts for tasks. With a
+// script that prepares, npm installs from git a link to a folder that it then removes.
+Deno.test("package.json has the program's version, and nothing that Deno goes by", () => {
+  const manifest = JSON.parse(textOf("package.json"));
+  assert.equal(manifest.version, VERSION);
+  const read = ["dependencies", "devDependencies", "scripts", "workspaces", "imports", "exports"];
+  assert.deepEqual(read.filter((key) => key in manifest), []);
+});
+
+// Breaks when a file is not packed, or the program cannot start itself, as the demo and report do.
+testWhere("which npm", "what npm packs runs in the folder of another project", async (dir) => {
+  const root = "a prefix/node_modules/bascule";
+  await sh(
+    dir,
+    `npm pack --silent --offline --cache cache ${shellLine(ROOT)}
+    mkdir -p "${root}" other; tar -xf *.tgz -C "${root}" --strip-components 1
+    ln -s "${root}/bin/bascule" .; echo {} | tee other/deno.json >other/package.json`,
+  );
+  const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: (await currentSurroundings()).denoDir };
+  const bascule = async (...args: string[]) =>
+    (await ran([`${dir}/bascule`, ...args], { cwd: `${dir}/other`, env })).join();
+  assert.match(await bascule("version"), /^1,.*has no Deno/);
+  const deno = `${dir}/${root}/node_modules/@deno/linux-${
+    Deno.build.arch === "aarch64" ? "arm64" : "x64"
+  }-glibc`;
+  await Deno.mkdir(deno, { recursive: true });
+  await Deno.symlink(Deno.execPath(), `${deno}/deno`);
+  await Deno.rename(`${dir}/${root}/main.ts`, `${dir}/${root}/program.ts`);
+  await Deno.writeTextFile(
+    `${dir}/${root}/main.ts`,
+    `import { selfCommand } from "./src/agent/self.ts";
+    if (Deno.args[0] !== "again") await import("./program.ts");
+    const [program, ...args] = [...selfCommand(), ...Deno.args.slice(1)];
+    Deno.exit((await new Deno.Command(program, { args }).spawn().status).code);`,
+  );
+  assert.match(await bascule("again", "check", "-c", "no file"), /^2,,no file: no such file/);
+  assert.equal(await sh(dir, "ls -A other"), "deno.json\npackage.json\n");
+});
