@@ -12,6 +12,7 @@ import { choice, integer, string } from "@optique/core/valueparser";
 import { selfCommand } from "../agent/self.ts";
 import { VOLUME } from "../demo/configuration.ts";
 import { runLoadClient } from "../demo/load_client.ts";
+import { runMountStory, whyNoMount } from "../demo/mount_story.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespaces.ts";
 import { serveRecords } from "../demo/record_service.ts";
 import { SERVICE_PORT, serviceHost } from "../demo/stage.ts";
@@ -23,6 +24,7 @@ import { printLine } from "./output.ts";
 /** Options of `demo`. */
 export interface DemoOptions {
   readonly loopback: boolean;
+  readonly mount?: boolean | undefined;
   readonly role?: "service" | "client" | undefined;
   readonly target: readonly string[];
   readonly records?: number | undefined;
@@ -35,6 +37,10 @@ export const demoCommand = defineCommand(
   object({
     loopback: optional(flag("--loopback", {
       description: message`Stay on loopback, without namespaces and without the virtual address.`,
+    })),
+    mount: optional(flag("--mount", {
+      description:
+        message`Only the last part: a file system that follows its group. Needs root and nbd.`,
     })),
     role: optional(option("--role", choice(["service", "client"]), { hidden: true })),
     target: multiple(option("--target", string({ metavar: "HOST" }), { hidden: true })),
@@ -54,19 +60,29 @@ export async function runDemo(options: DemoOptions): Promise<number> {
     await runLoadClient(options.target, SERVICE_PORT, options.records ?? 1);
     return EXIT.done;
   }
-  if (insidePrivateNamespaces()) return await story("namespaces");
-  if (options.loopback) return await story("loopback");
+  if (insidePrivateNamespaces()) return await story(runStory("namespaces"));
+  const code = options.mount ? EXIT.done : await showTakeover(options.loopback);
+  if (code !== EXIT.done) return code;
+  const why = whyNoMount();
+  if (why === null) return await story(runMountStory());
+  if (options.mount) throw new CommandError(`demo: no mount can be shown here: ${why}`);
+  printLine(`  not shown here: a file system on the volume; ${why}`);
+  return EXIT.done;
+}
+
+async function showTakeover(onLoopback: boolean): Promise<number> {
+  if (onLoopback) return await story(runStory("loopback"));
   const outcome = await enterPrivateNamespaces([...selfCommand(), "demo"]);
   if ("code" in outcome) return outcome.code;
   printLine(
     `No network namespaces here (${outcome.refused}); the demonstration stays on loopback.`,
   );
-  return await story("loopback");
+  return await story(runStory("loopback"));
 }
 
-async function story(where: "namespaces" | "loopback"): Promise<number> {
+async function story(wentWell: Promise<boolean>): Promise<number> {
   try {
-    return await runStory(where) ? EXIT.done : EXIT.failed;
+    return await wentWell ? EXIT.done : EXIT.failed;
   } catch (error) {
     throw new CommandError(`demo: ${error instanceof Error ? error.message : String(error)}`);
   }

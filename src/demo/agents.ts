@@ -5,7 +5,7 @@
  */
 import { selfCommand } from "../agent/self.ts";
 import type { Files } from "./configuration.ts";
-import type { NodeName, Stage } from "./stage.ts";
+import { type NodeName, NODES, type Stage } from "./stage.ts";
 
 interface Running {
   readonly child: Deno.ChildProcess;
@@ -26,12 +26,23 @@ export class Agents {
     this.#files = files;
   }
 
-  /** Runs `bascule volume create` on a node. */
-  async createVolume(node: NodeName, volume: string): Promise<void> {
-    const [program = "", ...args] = this.#command(node, ["volume", "create", volume]);
+  /** Makes the directories of all nodes, and the servers' replicas. */
+  async prepare(volume: string): Promise<void> {
+    for (const node of NODES) {
+      await Deno.mkdir(this.#files.state(node), { recursive: true });
+      await Deno.mkdir(this.#files.runtime(node), { recursive: true });
+      if (node !== "temoin") await this.say(node, ["volume", "create", volume]);
+    }
+  }
+
+  /** Runs a command of bascule on a node. */
+  async say(node: NodeName, command: readonly string[]): Promise<void> {
+    const [program = "", ...args] = this.#command(node, command);
     const { code, stderr } = await new Deno.Command(program, { args, stdin: "null" }).output();
     if (code !== 0) {
-      throw new Error(`volume create on ${node}: ${new TextDecoder().decode(stderr).trim()}`);
+      throw new Error(
+        `${command.join(" ")} on ${node}: ${new TextDecoder().decode(stderr).trim()}`,
+      );
     }
   }
 
@@ -79,6 +90,16 @@ export class Agents {
       const lines = Deno.readTextFileSync(this.#files.log(node)).trimEnd().split("\n");
       return `--- log of ${node}\n${lines.slice(-12).join("\n")}`;
     }).join("\n");
+  }
+
+  /** Stops all agents in order: no mount and no device is left. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#running.values()].map(async (running) => {
+      running.expected = true;
+      if (running.ended === null) running.child.kill("SIGTERM");
+      await running.child.status;
+      await running.logged;
+    }));
   }
 
   /** Ends everything on every node. What they leave is in the temporary directory. */

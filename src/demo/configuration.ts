@@ -38,6 +38,11 @@ export class Files {
     return `${this.directory}/${node}.img`;
   }
 
+  /** Where the active server has the file system. */
+  get mountPoint(): string {
+    return `${this.directory}/srv`;
+  }
+
   /** The cluster's key. */
   get key(): string {
     return `${this.directory}/key`;
@@ -57,13 +62,30 @@ export function configuration(
   sizeMiB: number,
 ): string {
   const service = [...self, "demo", "--role", "service"];
-  const address = stage.virtualAddress === null ? "" : `"ip:${stage.virtualAddress}", `;
+  return cluster(stage, files, { sizeMiB, deadtime: 1000 }, [
+    ...(stage.virtualAddress === null ? [] : [`"ip:${stage.virtualAddress}"`]),
+    `{ kind = "process", name = "records", command = ${JSON.stringify(service)} }`,
+  ]);
+}
+
+/** The TOML text of a cluster that mounts its volume. Nothing dies there, so deadtime may be long. */
+export function mountConfiguration(stage: Stage, files: Files): string {
+  const mount = JSON.stringify(`mount:${files.mountPoint}`);
+  return cluster(stage, files, { sizeMiB: 32, deadtime: 5000 }, [mount]);
+}
+
+function cluster(
+  stage: Stage,
+  files: Files,
+  { sizeMiB, deadtime }: { readonly sizeMiB: number; readonly deadtime: number },
+  resources: readonly string[],
+): string {
   return [
     `[cluster]`,
     `name = "demo"`,
     `key_file = ${JSON.stringify(files.key)}`,
-    `keepalive = "200ms"`,
-    `deadtime = "1s"`,
+    `keepalive = "${deadtime / 5}ms"`,
+    `deadtime = "${deadtime}ms"`,
     `quorum = "majority"`,
     ``,
     ...NODES.flatMap((name) => [
@@ -84,8 +106,7 @@ export function configuration(
     `[groups.${GROUP}]`,
     `prefer = ["serveur-a"]`,
     `failback = "never"`,
-    `resources = ["volume:${VOLUME}", ${address}`,
-    `  { kind = "process", name = "records", command = ${JSON.stringify(service)} }]`,
+    `resources = ["volume:${VOLUME}", ${resources.join(", ")}]`,
     ``,
   ].join("\n");
 }

@@ -126,11 +126,7 @@ class Story {
     const text = configuration(this.#stage, this.#files, selfCommand(), SIZE_MIB);
     createKeyFile(this.#files.key);
     await Deno.writeTextFile(this.#files.configuration, text);
-    for (const node of NODES) {
-      await Deno.mkdir(this.#files.state(node), { recursive: true });
-      await Deno.mkdir(this.#files.runtime(node), { recursive: true });
-      if (node !== "temoin") await this.#agents.createVolume(node, VOLUME);
-    }
+    await this.#agents.prepare(VOLUME);
     for (const node of NODES) this.#startAgent(node);
   }
 
