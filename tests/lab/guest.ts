@@ -65,6 +65,23 @@ export class Guest {
     this.#machine = null;
   }
 
+  /** Shuts it down as an operator would; rejects if the power has to be cut. */
+  async shutDown(): Promise<void> {
+    const machine = this.#running;
+    // The answer may not come any more.
+    machine.run("systemctl --no-block start poweroff.target").catch(() => {});
+    const timer = setTimeout(() => void machine.kill(), PATIENCE);
+    await machine.off();
+    clearTimeout(timer);
+    this.#machine = null;
+    if (!this.console.includes("Power down")) throw new Error(`${this.name} did not shut down`);
+  }
+
+  /** The file of this machine that is its /dev/vdc. */
+  get disk(): string {
+    return `${this.#directory}/data.img`;
+  }
+
   /** The machine stands still, its clocks too, until {@linkcode resume}. */
   async pause(): Promise<void> {
     await this.#running.control("stop");
@@ -103,9 +120,8 @@ export class Guest {
   }
 
   /** Writes a file in it. */
-  async write(path: string, text: string, mode = "644"): Promise<void> {
-    const content = new TextEncoder().encode(text).toBase64();
-    await this.must(`base64 -d <<<${content} >${path} && chmod ${mode} ${path}`);
+  async write(path: string, text: string, umask = "022"): Promise<void> {
+    await this.must(`umask ${umask}; printf %s '${text.replaceAll("'", "'\\''")}' >${path}`);
   }
 
   /** What its kernel said since the power came. */
@@ -123,6 +139,10 @@ export class Guest {
     const { name, memoryMiB, cards } = this.#plan;
     const kernel = ["console=ttyS0", "quiet", "panic=1", "mitigations=off", "net.ifnames=0"]
       .concat([
+        // The emulator translates a library anew for each address that it is loaded to.
+        "norandmaps",
+        "cryptomgr.notests",
+        "init_on_alloc=0",
         `systemd.hostname=${name}`,
         ...cards.map(({ address }) => `lab.address=${address}`),
       ]);

@@ -22,11 +22,13 @@ const BOOT_MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "virtio_console"
   .concat(["crc32c_generic", "ext4", "af_packet"]);
 /** What `modprobe` finds in a guest. */
 const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300esb", "autofs4"]
-  .concat(["dm_mod", "dm_flakey", "dm_delay"]);
+  .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs"]);
 /** Nobody reads it in a guest, and it is most of a system. */
 const LEFT_OUT = ["usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info"]
   .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/x86_64-linux-gnu/perl", "usr/lib/udev"])
-  .concat(["lib/udev", "lib/systemd/system/*/*udev*", "lib/systemd/system/*udev*"]);
+  .concat(["lib/udev", "lib/systemd/system/*/*udev*", "lib/systemd/system/*udev*"])
+  .concat(["usr/lib/x86_64-linux-gnu/libLLVM*", "usr/lib/postgresql/15/lib/bitcode"])
+  .concat(["lib/systemd/system-generators/*"]);
 
 /** Units that wait for hardware that no guest has, or do what no guest needs. */
 const MASKED = ["getty.target", "systemd-journal-flush.service", "systemd-update-utmp.service"]
@@ -50,8 +52,8 @@ export interface Image {
   readonly root: string;
 }
 
-/** The image of today's packages, made if this machine does not have it yet. */
-export async function guestImage(): Promise<Image> {
+/** The image of today's packages, and of `more`; made if this machine does not have it yet. */
+export async function guestImage(more: readonly string[]): Promise<Image> {
   const home = Deno.env.get("XDG_CACHE_HOME") ?? `${Deno.env.get("HOME") ?? "/root"}/.cache`;
   const cache = `${home}/bascule-lab`;
   await Deno.mkdir(`${cache}/packages/partial`, { recursive: true });
@@ -60,11 +62,11 @@ export async function guestImage(): Promise<Image> {
   const folder = await Deno.makeTempDir({ prefix: "bascule-lab-" });
   try {
     await lock.lock(true);
-    const packages = await newestPackages(folder);
+    const packages = await newestPackages(folder, more);
     const made = `${cache}/${await recipe(packages)}`;
     if (!exists(made)) {
       await removeUnused(cache, packages);
-      await apt(folder, `${cache}/packages`, "--download-only");
+      await apt(folder, `${cache}/packages`, "--download-only", more);
       await build(folder, packages.map((name) => `${cache}/packages/${name}`));
       // With its name, an image is whole.
       await must(["mv", `${folder}/image`, `${made}.new`]);
@@ -79,9 +81,9 @@ export async function guestImage(): Promise<Image> {
 }
 
 /** Names of the package files that a guest is made of. */
-async function newestPackages(folder: string): Promise<string[]> {
+async function newestPackages(folder: string, more: readonly string[]): Promise<string[]> {
   await Deno.mkdir(`${folder}/none/partial`, { recursive: true });
-  const listed = await apt(folder, `${folder}/none`, "--print-uris");
+  const listed = await apt(folder, `${folder}/none`, "--print-uris", more);
   return [...listed.matchAll(/^'\S+' (\S+\.deb) /gm)].map(([, name]) => name!).sort();
 }
 
@@ -94,11 +96,19 @@ async function recipe(packages: readonly string[]): Promise<string> {
 }
 
 /** Asks apt for the packages and all that they need, as on a machine where nothing is installed. */
-async function apt(folder: string, archives: string, how: string): Promise<string> {
+async function apt(
+  folder: string,
+  archives: string,
+  how: string,
+  more: readonly string[],
+): Promise<string> {
   await Deno.writeTextFile(`${folder}/status`, "");
   const options = [`Dir::State::status=${folder}/status`, `Dir::Cache::archives=${archives}`]
     .concat(["APT::Install-Recommends=0", "APT::Sandbox::User=root"]).flatMap((set) => ["-o", set]);
-  return await must(["apt-get", "-qq", "-y", ...options, how, "install", ...PACKAGES], DOWNLOAD);
+  return await must(
+    ["apt-get", "-qq", "-y", ...options, how, "install", ...PACKAGES, ...more],
+    DOWNLOAD,
+  );
 }
 
 /** Makes `folder`/image. */

@@ -17,80 +17,39 @@ import { ROOT } from "../../tools/source_tree.ts";
 import { Guest } from "./guest.ts";
 import { guestImage } from "./image.ts";
 import { Switch } from "./network.ts";
+import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
-/** The address that moves with group web. */
-export const VIRTUAL_ADDRESS = "10.89.0.10";
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
 const PATIENCE = 300_000;
-/** Longest test, milliseconds. */
-const LONGEST = 30 * 60_000;
 const MIB = 1 << 20;
 const TOOLS = "qemu-system-x86_64 qemu-img apt-get dpkg-deb cpio depmod mke2fs xz".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
 const GUARDIAN = 'read -r _; rm -rf "$1"';
 
-/** What happens to a lab in which server a runs the group and both replicas are up to date, by its name. */
-export type Scenes = Readonly<Record<string, (lab: Lab) => Promise<void>>>;
+/** Prints what a stopped group must not leave: mounts, devices, links, processes that wait for a disk. */
+const LEFT = `shopt -s nullglob
+echo /sys/block/nbd*/pid /sys/block/loop*/loop /run/bascule/*.dev
+grep -h -s -E ' /srv |^[0-9]+ \\(.*\\) D ' /proc/mounts /proc/[0-9]*/stat
+ip -o address show to ${VIRTUAL_ADDRESS}`;
 
-/**
- * Scenes on the same emulated machines, one after the other. They take minutes, so they run only where
- * `BASCULE_LAB` asks for them: `quick` for what every commit has to pass, `all` for everything.
- */
-export function labTest(name: string, { quick, thorough }: { quick: Scenes; thorough: Scenes }) {
-  const asked = Deno.env.get("BASCULE_LAB");
-  const missing = TOOLS.filter((tool) => !hasTool(tool)).join(", ");
-  const lacks = Deno.uid() !== 0 ? "root" : missing;
-  const scenes: Record<string, Scenes[string]> = {};
-  for (const [setting, some] of Object.entries({ quick, all: thorough })) {
-    const needs = asked === "all" || asked === setting ? lacks : `BASCULE_LAB=${setting}`;
-    if (needs === "") Object.assign(scenes, some);
-    for (const scene of needs === "" ? [] : Object.keys(some)) {
-      Deno.test.ignore(`not run here (needs ${needs}): ${name}: ${scene}`, () => {});
-    }
-  }
-  if (Object.keys(scenes).length === 0) return;
-  Deno.test({ name, fn: (context) => play(scenes, context), timeout: LONGEST });
-}
-
-async function play(scenes: Scenes, context: Deno.TestContext): Promise<void> {
-  const lab = await Lab.create();
-  try {
-    await explained(lab, () => lab.start());
-    for (const [name, scene] of Object.entries(scenes)) {
-      const well = await context.step(name, () =>
-        explained(lab, async () => {
-          await lab.settle();
-          await scene(lab);
-        }));
-      // What follows would only fail for the same reason.
-      if (!well) break;
-    }
-  } finally {
-    await lab.remove();
-  }
-}
-
-/** An error carries the end of every agent's log. */
-async function explained(lab: Lab, act: () => Promise<void>): Promise<void> {
-  try {
-    await act();
-  } catch (error) {
-    const words = await lab.lastWords();
-    throw new Error(`${error instanceof Error ? error.message : error}\n${words}`, {
-      cause: error,
-    });
-  }
+/** What this machine lacks for a lab; empty: nothing. */
+export function lackForLab(): string {
+  return Deno.uid() !== 0 ? "root" : TOOLS.filter((tool) => !hasTool(tool)).join(", ");
 }
 
 /** The machines and what connects them. */
 export class Lab {
+  /** What has the programs that a lab needs on this machine. */
+  static readonly PACKAGES = "qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils";
+  readonly plan: Plan;
   /** For clients, and between the servers. */
   readonly networks = [new Switch(), new Switch()] as const;
   readonly #directory: string;
   readonly #guardian: Deno.ChildProcess;
   #guests: Guest[] = [];
 
-  private constructor(directory: string) {
+  private constructor(plan: Plan, directory: string) {
+    this.plan = plan;
     this.#directory = directory;
     this.#guardian = new Deno.Command("sh", {
       args: ["-c", GUARDIAN, "guardian", directory],
@@ -102,10 +61,10 @@ export class Lab {
     }).spawn();
   }
 
-  /** Makes the machines, switches them on, and installs bascule on each. */
-  static async create(): Promise<Lab> {
-    const [image, executable] = [await guestImage(), await basculeExecutable()];
-    const lab = new Lab(await Deno.makeTempDir({ prefix: "bsc-lab-" }));
+  /** Makes the machines, installs bascule on each, and brings the group up. */
+  static async create(plan: Plan): Promise<Lab> {
+    const [image, executable] = [await guestImage(plan.packages), await basculeExecutable()];
+    const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }));
     try {
       const programs = await lab.#makePrograms(executable);
       for (const [index, name] of ["serveur-a", "serveur-b", "temoin"].entries()) {
@@ -114,12 +73,15 @@ export class Lab {
           network.lay(name, cable);
           return { address: `10.89.${number}.${index + 1}/24`, cable };
         });
-        const [memoryMiB, disk] = name === "temoin" ? [384, 0] : [512, 40 * MIB];
-        const plan = { name, memoryMiB, disk, cards };
-        lab.#guests.push(await Guest.create(plan, `${lab.#directory}/${index}`, image, programs));
+        const [memoryMiB, disk] = name === "temoin"
+          ? [384, 0]
+          : [plan.memoryMiB ?? 512, (plan.sizeMiB + 40) * MIB];
+        const guest = { name, memoryMiB, disk, cards };
+        lab.#guests.push(await Guest.create(guest, `${lab.#directory}/${index}`, image, programs));
       }
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
+      await lab.explained(() => lab.#format());
       return lab;
     } catch (error) {
       await lab.remove();
@@ -139,52 +101,107 @@ export class Lab {
     return this.#guests[2]!;
   }
 
-  /** Makes the replicas, starts the service, waits until server a runs the group with both in sync. */
-  async start(): Promise<void> {
-    await Promise.all([
-      this.a.must("mke2fs -q -t ext4 /dev/vdc 32M && bascule volume create --keep-data data"),
-      this.b.must("bascule volume create data"),
-    ]);
-    const enable = "systemctl enable --now bascule";
-    await Promise.all(this.#guests.map((guest) => guest.must(enable)));
-    await this.waitForOwner(this.a);
-    await this.waitInSync();
+  /** All three. */
+  get guests(): readonly Guest[] {
+    return this.#guests;
+  }
+
+  /** The server that this one is not. */
+  other(server: Guest): Guest {
+    return server === this.a ? this.b : this.a;
+  }
+
+  /** Runs a command on all three at once. */
+  async everywhere(command: string): Promise<void> {
+    await Promise.all(this.#guests.map((guest) => guest.must(command)));
+  }
+
+  /** Whether all cables of a guest lose everything. */
+  isolate({ name }: Guest, isolated: boolean): void {
+    for (const network of this.networks) network.lose(name, isolated);
   }
 
   /** Waits until both replicas are up to date, and lets server a run the group if it does not. */
   async settle(): Promise<void> {
     await this.waitInSync();
-    if ((await this.status(this.a))?.groups[0]?.owner === this.a.name) return;
-    await this.a.must(`bascule move web ${this.a.name}`);
-    await this.waitForOwner(this.a);
+    if (await this.owner() !== this.a) await this.move(this.a);
+  }
+
+  /** Moves the group, and does not bind it there. */
+  async move(to: Guest): Promise<void> {
+    for (const command of [{ type: "move", to: to.name }, { type: "unmove" }]) {
+      const answer = await this.#ask(to, "POST /v1/command", { ...command, group: "web" });
+      assert.match(answer, /^HTTP\S+ 200/);
+    }
+    await this.waitForOwner(to);
   }
 
   /** What the agent of a guest says; null when it does not answer. */
   async status(guest: Guest): Promise<StatusDocument | null> {
-    const ask =
-      "printf 'GET /v1/status HTTP/1.0\\r\\n\\r\\n' | socat -t 20 - /run/bascule/agent.sock";
-    const { stdout } = await guest.run(ask);
-    const body = stdout.split("\r\n\r\n")[1];
+    const body = (await this.#ask(guest, "GET /v1/status")).split("\r\n\r\n")[1];
     return body === undefined ? null : JSON.parse(body);
+  }
+
+  /** Waits until a server runs the group. */
+  async owner(): Promise<Guest> {
+    let owner: Guest | undefined;
+    await this.until("a server runs the group", async () => {
+      const group = (await this.status(this.witness))?.groups[0];
+      owner = this.#guests.find(({ name }) => name === group?.owner);
+      return owner !== undefined && await this.#runs(owner);
+    });
+    return owner!;
+  }
+
+  /** Gives what reads the log of a guest's agent from this moment on, each line after its time. */
+  async logFromNow(guest: Guest): Promise<() => Promise<string>> {
+    const now = (await guest.must("echo $EPOCHREALTIME")).trim();
+    return () => guest.must(`journalctl --no-pager -o short-unix -t bascule --since @${now}`);
+  }
+
+  /** Waits until nothing of the group is on a server. */
+  async waitUntilNothingIsLeft(server: Guest): Promise<void> {
+    let left = "";
+    await this.until(
+      "nothing is left",
+      async () => (left = (await server.must(LEFT)).trim()) === "",
+    )
+      .catch((error) => assert.fail(`${error.message} on ${server.name}: ${left}`));
+  }
+
+  /** Holds the file system still, and looks at both disks from outside. */
+  async compareReplicas(): Promise<void> {
+    await this.waitInSync();
+    const owner = await this.owner();
+    await owner.must("fsfreeze --freeze /srv && sync /run/bascule/data.dev");
+    try {
+      await this.compareDisks();
+    } finally {
+      await owner.must("fsfreeze --unfreeze /srv");
+    }
+  }
+
+  /** Fails unless both disks begin with the same volume; as ext4, with nothing to replay or mend. */
+  async compareDisks(): Promise<void> {
+    await must(["cmp", "-n", `${this.plan.sizeMiB * MIB}`, this.a.disk, this.b.disk]);
+    if (this.plan.type !== "ext4") return;
+    assert.doesNotMatch(await must(["e2fsck", "-f", "-n", this.a.disk]), /journal recovery/);
   }
 
   /** Waits until this guest says that it runs the group. */
   waitForOwner(guest: Guest): Promise<void> {
-    return this.until(`${guest.name} runs the group`, async () => {
-      const group = (await this.status(guest))?.groups[0];
-      return group?.owner === guest.name && group.state === "running";
-    });
+    return this.until(`${guest.name} runs the group`, () => this.#runs(guest));
   }
 
   /** Waits until both servers know that both replicas are up to date. */
   waitInSync(): Promise<void> {
     return this.until("both replicas are up to date", async () => {
-      const seen = await Promise.all([this.a, this.b].map((guest) => this.status(guest)));
-      return seen.every((status) => {
-        const volume = status?.volumes[0];
-        return volume?.disk === "UpToDate" && volume.upToDate.length === 2 &&
-          volume.connection === "Connected";
-      });
+      for (const guest of [this.a, this.b]) {
+        const volume = (await this.status(guest))?.volumes[0];
+        const isInSync = volume?.disk === "UpToDate" && volume.upToDate.length === 2;
+        if (!isInSync || volume.connection !== "Connected") return false;
+      }
+      return true;
     });
   }
 
@@ -193,14 +210,30 @@ export class Lab {
     const deadline = performance.now() + PATIENCE;
     while (!await probe()) {
       assert.ok(performance.now() < deadline, `waited ${PATIENCE / 1000} s in vain: ${what}`);
-      await new Promise((resolve) => setTimeout(resolve, 250));
+      // Each question takes from the processors what the answer is waiting for.
+      await this.sleep(1);
+    }
+  }
+
+  /** Lets so many seconds pass. */
+  sleep(seconds: number): Promise<void> {
+    return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+  }
+
+  /** An error of `act` carries the end of every agent's log. */
+  async explained(act: () => Promise<void>): Promise<void> {
+    try {
+      await act();
+    } catch (cause) {
+      const text = cause instanceof Error ? cause.message : cause;
+      throw new Error(`${text}\n${await this.lastWords()}`, { cause });
     }
   }
 
   /** The end of the log of every agent that can still be asked. */
   async lastWords(): Promise<string> {
     const words = await Promise.all(this.#guests.map(async (guest) => {
-      const log = guest.run("journalctl --no-pager -o cat -n 40 -u bascule", 20_000);
+      const log = guest.run("journalctl --no-pager -o short-monotonic --no-hostname -n 60", 20_000);
       const text = await log.then(({ stdout }) => stdout, (error) => String(error));
       return `--- log of ${guest.name}\n${text}`;
     }));
@@ -213,6 +246,24 @@ export class Lab {
     for (const network of this.networks) await network.remove();
     await this.#guardian.stdin.close();
     await this.#guardian.status;
+  }
+
+  async #runs(guest: Guest): Promise<boolean> {
+    const group = (await this.status(guest))?.groups[0];
+    return group?.owner === guest.name && group.state === "running";
+  }
+
+  /** Not by the command line, whose start takes an emulated processor many seconds. */
+  async #ask(guest: Guest, request: string, body?: unknown): Promise<string> {
+    const text = body === undefined ? "" : JSON.stringify(body);
+    const whole = `${request} HTTP/1.0\r\nContent-Length: ${text.length + 1}\r\n\r\n${text}`;
+    const to = "UNIX:/run/bascule/agent.sock,shut-none";
+    return (await guest.run(`socat -t 200 - ${to} <<<'${whole}'`)).stdout;
+  }
+
+  async #format(): Promise<void> {
+    await this.a.must(`bascule volume format data --type ${this.plan.type} --yes`);
+    await this.owner();
   }
 
   /** A disk with the executable on it. */
@@ -242,49 +293,10 @@ export class Lab {
     await guest.powerOn();
     const unit = await Deno.readTextFile(`${ROOT}/config/bascule.service`);
     await guest.write("/etc/systemd/system/bascule.service", unit);
-    await guest.write("/etc/systemd/system/web.service", SERVICE);
-    await guest.write("/etc/bascule/key", await Deno.readTextFile(`${this.#directory}/key`), "600");
-    await guest.write("/etc/bascule/bascule.toml", CONFIGURATION);
+    for (const [path, text] of Object.entries(this.plan.files)) await guest.write(path, text);
+    await guest.write("/etc/bascule/key", await Deno.readTextFile(`${this.#directory}/key`), "077");
+    await guest.write("/etc/bascule/bascule.toml", configuration(this.plan));
+    if (guest !== this.witness) await guest.must("bascule volume create data");
+    await guest.must("systemctl enable --no-reload bascule && sync && systemctl start bascule");
   }
 }
-
-/** A service that works in the volume's file system. */
-const SERVICE = `
-[Service]
-WorkingDirectory=/srv
-ExecStart=/usr/bin/tail -f /dev/null
-`;
-/** Programs start slowly where no processor helps. */
-const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m"';
-const CONFIGURATION = `
-[cluster]
-name = "lab"
-key_file = "/etc/bascule/key"
-keepalive = "1s"
-deadtime = "10s"
-quorum = "majority"
-[nodes.serveur-a]
-links = ["udp://10.89.0.1:6940", "udp://10.89.1.1:6940"]
-[nodes.serveur-b]
-links = ["udp://10.89.0.2:6940", "udp://10.89.1.2:6940"]
-[nodes.temoin]
-witness = true
-links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
-[volumes.data]
-size = "32MiB"
-device = "/dev/nbd0"
-timeout = "30s"
-resync = { stall = "1m" }
-[volumes.data.replicas]
-serveur-a = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
-serveur-b = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
-[groups.web]
-prefer = ["serveur-a"]
-resources = [
-  "volume:data",
-  { kind = "mount", path = "/srv", ${SLOW} },
-  "ip:${VIRTUAL_ADDRESS}/24",
-  { kind = "process", name = "app", command = ["/bin/sleep", "infinity"] },
-  { kind = "systemd", unit = "web", ${SLOW} },
-]
-`;

@@ -19,7 +19,7 @@ export class Machine {
   private constructor(process: Deno.ChildProcess, monitor: Deno.UnixConn, commands: Deno.UnixConn) {
     this.#process = process;
     this.#monitor = monitor;
-    this.#replies = lines(monitor);
+    this.#replies = pieces(monitor, "\n");
     this.#commands = commands;
     this.#answering = this.#hearAnswers();
   }
@@ -61,7 +61,7 @@ export class Machine {
 
   /** Gives QEMU a command of its machine protocol, and waits until it is done. */
   async control(command: string): Promise<void> {
-    await send(this.#monitor, JSON.stringify({ execute: command }));
+    await send(this.#monitor, `${JSON.stringify({ execute: command })}\n`);
     for (;;) {
       const { done, value } = await this.#replies.next();
       if (done) throw new Error(`the machine ended before it could ${command}`);
@@ -76,13 +76,18 @@ export class Machine {
     const id = `${++this.#count}`;
     const answer = Promise.withResolvers<Outcome>();
     this.#asked.set(id, answer);
-    await send(this.#commands, `${id} ${new TextEncoder().encode(script).toBase64()}`);
+    await send(this.#commands, `${id}\0${script}\0`);
     return await answer.promise;
   }
 
   /** Cuts the power. */
   async kill(): Promise<void> {
     this.#process.kill("SIGKILL");
+    await this.off();
+  }
+
+  /** Resolves when it is off. */
+  async off(): Promise<void> {
     await this.#process.status;
     await this.#answering;
     for await (const _ of this.#replies);
@@ -90,11 +95,10 @@ export class Machine {
 
   /** Until the power is cut; what was not answered then fails. */
   async #hearAnswers(): Promise<void> {
-    for await (const line of lines(this.#commands)) {
-      const [id = "", code, ...texts] = line.split(" ");
-      const [stdout = "", stderr = ""] = texts.map((text) =>
-        new TextDecoder().decode(Uint8Array.fromBase64(text))
-      );
+    const fields: string[] = [];
+    for await (const field of pieces(this.#commands, "\0")) {
+      if (fields.push(field) < 4) continue;
+      const [id = "", code, stdout = "", stderr = ""] = fields.splice(0);
       this.#asked.get(id)?.resolve({ code: Number(code), stdout, stderr });
       this.#asked.delete(id);
     }
@@ -102,17 +106,17 @@ export class Machine {
   }
 }
 
-async function send(connection: Deno.UnixConn, line: string): Promise<void> {
-  const bytes = new TextEncoder().encode(`${line}\n`);
+async function send(connection: Deno.UnixConn, text: string): Promise<void> {
+  const bytes = new TextEncoder().encode(text);
   for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
 }
 
-/** The lines that come, until the other end closes. Closes this end, too. */
-async function* lines(connection: Deno.UnixConn): AsyncGenerator<string> {
+/** What comes, parted at each `end`, until the other end closes. Closes this end, too. */
+async function* pieces(connection: Deno.UnixConn, end: string): AsyncGenerator<string> {
   let rest = "";
   try {
     for await (const text of connection.readable.pipeThrough(new TextDecoderStream())) {
-      const whole = (rest + text).split("\n");
+      const whole = (rest + text).split(end);
       rest = whole.pop()!;
       yield* whole;
     }

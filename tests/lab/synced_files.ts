@@ -4,6 +4,7 @@
  * @module
  */
 import type { Guest } from "./guest.ts";
+import type { Lab } from "./lab.ts";
 
 /** Files in /srv. */
 export class SyncedFiles {
@@ -35,6 +36,13 @@ export class SyncedFiles {
     const compare = `cmp <(${content("$file")}) "/srv/$file" || exit`;
     await guest.must(`for file in ${this.#series}-{1..${this.count}}; do ${compare}; done`);
   }
+}
+
+/** Writes some files on server a and goes on; `ended` resolves when that is not possible any more. */
+export async function keepWriting(lab: Lab, files: SyncedFiles): Promise<{ ended: Promise<void> }> {
+  const ended = files.writeUntilItFails(lab.a);
+  await lab.until("some files are synced", () => Promise.resolve(files.count >= 5));
+  return { ended };
 }
 
 /** A command whose output says to which file it belongs, everywhere in it. */

@@ -1,16 +1,24 @@
 #!/bin/bash
-# Runs what the test sends through the virtio port: "ID COMMAND" is answered with "ID CODE OUTPUT ERRORS",
-# the texts in base64. Each runs on its own, so that one that hangs holds up no other.
+# Runs what the test sends through the virtio port. ID and COMMAND are answered with ID, CODE, OUTPUT
+# and ERRORS, each ended by a NUL. Each runs on its own, so that one that hangs holds up no other.
+# Only what bash has built in is used: to start a program takes an emulated processor long.
 port=(/dev/vport*)
 exec 3<>"${port[0]}"
-answers=$(mktemp -d)
+answers=$(mktemp -d -p /run)
+# Who has read the one line of this pipe may answer.
+mkfifo "$answers/turn"
+exec 4<>"$answers/turn"
+echo >&4
 
 answer() {
-  base64 -d <<<"$2" >"$answers/$1"
-  bash "$answers/$1" </dev/null >"$answers/$1.out" 2>"$answers/$1.err" 3>&-
-  line="$1 $? $(base64 -w0 "$answers/$1.out") $(base64 -w0 "$answers/$1.err")"
-  flock "$answers" printf '%s\n' "$line" >&3
-  rm "$answers/$1" "$answers/$1".*
+  (eval "$2") </dev/null >"$answers/$1.out" 2>"$answers/$1.err" 3>&- 4>&-
+  local code=$? output errors
+  IFS= read -r -d '' output <"$answers/$1.out"
+  IFS= read -r -d '' errors <"$answers/$1.err"
+  : >"$answers/$1.out"
+  read -r -u 4
+  printf '%s\0' "$1" "$code" "$output" "$errors" >&3
+  echo >&4
 }
 
-while read -r id command <&3; do answer "$id" "$command" & done
+while read -r -d '' -u 3 id && IFS= read -r -d '' -u 3 command; do answer "$id" "$command" & done

@@ -1,0 +1,66 @@
+/**
+ * A service that counts in a file on the volume, and its client behind the service address: a number that goes
+ * back is a lost write, or a file system of the past.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import type { Lab } from "./lab.ts";
+import { type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
+
+/** Says first what it reads, which needs no disk and works on a dead mount; then what it has synced. */
+const SERVICE = `
+count=(); [ ! -e count ] || mapfile count <count || exit
+[ \${#count[@]} = 0 ] || echo "read \${#count[@]}"
+echo >>count && mapfile count <count && sync count . && echo "synced \${#count[@]}"
+`;
+const CLIENT = `
+for ((;;)); do
+  busybox timeout 5 busybox nc -w 2 ${VIRTUAL_ADDRESS} 7000 <&5 >>/run/counted
+  read -r -t 1 -u 5
+done 5<> <(:)
+`;
+
+function counterOn(type: Plan["type"], sizeMiB: number, packages: string[] = []): Plan {
+  const listen =
+    '"/usr/bin/socat", "TCP-LISTEN:7000,fork,reuseaddr", "EXEC:bash /etc/count,nofork"';
+  return {
+    type,
+    sizeMiB,
+    deadtime: 5,
+    resources: [
+      '{ kind = "mount", path = "/srv", fsck = "always" }',
+      `{ kind = "process", name = "counter", command = [${listen}], directory = "/srv" }`,
+    ],
+    files: { "/etc/count": SERVICE, "/etc/count-client": CLIENT },
+    packages,
+  };
+}
+
+/** The counter on each file system, as small as that may be. */
+export const COUNTERS = {
+  ext4: counterOn("ext4", 32),
+  xfs: counterOn("xfs", 304),
+  btrfs: counterOn("btrfs", 256, ["btrfs-progs"]),
+} as const;
+
+/** The highest number that the client was told to be synced. Fails if it ever saw less afterwards. */
+export async function counted(lab: Lab): Promise<number> {
+  const seen = await lab.witness.must(
+    "[ -e /run/counted ] || { : >/run/counted; bash /etc/count-client &>/dev/null & }\n" +
+      'echo "$(</run/counted)"',
+  );
+  let synced = 0;
+  for (const [line, what, number] of seen.matchAll(/^(read|synced) (\d+)$/gm)) {
+    const least = what === "read" ? synced : synced + 1;
+    assert.ok(Number(number) >= least, `the number went back: ${line}, after synced ${synced}`);
+    if (what === "synced") synced = Number(number);
+  }
+  return synced;
+}
+
+/** Waits until the client is served: twice, as one answer may have been on its way. */
+export async function waitForCount(lab: Lab): Promise<void> {
+  const before = await counted(lab);
+  await lab.until("the client counts on", async () => await counted(lab) > before + 1);
+}

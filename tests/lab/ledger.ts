@@ -1,0 +1,68 @@
+/**
+ * The rounds that were played, kept in a file: the lab takes hours, and may take them in several calls.
+ *
+ * @module
+ */
+import type { Figures, Trial } from "./trial.ts";
+
+/** One round of a trial, as a line of JSON. */
+export interface Entry {
+  readonly trial: string;
+  readonly round: number;
+  readonly figures: Figures;
+  /** The first line of what went wrong. */
+  readonly failure?: string;
+}
+
+/** What was played with one executable. */
+export class Ledger {
+  readonly #path: string;
+  readonly #long: boolean;
+  readonly #entries: Entry[];
+
+  constructor(path: string, long: boolean) {
+    this.#path = path;
+    this.#long = long;
+    Deno.writeTextFileSync(path, "", { append: true });
+    const lines = Deno.readTextFileSync(path).split("\n").filter((line) => line !== "");
+    this.#entries = lines.map((line) => JSON.parse(line));
+  }
+
+  /** Writes a round down. */
+  add(entry: Entry): void {
+    this.#entries.push(entry);
+    Deno.writeTextFileSync(this.#path, `${JSON.stringify(entry)}\n`, { append: true });
+  }
+
+  /** The rounds that have not passed yet. */
+  open(trial: Trial): number[] {
+    const passed = new Set(this.#passed(trial).map(({ round }) => round));
+    const length = trial.rounds?.[this.#long ? 1 : 0] ?? 1;
+    return Array.from({ length }, (_, index) => index + 1).filter((round) => !passed.has(round));
+  }
+
+  /** The rounds that went wrong: one that passed at another try still did. */
+  failures({ name }: Trial): Entry[] {
+    return this.#entries.filter(({ trial, failure }) => trial === name && failure !== undefined);
+  }
+
+  /** Lines for a reader. */
+  report(trial: Trial): string[] {
+    const [passed, failures] = [this.#passed(trial), this.failures(trial)];
+    const names = new Set(passed.flatMap(({ figures }) => Object.keys(figures)));
+    return [
+      `${trial.name}: ${trial.about}`,
+      `  ${passed.length} passed, ${failures.length} failed, ${this.open(trial).length} to go`,
+      ...[...names].map((name) => {
+        const all = passed.flatMap(({ figures }) => figures[name] ?? []).sort((a, b) => a - b);
+        const median = (all[(all.length - 1) >> 1]! + all[all.length >> 1]!) / 2;
+        return `  ${name}: median ${median.toFixed(1)} s, at most ${all.at(-1)!.toFixed(1)} s`;
+      }),
+      ...failures.map(({ round, failure }) => `  round ${round}: ${failure}`),
+    ];
+  }
+
+  #passed({ name }: Trial): Entry[] {
+    return this.#entries.filter(({ trial, failure }) => trial === name && failure === undefined);
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * `deno task lab`: plays the trials that this executable has not passed yet, and reports on all.
+ *
+ * @module
+ */
+import { parseArgs } from "node:util";
+import { printError, printLine } from "../../src/cli/output.ts";
+import { ROOT } from "../../tools/source_tree.ts";
+import { basculeExecutable } from "../executable.ts";
+import { Lab, lackForLab } from "./lab.ts";
+import { Ledger } from "./ledger.ts";
+import { type Figures, secondsOf, type Trial } from "./trial.ts";
+import { DATABASE } from "./trials/database.ts";
+import { FILE_SYSTEMS } from "./trials/file_systems.ts";
+import { MACHINES } from "./trials/machines.ts";
+import { STALE_DATA } from "./trials/stale_data.ts";
+import { STOPS } from "./trials/stops.ts";
+import { WATCHDOG } from "./trials/watchdog.ts";
+
+const TRIALS = [...DATABASE, ...FILE_SYSTEMS, ...STALE_DATA, ...STOPS, ...MACHINES, ...WATCHDOG];
+const USAGE = "deno task lab [--long] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
+  `trials: ${TRIALS.map(({ name }) => name).join(", ")}`;
+
+function settings() {
+  const { values, positionals } = parseArgs({
+    args: Deno.args,
+    allowPositionals: true,
+    options: {
+      long: { type: "boolean", default: false },
+      minutes: { type: "string", default: "1440" },
+      ledger: { type: "string" },
+    },
+  });
+  const minutes = Number(values.minutes);
+  if (!(minutes >= 0)) throw new TypeError(`--minutes ${values.minutes} is no number`);
+  const named = positionals.map((name) => {
+    const trial = TRIALS.find((each) => each.name === name);
+    if (trial === undefined) throw new TypeError(`there is no trial ${name}`);
+    return trial;
+  });
+  return { ...values, end: minutes * 60_000, trials: named.length > 0 ? named : TRIALS };
+}
+
+/** What another executable has passed says nothing of this one. */
+async function ownLedger(): Promise<string> {
+  const sum = await crypto.subtle.digest("SHA-256", await Deno.readFile(await basculeExecutable()));
+  return `${ROOT}/dist/lab-${new Uint8Array(sum).toHex().slice(0, 12)}.jsonl`;
+}
+
+/** Whether it passed. */
+async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger): Promise<boolean> {
+  let figures: Figures = {};
+  try {
+    const seconds = await secondsOf(() =>
+      lab.explained(async () => {
+        await lab.waitInSync();
+        figures = await trial.play(lab, round) ?? {};
+      })
+    );
+    const measured = Object.entries(figures).map(([name, it]) => `; ${name} ${it.toFixed(1)} s`);
+    printLine(`${trial.name} ${round}: passed in ${seconds.toFixed(0)} s${measured.join("")}`);
+    ledger.add({ trial: trial.name, round, figures });
+    return true;
+  } catch (error) {
+    const text = error instanceof Error ? error.message : String(error);
+    printError(`${trial.name} ${round}: FAILED: ${text}`);
+    ledger.add({ trial: trial.name, round, figures, failure: text.split("\n")[0]! });
+    return false;
+  }
+}
+
+/** Trials of one plan. After a failure the next trial gets new machines. */
+async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): Promise<void> {
+  let lab: Lab | null = null;
+  try {
+    for (const trial of trials) {
+      for (const round of ledger.open(trial)) {
+        if (performance.now() > end) return;
+        lab ??= await Lab.create(trial.plan);
+        if (await playRound(lab, trial, round, ledger)) continue;
+        await lab.remove();
+        lab = null;
+        break;
+      }
+    }
+  } finally {
+    await lab?.remove();
+  }
+}
+
+async function main({ trials, long, end, ...how }: ReturnType<typeof settings>): Promise<number> {
+  if (lackForLab() !== "") {
+    printError(`the lab needs ${lackForLab()}; as root: apt install ${Lab.PACKAGES}`);
+    return 1;
+  }
+  const path = how.ledger ?? await ownLedger();
+  const ledger = new Ledger(path, long);
+  for (const some of Map.groupBy(trials, ({ plan }) => plan).values()) {
+    await playAll(some, ledger, end);
+  }
+  printLine(`\nAll rounds in ${path}:`);
+  for (const line of trials.flatMap((trial) => ledger.report(trial))) printLine(line);
+  return trials.some((trial) => ledger.failures(trial).length > 0) ? 1 : 0;
+}
+
+if (import.meta.main) {
+  let how;
+  try {
+    how = settings();
+  } catch (error) {
+    printError(`${error instanceof Error ? error.message : error}\n${USAGE}`);
+    Deno.exit(2);
+  }
+  Deno.exit(await main(how));
+}

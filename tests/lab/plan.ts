@@ -1,0 +1,77 @@
+/**
+ * What the cluster of a lab runs, and its configuration.
+ *
+ * @module
+ */
+
+/** The address that moves with group web. */
+export const VIRTUAL_ADDRESS = "10.89.0.10";
+/** Programs start slowly where no processor helps. */
+const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +
+  'monitor_interval = "1m"';
+
+/** A cluster with one volume, mounted on /srv by group web. */
+export interface Plan {
+  readonly type: "ext4" | "xfs" | "btrfs";
+  readonly sizeMiB: number;
+  /** Of each server; default: 512. */
+  readonly memoryMiB?: number;
+  /** Seconds. */
+  readonly deadtime: number;
+  /** What the group has between its volume and its address, in TOML. */
+  readonly resources: readonly string[];
+  /** What every guest has, by path. */
+  readonly files: Readonly<Record<string, string>>;
+  /** Debian's, beside those of every guest. */
+  readonly packages: readonly string[];
+}
+
+/** A process, and a unit that works in the volume's file system. */
+export const PLAIN: Plan = {
+  type: "ext4",
+  sizeMiB: 32,
+  deadtime: 10,
+  resources: [
+    '"mount:/srv"',
+    '{ kind = "process", name = "app", command = ["/bin/sleep", "infinity"] }',
+    `{ kind = "systemd", unit = "web", ${SLOW} }`,
+  ],
+  files: {
+    "/etc/systemd/system/web.service":
+      "[Service]\nWorkingDirectory=/srv\nExecStart=/usr/bin/tail -f /dev/null\n",
+  },
+  packages: [],
+};
+
+/** The one file of all nodes. */
+export function configuration({ sizeMiB, deadtime, resources }: Plan): string {
+  return `
+[cluster]
+name = "lab"
+key_file = "/etc/bascule/key"
+keepalive = "1s"
+deadtime = "${deadtime}s"
+quorum = "majority"
+[nodes.serveur-a]
+links = ["udp://10.89.0.1:6940", "udp://10.89.1.1:6940"]
+[nodes.serveur-b]
+links = ["udp://10.89.0.2:6940", "udp://10.89.1.2:6940"]
+[nodes.temoin]
+witness = true
+links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
+[volumes.data]
+size = "${sizeMiB}MiB"
+timeout = "30s"
+resync = { stall = "1m" }
+[volumes.data.replicas]
+serveur-a = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
+serveur-b = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
+[groups.web]
+prefer = ["serveur-a"]
+resources = [
+  "volume:data",
+  ${resources.join(",\n  ")},
+  "ip:${VIRTUAL_ADDRESS}/24",
+]
+`;
+}

@@ -1,0 +1,125 @@
+/** The life of a file system on the volume: it grows, loses its power, breaks, and is repaired. */
+import assert from "node:assert/strict";
+import { COUNTERS, waitForCount } from "../counter.ts";
+import type { Lab } from "../lab.ts";
+import { secondsOf, type Trial } from "../trial.ts";
+
+/** What makes the kernel give up on each. */
+const BREAK = {
+  ext4: "mount -o remount,abort /srv",
+  xfs: "xfs_io -x -c shutdown /srv",
+  btrfs: "until mount -o remount,ro /srv; do sleep 1; done",
+} as const;
+
+async function grow(lab: Lab): Promise<void> {
+  const owner = await lab.owner();
+  const size = async () => Number(await owner.must("findmnt -b -n -o SIZE /srv"));
+  const before = await size();
+  const edit = `s/^size = .*/size = "${lab.plan.sizeMiB + 32}MiB"/`;
+  await lab.everywhere(`sed -i '${edit}' /etc/bascule/bascule.toml && sync`);
+  const resize = "bascule volume resize data --filesystem";
+  assert.match((await lab.other(owner).run(resize)).stderr, new RegExp(`this on ${owner.name}`));
+  await owner.must(resize);
+  assert.ok(await size() > before + (24 << 20), "the file system has not grown");
+}
+
+async function breakIt(lab: Lab): Promise<void> {
+  const owner = await lab.owner();
+  const log = await lab.logFromNow(owner);
+  await owner.must(BREAK[lab.plan.type]);
+  const restart = /mount:\/srv: .*restarting it in place[^]*process:counter started/;
+  await lab.until("it is restarted from the mount upwards", async () => restart.test(await log()));
+}
+
+async function cutPower(lab: Lab): Promise<void> {
+  const owner = await lab.owner();
+  await owner.powerCut();
+  await lab.waitForOwner(lab.other(owner));
+  await waitForCount(lab);
+  await owner.powerOn();
+  await lab.waitInSync();
+}
+
+const LIVES = Object.values(COUNTERS).map((plan): Trial => ({
+  name: `life-${plan.type}`,
+  about: "it grows under its mount, the kernel gives up on it, its server loses the power",
+  plan,
+  async play(lab) {
+    await waitForCount(lab);
+    for (const event of [grow, breakIt, cutPower]) {
+      await event(lab);
+      await waitForCount(lab);
+    }
+    await lab.compareReplicas();
+  },
+}));
+
+/** Each file system, then what is the same for all. */
+export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
+  name: "repair",
+  about: "damage keeps the group down, format refuses, and fsck brings it back",
+  plan: COUNTERS.ext4,
+  async play(lab) {
+    await waitForCount(lab);
+    const format = async () => (await lab.b.run("bascule volume format data --yes")).stderr;
+    assert.match(await format(), /has a file system, which .* has mounted/);
+    const damage = "debugfs -w -R 'unlink orphan' /run/bascule/data.dev";
+    await (await lab.owner()).must(
+      `mkdir /srv/orphan && until mount -o remount,ro /srv; do sleep 1; done && ${damage}`,
+    );
+    await lab.until("it has failed on both", async () => {
+      const failed = Object.values((await lab.status(lab.b))?.groups[0]?.failed ?? {});
+      return failed.length === 2 && failed.some((why) => why.includes("volume fsck data"));
+    });
+    assert.match(await format(), /volume data holds .*ext/);
+    await lab.b.must("bascule volume fsck data --yes");
+    await waitForCount(lab);
+  },
+}, {
+  name: "devices",
+  about: "the first device is a stranger's, the second is open: the agent takes the third",
+  plan: COUNTERS.ext4,
+  async play(lab) {
+    const next = lab.other(await lab.owner());
+    const relay = "socat TCP-LISTEN:10809,reuseaddr UNIX:/run/bascule/data.sock &>/dev/null &";
+    await lab.other(next).must(relay);
+    const connect = `nbd-client 10.89.1.${next === lab.a ? 2 : 1} /dev/nbd0 -name data`;
+    await lab.until("it is connected", async () => (await next.run(connect)).code === 0);
+    const holder = await next.must("sleep 600 3</dev/nbd0 4</dev/nbd1 &>/dev/null & echo $!");
+    await lab.move(next);
+    assert.equal(await next.must("readlink /run/bascule/data.dev"), "/dev/nbd2\n");
+    assert.match(await next.must("bascule volume status"), /volume data is \/dev\/nbd2 here/);
+    await next.must(`kill ${holder}nbd-client -d /dev/nbd0`);
+    await waitForCount(lab);
+  },
+}, {
+  name: "memory",
+  about: "the active server writes to its mount with hardly any memory left, and keeps its group",
+  plan: COUNTERS.xfs,
+  async play(lab) {
+    const owner = await lab.owner();
+    const epoch = async () => (await lab.status(owner))?.groups[0]?.epoch;
+    const before = await epoch();
+    const status = await owner.must("cat /proc/$(systemctl show -P MainPID bascule)/status");
+    assert.ok(Number(/VmLck:\s+(\d+)/.exec(status)?.[1]) > 50_000, status);
+    const free = Number(/MemAvailable:\s+(\d+)/.exec(await owner.must("cat /proc/meminfo"))?.[1]);
+    await owner.must(
+      `mount -t tmpfs -o size=100% none /root && fallocate -l ${free - 30_000}KiB /root/hog`,
+    );
+    const write = "dd if=/dev/zero of=/srv/large bs=1M count=150 conv=fsync";
+    const writing = await secondsOf(() => owner.must(write));
+    await owner.must("umount /root && rm /srv/large");
+    assert.equal(await epoch(), before);
+    return { writing };
+  },
+}, {
+  name: "demo",
+  about: "the demonstration shows the mount, with three more agents on the active server's kernel",
+  plan: { ...COUNTERS.ext4, memoryMiB: 1536 },
+  async play(lab) {
+    const owner = await lab.owner();
+    assert.match(await owner.must("bascule demo --mount"), /serveur-b has the file/);
+    assert.equal(await owner.must("echo /sys/block/nbd*/pid"), "/sys/block/nbd0/pid\n");
+    await waitForCount(lab);
+  },
+}];

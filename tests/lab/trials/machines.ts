@@ -1,0 +1,79 @@
+/** Containers, silent cables and clocks that stand still under a mounted volume. */
+import assert from "node:assert/strict";
+import type { Guest } from "../guest.ts";
+import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
+import { keepWriting, SyncedFiles } from "../synced_files.ts";
+import type { Trial } from "../trial.ts";
+
+async function hasAddress(guest: Guest): Promise<boolean> {
+  return (await guest.must("ip -o address")).includes(` ${VIRTUAL_ADDRESS}/`);
+}
+
+/** Each begins with the group on server a. */
+export const MACHINES: readonly Trial[] = [{
+  name: "container",
+  about: "a container has a copy of the mount: a move takes along what nobody has synced",
+  plan: PLAIN,
+  async play(lab) {
+    // Breaks when the device goes while its file system lives on in another mount namespace.
+    await lab.settle();
+    const container = "setsid unshare --mount --propagation private sleep 7777";
+    await lab.a.must(`${container} </dev/null >/dev/null 2>&1 &`);
+    const copy = "grep -q ' /srv ' /proc/$(pgrep -f '^sleep 7777$')/mountinfo";
+    await lab.until("the copy is there", async () => (await lab.a.run(copy)).code === 0);
+    await lab.a.must("echo written >/srv/unsynced");
+    await lab.a.must("bascule move web serveur-b");
+    await lab.waitForOwner(lab.b);
+    assert.equal(await lab.b.must("cat /srv/unsynced"), "written\n");
+    assert.notEqual((await lab.a.run(copy)).code, 0);
+  },
+}, {
+  name: "cables",
+  about: "a cable of the owner goes silent, then all: one owner, and every synced file is there",
+  plan: PLAIN,
+  async play(lab) {
+    // Breaks when one lost link moves a group, or an owner that nobody hears goes on serving.
+    await lab.settle();
+    const files = new SyncedFiles();
+    const { ended } = await keepWriting(lab, files);
+    const [clients, servers] = lab.networks;
+    clients.lose("serveur-a", true);
+    await lab.until("the link is seen as lost", async () => {
+      const node = (await lab.status(lab.b))?.nodes.find(({ name }) => name === "serveur-a");
+      return node?.links.some(({ up }) => !up) === true;
+    });
+    const before = files.count;
+    await lab.until("files are still written", () => Promise.resolve(files.count > before));
+    await lab.waitForOwner(lab.a);
+
+    servers.lose("serveur-a", true);
+    await lab.until("the other server has the address", () => hasAddress(lab.b));
+    assert.ok(!await hasAddress(lab.a), "both servers have the address");
+    await lab.waitForOwner(lab.b);
+    await files.verify(lab.b);
+
+    for (const network of lab.networks) network.lose("serveur-a", false);
+    await ended;
+    await lab.waitInSync();
+    assert.ok(!await hasAddress(lab.a), "both servers have the address");
+    await files.verify(lab.b);
+  },
+}, {
+  name: "standstill",
+  about: "the active server stands still and comes back: it lets go, and nothing synced is lost",
+  plan: PLAIN,
+  async play(lab) {
+    // Breaks when a machine whose clock stood still takes up its work where it was.
+    await lab.settle();
+    const files = new SyncedFiles();
+    const { ended } = await keepWriting(lab, files);
+    await lab.a.pause();
+    await lab.waitForOwner(lab.b);
+    await lab.a.resume();
+    await ended;
+    await lab.until("it has let go of the address", async () => !await hasAddress(lab.a));
+    await lab.waitInSync();
+    await lab.waitForOwner(lab.b);
+    await files.verify(lab.b);
+  },
+}];

@@ -1,0 +1,94 @@
+/**
+ * A watchdog of the machine's own, `i6300esb`, under the kernel's driver: what no other node can stop is ended
+ * by a reset.
+ */
+import assert from "node:assert/strict";
+import type { Guest } from "../guest.ts";
+import type { Lab } from "../lab.ts";
+import { PLAIN } from "../plan.ts";
+import type { Trial } from "../trial.ts";
+
+/** Its driver is there before the agent. */
+const DRIVER = "[Service]\nExecStartPre=/sbin/modprobe i6300esb\n";
+/** While the file is there, this resource withstands every stop. */
+const STUCK = "/run/stuck";
+const RESOURCE = `{ kind = "command", name = "stuck", start = ["/bin/true"], ` +
+  `stop = ["/usr/bin/test", "!", "-e", "${STUCK}"] },`;
+const SERVICES = "pgrep -c -x tail || true";
+
+/** Gives all machines a watchdog, and group web a resource that may withstand its stop. */
+async function arm(lab: Lab): Promise<void> {
+  const edits = [
+    String.raw`/^deadtime/a watchdog = "/dev/watchdog0"`,
+    String.raw`/^prefer/a on_stop_failure = "self-fence"`,
+    String.raw`/"volume:data",/i ${RESOURCE}`,
+  ].map((edit) => `-e '${edit}'`).join(" ");
+  const folder = "/etc/systemd/system/bascule.service.d";
+  await Promise.all(lab.guests.map(async (guest) => {
+    if ((await guest.run(`[ -e ${folder} ]`)).code === 0) return;
+    await guest.must(`sed -i ${edits} /etc/bascule/bascule.toml && mkdir -p ${folder}`);
+    await guest.write(`${folder}/driver.conf`, DRIVER);
+    await guest.must("systemctl daemon-reload && systemctl restart bascule");
+  }));
+  await lab.settle();
+}
+
+/** Waits until a machine has booted anew since it said this of itself. */
+async function waitForReset(lab: Lab, guest: Guest, before: string): Promise<void> {
+  await lab.until(`${guest.name} was reset`, async () => {
+    const now = await guest.run(BOOT, 30_000).catch(() => null);
+    return now !== null && now.stdout !== before;
+  });
+}
+
+const BOOT = "cat /proc/sys/kernel/random/boot_id";
+
+/** Machines of their own: these trials change the configuration. */
+const PLAN = { ...PLAIN };
+
+/** Each begins with the group on server a. */
+export const WATCHDOG: readonly Trial[] = [{
+  name: "watchdog",
+  about: "the agent of the active server is killed and stays dead: the service runs once",
+  plan: PLAN,
+  async play(lab) {
+    // Breaks when what outlives its agent runs on beside the new owner's.
+    await arm(lab);
+    assert.match(
+      await lab.a.must("bascule status"),
+      /watchdog \/dev\/watchdog0 resets serveur-a/,
+    );
+    assert.match(await lab.b.must("bascule status"), /watchdog \/dev\/watchdog0 is off/);
+    const before = await lab.a.must(BOOT);
+    const folder = "/run/systemd/system/bascule.service.d";
+    await lab.a.must(`mkdir -p ${folder} && echo '[Service]' >${folder}/dead.conf`);
+    await lab.a.must(`echo 'Restart=no' >>${folder}/dead.conf && systemctl daemon-reload`);
+    await lab.a.must("kill -9 $(systemctl show -P MainPID bascule)");
+    await lab.waitForOwner(lab.b);
+    await waitForReset(lab, lab.a, before);
+    await lab.waitInSync();
+    await lab.waitForOwner(lab.b);
+    assert.equal(await lab.a.must(SERVICES), "0\n");
+    assert.equal(await lab.b.must(SERVICES), "1\n");
+  },
+}, {
+  name: "self-fence",
+  about: "a stop fails for good: the machine resets itself, and says why before",
+  plan: PLAN,
+  async play(lab) {
+    // Breaks when a group is taken over though something of it may still run.
+    await arm(lab);
+    const before = await lab.a.must(BOOT);
+    await lab.a.must(`touch ${STUCK}`);
+    await lab.a.run("timeout 60 bascule move web serveur-b", 10_000).catch(() => null);
+    await lab.waitForOwner(lab.b);
+    await waitForReset(lab, lab.a, before);
+    await lab.waitInSync();
+    const why = /self-fence .*command:stuck of web withstood every way to stop it/;
+    assert.match(await lab.a.must("bascule events web --last 200"), why);
+    assert.match(
+      await lab.b.must("bascule events --last 200"),
+      /peer-unfit .*command:stuck of web/,
+    );
+  },
+}];
