@@ -232,11 +232,12 @@ function nodeFacts(
     betterFor: heldFor(group.betterSince, node, state.now),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
-    ...(isJoining(state, peer) && { joining: true }),
+    ...(isJoining(state, node) && { joining: true }),
     replicas: peer.heartbeat?.replicas ?? {},
   };
 }
 
-function isJoining(state: ClusterState, peer: Peer): boolean {
-  return knownCluster(state)?.voters.every(({ node }) => node !== peer.node) ?? false;
+/** Whether the list of voters lacks a node of the configuration. */
+export function isJoining(state: ClusterState, name: string): boolean {
+  return knownCluster(state)?.voters.every(({ node }) => node !== name) ?? false;
 }

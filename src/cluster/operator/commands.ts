@@ -2,9 +2,9 @@
  * What operators ask for: standby, move, cleanup, maintenance, push. Each is a change of a record, so it may be asked of
  * any node, survives restarts, and the node that it concerns acts on what was chosen.
  */
-import { gatherFacts, runsAt } from "../groups/facts.ts";
+import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { plainChange } from "../groups/record_changes.ts";
-import { factsOf, rankCandidates } from "../ownership/candidates.ts";
+import { factsOf, JOINING, rankCandidates } from "../ownership/candidates.ts";
 import type { ClusterRecord, GroupRecord } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
@@ -283,8 +283,10 @@ function move(
           `${owner} ${now?.reaches}: the group would come back; mend its network first`,
       };
     }
-    if (chosen.node !== owner && chosen.against !== null) {
-      return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${chosen.against}`);
+    // No node holds that against itself, but the owner does, and would never let go.
+    const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
+    if (chosen.node !== owner && against !== null) {
+      return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}`);
     }
     pending.target = chosen.node;
   }

@@ -4,6 +4,9 @@ import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { replicaFitness } from "./replica_fitness.ts";
 
+/** What stands against a node that the list of voters lacks. */
+export const JOINING = "has not joined the voters yet";
+
 /** A candidate and what speaks against it now; null: nothing. */
 export interface Ranked {
   readonly node: string;
@@ -58,7 +61,7 @@ export function objection(input: OwnershipInput, facts: NodeFacts): string | nul
     const unfit = replicaFitness(input, input.record, volume, facts);
     if (unfit !== null) return unfit;
   }
-  return facts.joining ? "has not joined the voters yet" : null;
+  return facts.joining ? JOINING : null;
 }
 
 /** Why the node itself may not run the group, whatever its replicas hold; null: it may. */
