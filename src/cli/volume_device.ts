@@ -19,6 +19,8 @@ import { findVolume } from "./volume.ts";
 const INTERVAL = 250;
 const QUIET = 3_000;
 const PATIENCE = 300_000;
+/** From afar a group looks the same while it starts, and fails, as while it runs: for so long at most. */
+const FAILS_WITHIN = 15_000;
 /** A failure here that outlasts so many cleanups is not the mount's. */
 const CLEANUPS = 2;
 
@@ -105,11 +107,14 @@ async function awaitDevice(
 ): Promise<{ device: string; group: GroupStatus }> {
   const mount = mountOf(config.groups, name);
   const began = performance.now();
-  for (let cleanups = 0, told = "";; await pause(INTERVAL)) {
+  for (let cleanups = 0, told = "", idle = began;; await pause(INTERVAL)) {
     const { node, group, device, upToDate } = await placeOf(config, name);
     const runs = group.state === "running";
     if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
-    if (runs) throw new CommandError(whyTaken(name, group, mount?.path));
+    if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
+    else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {
+      throw new CommandError(whyTaken(name, group, mount?.path));
+    }
     const failure = group.failed?.[node];
     if (failure !== undefined) {
       if (++cleanups > CLEANUPS) throw new CommandError(`${group.name} fails before: ${failure}`);
