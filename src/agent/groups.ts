@@ -8,6 +8,10 @@ import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";
 import type { Health, VolumeControl, VolumeDevice } from "../resource/kind.ts";
+import { GroupGuard } from "../resource/guard/group_guard.ts";
+import { guardProgram } from "../resource/guard/guard_process.ts";
+import { runsPrograms } from "../resource/guard/guarded_start.ts";
+import type { GuardNote } from "../resource/guard/report.ts";
 import { instanceOf } from "../resource/marked.ts";
 import type { ResourceStatus } from "../resource/runner_types.ts";
 import { ServedAddresses } from "./served_addresses.ts";
@@ -38,6 +42,7 @@ export interface GroupsPorts {
 interface Managed {
   readonly config: GroupConfig;
   readonly runner: GroupRunner;
+  readonly guard: GroupGuard | undefined;
   /** The record under which the group was started last. */
   started: GroupRecord | null;
   /**
@@ -90,7 +95,9 @@ export class Groups {
     const addresses = new ServedAddresses(config.paths.state, configured);
     for (const group of config.groups) {
       if (!group.candidates.includes(node)) continue;
+      const guard = this.#guardOf(group, config.paths.runtime);
       const runner = new GroupRunner(group, {
+        guard,
         node,
         instance: this.#instance,
         runtimeDir: config.paths.runtime,
@@ -115,6 +122,7 @@ export class Groups {
       this.#managed.set(group.name, {
         config: group,
         runner,
+        guard,
         started: null,
         known: null,
         tookOver: false,
@@ -157,6 +165,7 @@ export class Groups {
   lease(group: string, until: number): void {
     const managed = this.#managed.get(group);
     if (managed) managed.leaseUntil = until;
+    managed?.guard?.lease(until);
   }
 
   /**
@@ -247,6 +256,20 @@ export class Groups {
   close(): void {
     clearTimeout(this.#retryTimer);
     for (const { runner } of this.#managed.values()) runner.close();
+  }
+
+  #guardOf({ name: group, resources }: GroupConfig, runtimeDir: string): GroupGuard | undefined {
+    const note = (said: GuardNote) => this.#ports.note({ ...said, group, node: this.#node });
+    const program = guardProgram();
+    if (program !== null) {
+      return new GroupGuard({ group, program, runtimeDir, deadtime: this.#deadtime, note });
+    }
+    if (resources.some(runsPrograms)) {
+      const text =
+        `${group} has no guard, and would outlive this agent, which runs without the launcher`;
+      note({ level: "info", rule: "guard-absent", text, known: {} });
+    }
+    return undefined;
   }
 
   async #sweep(

@@ -32,6 +32,31 @@ export const AGENT_RULES = {
   ),
 } satisfies Record<string, Explanation>;
 
+/** What lets nothing of a group run beyond its lease. */
+export const GUARD_RULES = {
+  "guard-froze": soon(
+    "The programs of a group stand still, since its lease has ended and another node may take it.",
+    "Bring back a node or a link: they go on when the lease is back.",
+  ),
+  "guard-thawed": news("The lease is back, and the programs of the group go on."),
+  "guard-ended": soon(
+    "The guard killed the programs of a group, so that they do not run on two nodes; the line says when and why.",
+    "See in the log of that time what ended the agent, held it up or cut it off.",
+  ),
+  "guard-lost": soon(
+    "The guard of a group ended before its time, and the agent starts another.",
+    "See who ends processes named `lease-guard`.",
+  ),
+  "guard-limited": soon(
+    "A group has no cgroup, so its guard knows processes only by their environment and their parents.",
+    "Mount cgroup v2, and run the agent as root or in a unit with `Delegate=yes`.",
+  ),
+  "guard-absent": soon(
+    "Nothing ends the programs of a group if this agent dies, hangs or is cut off.",
+    "Run the executable with the launcher, and leave room in the runtime directory.",
+  ),
+} satisfies Record<string, Explanation>;
+
 /** What resets a machine whose agent is gone. */
 export const WATCHDOG_RULES = {
   "watchdog-armed": news("The watchdog resets this machine if its agent falls silent."),

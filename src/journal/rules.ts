@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { AGENT_RULES, WATCHDOG_RULES } from "./agent_rules.ts";
+import { AGENT_RULES, GUARD_RULES, WATCHDOG_RULES } from "./agent_rules.ts";
 import type { Explanation } from "./explanation.ts";
 import { DECISION_RULES, LIFE_RULES, RESOURCE_RULES } from "./group_rules.ts";
 import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
@@ -21,6 +21,7 @@ export const CHAPTERS = {
   "Disks": DISK_RULES,
   "Clients of volumes": CLIENT_RULES,
   "Agents": AGENT_RULES,
+  "Guards": GUARD_RULES,
   "Watchdogs": WATCHDOG_RULES,
 } as const;
 

@@ -10,6 +10,7 @@ import {
   type Attribute,
   decodeAttributes,
   decodeString,
+  encodeMessage,
   nest,
   NLM_F,
   u32,
@@ -223,6 +224,17 @@ export function deleteAddress(interfaceIndex: number, address: string, prefix: n
   if (errno === 0) return true;
   if (errno === ERRNO.EADDRNOTAVAIL || errno === ERRNO.ENODEV) return false;
   throw failure(what, errno, text);
+}
+
+/** The message that takes an address from an interface, for another process to send. */
+export function addressDeletion(
+  interfaceIndex: number,
+  address: string,
+  prefix: number,
+): Uint8Array {
+  const ip = parseIp(address);
+  const header = addressHeader(ip, prefix, interfaceIndex);
+  return encodeMessage(RTM.DELADDR, NLM_F.REQUEST, 0, header, [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]]);
 }
 
 /** Do two addresses agree in their first `prefix` bits? */

@@ -2,6 +2,7 @@
 
 import { endAsAnyOther, groupMembers, identityOf, killGroup, type Signal } from "../os/process.ts";
 import { findAccount, mayEnter } from "./account.ts";
+import type { Enclosure } from "./guard/reach.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
 import { Missing } from "./program.ts";
 import { SETSID, startSession } from "./session.ts";
@@ -27,6 +28,8 @@ export interface ChildOptions {
   readonly user?: string;
   /** What it reads from its standard input; default: nothing. */
   readonly input?: string;
+  /** Default: it runs whether or not there is a lease. */
+  readonly enclosure?: Enclosure | undefined;
   readonly onLine: (line: string, from: Output) => void;
 }
 
@@ -76,16 +79,25 @@ export class Child {
     const environment = account === undefined ? {} : { HOME: account.home };
     const isShut = account !== undefined && !mayEnter(Deno.cwd(), account);
     const directory = options.directory ?? (isShut ? "/" : undefined);
+    const { enclosure } = options;
     const common = {
-      env: { ...environment, ...options.environment },
+      env: { ...environment, ...options.environment, ...enclosure?.environment },
       ...(directory !== undefined && { cwd: directory }),
       stdin: options.input === undefined ? "null" : "piped",
       stdout: "piped",
       stderr: "piped",
     } as const;
     try {
+      if (enclosure !== undefined) {
+        const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
+        const leader = (file: string) => [...enclosure.command, ids, directory ?? "", file];
+        const child = new Child(await startSession(leader, program, args, common), options);
+        enclosure.started(child.pid);
+        return child;
+      }
       if (account === undefined && SETSID !== null) {
-        return new Child(await startSession(SETSID, program, args, common), options);
+        const leader = [SETSID];
+        return new Child(await startSession(() => leader, program, args, common), options);
       }
       const process = new Deno.Command(program, {
         args,

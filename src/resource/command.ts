@@ -1,7 +1,7 @@
 /** Start, stop and status commands in the manner of a resource script. */
 
 import type { CommandResource } from "../config/types.ts";
-import { type CommandResult, runCommand } from "./child.ts";
+import { type ChildOptions, type CommandResult, runCommand } from "./child.ts";
 import { childEnvironment, DEAD, operationOutput } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
 import { stopOrKill } from "./marked.ts";
@@ -32,9 +32,11 @@ export class CommandKind implements ResourceKind {
   async start(signal: AbortSignal): Promise<void> {
     const begun = this.#begun;
     this.#begun = true;
+    this.#processes.starting(this.#context.epoch?.());
     try {
-      const { code, text } = await this.#operate(this.#config.start, signal);
-      if (this.#config.status !== undefined) this.#processes.started();
+      const enclosure = this.#context.guard?.enclosure();
+      const { code, text } = await this.#run(this.#config.start, signal, { enclosure });
+      this.#processes.started();
       if (code !== 0) throw new Error(text);
     } catch (error) {
       if (isAbsence(error)) this.#begun = begun;
@@ -48,14 +50,15 @@ export class CommandKind implements ResourceKind {
 
   /** A forced stop asks `status` first: the command that was KILLed may have done its work. */
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    if (!forced) await this.#stop(signal);
+    if (!forced) await this.#stop(signal, forced);
     else {
       const killed = await stopOrKill(this.#config, this.#context, signal, async (each) => {
-        if (!await this.#isStopped(each).catch(() => false)) await this.#stop(each);
+        if (!await this.#isStopped(each).catch(() => false)) await this.#stop(each, forced);
       });
       const asks = this.#config.status !== undefined;
-      if (killed && asks && !await this.#isStopped(signal)) await this.#stop(signal);
+      if (killed && asks && !await this.#isStopped(signal)) await this.#stop(signal, forced);
     }
+    this.#processes.stopped();
     this.#begun = false;
     return { clean: true };
   }
@@ -63,8 +66,8 @@ export class CommandKind implements ResourceKind {
   async monitor(signal: AbortSignal): Promise<Health> {
     if (this.#config.status === undefined) return { state: "running" };
     const { id, status } = this.#config;
-    const { code, text } = await this.#run(status, signal, (line) => {
-      this.#context.log("debug", `${id}: ${line}`);
+    const { code, text } = await this.#run(status, signal, {
+      onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
     });
     if (code === 0) {
       this.#processes.runs();
@@ -74,9 +77,12 @@ export class CommandKind implements ResourceKind {
     return { state: NOT_RUNNING.includes(code) ? "stopped" : "failed", reason: text };
   }
 
-  /** Without a status command nobody can tell. */
+  /** Without a status command only the word of an earlier run can tell. */
   async leftover(signal: AbortSignal): Promise<Health> {
-    if (this.#config.status === undefined) return { state: "stopped" };
+    if (this.#config.status === undefined) {
+      if (this.#processes.epoch === null) return { state: "stopped" };
+      return { state: "failed", reason: "an earlier run started it, and did not stop it" };
+    }
     return await this.monitor(signal).catch((error): Health => {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
@@ -94,15 +100,20 @@ export class CommandKind implements ResourceKind {
     return (await this.monitor(signal)).state === "stopped";
   }
 
-  async #stop(signal: AbortSignal): Promise<void> {
-    const result = await this.#operate(this.#config.stop, signal).catch((error) => {
+  async #stop(signal: AbortSignal, forced: boolean): Promise<void> {
+    const environment = { BASCULE_FORCED: forced ? "1" : "0" };
+    const result = await this.#run(this.#config.stop, signal, { environment }).catch((error) => {
       // What is not there has started nothing.
       if (this.#begun || !isAbsence(error)) throw error;
       return null;
     });
     if (result === null || result.code === 0) return;
     const { text } = result;
-    if (this.#config.status === undefined) throw new Error(text);
+    if (this.#config.status === undefined) {
+      // As good as if they had got their KILL now: the guard may have been first.
+      if (!forced || !await this.#processes.areGone()) throw new Error(text);
+      return this.#context.log("warning", `${text}, but all that its start left has ended`);
+    }
     const { state, dead } = await this.monitor(signal);
     const isStopped = state === "stopped";
     if (!isStopped && !(dead === true && await this.#processes.areGone())) throw new Error(text);
@@ -110,16 +121,19 @@ export class CommandKind implements ResourceKind {
     this.#context.log("warning", `${text}, but its status command says that it is ${what}`);
   }
 
-  #operate(command: readonly string[], signal: AbortSignal): Promise<CommandResult> {
-    return this.#run(command, signal, operationOutput(this.#context, this.#config.id));
-  }
-
   #run(
     command: readonly string[],
     signal: AbortSignal,
-    onLine: (line: string) => void,
+    options: Partial<ChildOptions>,
   ): Promise<CommandResult> {
-    const environment = childEnvironment(this.#context, this.#config.id);
-    return runCommand({ command, environment, onLine }, signal);
+    const { id } = this.#config;
+    const { epoch } = this.#processes;
+    const environment = {
+      ...childEnvironment(this.#context, id),
+      ...(epoch !== null && { BASCULE_EPOCH: String(epoch) }),
+      ...options.environment,
+    };
+    const onLine = operationOutput(this.#context, id);
+    return runCommand({ command, onLine, ...options, environment }, signal);
   }
 }

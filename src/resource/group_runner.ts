@@ -1,6 +1,8 @@
 /** Runs the resources of one group on this node: the pure runner with real resources and timers. */
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { GroupConfig } from "../config/types.ts";
+import type { GroupGuard } from "./guard/group_guard.ts";
+import { runsPrograms, startGuarded } from "./guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "./kind.ts";
 import { Lacks } from "./lacking.ts";
 import { createResource } from "./resource.ts";
@@ -36,10 +38,12 @@ export interface GroupCallbacks {
 }
 
 /** What a group is given; the rest of a resource's context is the runner's own. */
-export type GroupContext = Omit<
-  ResourceContext,
-  "group" | "mounts" | "probeDuplicates" | "died"
->;
+export type GroupContext =
+  & Omit<
+    ResourceContext,
+    "group" | "mounts" | "probeDuplicates" | "died" | "epoch" | "guard"
+  >
+  & { readonly guard?: GroupGuard | undefined };
 
 /** How a group is started. */
 export interface StartOptions {
@@ -100,6 +104,7 @@ export class GroupRunner {
       ...resource,
       suspends: this.#resources[index]!.suspend !== undefined,
     })));
+    if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
   }
 
   /**
@@ -134,14 +139,13 @@ export class GroupRunner {
   ): Promise<Swept> {
     const { resources } = this.#config;
     const all = resources.map((config, index) => ({ config, kind: this.#resources[index]! }));
-    const sweeps = begins.then((begins): Promise<Swept[]> | Swept[] =>
-      begins
-        ? Promise.all([
-          sweepLeftovers(resources, instance, this.#context),
-          devices.then(() => stopStrays(all, instance)),
-        ])
-        : []
-    );
+    const sweep = (): Promise<Swept[]> =>
+      Promise.all([
+        sweepLeftovers(resources, instance, this.#context),
+        devices.then(() => stopStrays(all, instance)),
+      ]);
+    const { guard } = this.#context;
+    const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
     this.#feed({ type: "hold", on: true });
     this.#sweeping = sweeps.then((swept) => {
       this.#sweeping = null;
@@ -157,6 +161,7 @@ export class GroupRunner {
 
   /** Stops them in reverse, whatever they are doing; always answered by `stopped`. */
   stop(options: { readonly forced: boolean; readonly epoch: number }): void {
+    this.#context.guard?.stopping(options.forced);
     this.#stopEpoch = options.epoch;
     this.#wanted = false;
     this.#retrying = false;
@@ -190,6 +195,7 @@ export class GroupRunner {
   /** Maintenance begins or ends. */
   hold(on: boolean): void {
     this.#held = on;
+    this.#context.guard?.hold(on);
     this.#feed({ type: "hold", on: on || this.#sweeping !== null });
   }
 
@@ -220,6 +226,11 @@ export class GroupRunner {
 
   #feed(event: RunnerEvent): void {
     if (this.#closed) return;
+    // Before the deaths that come of it, which are no failures.
+    if (event.type !== "stop" && event.type !== "suspend" && this.#context.guard?.takeFired()) {
+      const resources = this.#config.resources.flatMap((one, at) => runsPrograms(one) ? [at] : []);
+      this.#queue.push({ type: "lost", resources });
+    }
     this.#queue.push(event);
     if (this.#taking) return;
     this.#taking = true;
@@ -282,14 +293,17 @@ export class GroupRunner {
     signal: AbortSignal,
   ): Promise<{ failure?: string; unclean?: boolean }> {
     const resource = this.#resources[index]!;
+    const guard = runsPrograms(this.#config.resources[index]!) ? this.#context.guard : undefined;
+    const excuse = () => this.#feed({ type: "lost", resources: [index] });
     try {
       switch (action) {
         case "start":
-          await resource.start(signal);
+          await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
           this.#lacks.started(resource, null);
           return {};
         case "stop":
         case "forcedStop": {
+          if (guard) await guard.settled(signal, action === "forcedStop");
           const { clean } = await resource.stop(signal, action === "forcedStop");
           return { unclean: !clean };
         }
@@ -313,6 +327,7 @@ export class GroupRunner {
   /** Others may start the group then: nothing of it may run here any more. */
   #tellStopped(epoch: number, clean: boolean): void {
     const { stopped } = this.#callbacks;
+    this.#context.guard?.stopped(clean);
     if (this.#runner.states().includes("unclean")) this.#retryLater();
     if (this.#retrying) {
       this.#retrying = false;
@@ -348,6 +363,7 @@ export class GroupRunner {
       get probeDuplicates() {
         return probeDuplicates();
       },
+      epoch: () => this.#startEpoch,
       died: (reason) => this.#feed({ type: "died", resource: index, reason }),
     };
   }

@@ -1,4 +1,5 @@
 /** What every kind of resource has in common, and what it is given. */
+import type { Reach } from "./guard/reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 
 /** What the agent gives for each volume. */
@@ -107,6 +108,10 @@ export interface ResourceContext {
   readonly instance?: string;
   /** Where the agent's sockets and the exports are. */
   readonly runtimeDir?: string;
+  /** Of the group's last start in this run; 0: there was none. */
+  readonly epoch?: () => number;
+  /** To be told of all that a start leaves running. */
+  readonly guard?: Reach | undefined;
   /** The resource ended by itself, or cannot be kept up. */
   readonly died?: (reason: string) => void;
 }
@@ -132,6 +137,7 @@ export function childEnvironment(context: ResourceContext, id: string): Record<s
     BASCULE_NODE: context.node,
     BASCULE_GROUP: context.group,
     BASCULE_RESOURCE: id,
+    ...(context.epoch !== undefined && { BASCULE_EPOCH: String(context.epoch()) }),
     ...(context.instance !== undefined && { BASCULE_INSTANCE: context.instance }),
     ...(context.runtimeDir !== undefined && { BASCULE_RUNTIME_DIR: context.runtimeDir }),
   };

@@ -1,7 +1,7 @@
 /** Init scripts, as the Linux Standard Base wants them. */
 
 import type { LsbResource } from "../config/types.ts";
-import { DEAD, type Health, type ResourceContext } from "./kind.ts";
+import { DEAD, type Health, type ResourceContext, type StopResult } from "./kind.ts";
 import { OwnProcesses } from "./own_processes.ts";
 import { type Outcome, outcomeOf, type ScriptAction, ScriptKind } from "./script.ts";
 
@@ -37,11 +37,18 @@ export class LsbKind extends ScriptKind {
     this.confirms = config.monitorInterval > 0;
   }
 
+  override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const result = await super.stop(signal, forced);
+    this.#processes.stopped();
+    return result;
+  }
+
   protected command(action: string): readonly string[] {
     return [this.#config.script, action];
   }
 
   protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
+    if (action === "start") this.#processes.starting(this.context.epoch?.());
     const { code, text } = await this.run(action, {}, signal);
     if (action === "start") this.#processes.started();
     return outcomeOf(code, withMeaning(text, FAILURE[code]));

@@ -3,23 +3,47 @@
 import { isRunning, type ProcessIdentity, withDescendants } from "../os/process.ts";
 import type { ResourceContext } from "./kind.ts";
 import { markedProcesses } from "./marked.ts";
+import { StartMark } from "./start_mark.ts";
 
 /**
  * The processes that a start has left. A status that exits with 1 or 2 means "dead" by LSB, but many scripts
  * exit so when they could not find out; and what systemd or a container engine runs for a script has no mark of
  * the agent. A service that is taken for dead and is not gets a second copy elsewhere. So that word counts only
- * where processes of the service were seen, and all of them have ended.
+ * where processes of the service were seen, and all of them have ended. The next run of the agent knows them, too.
  */
 export class OwnProcesses {
   readonly #id: string;
   readonly #instance: string | undefined;
   /** A look at all processes takes milliseconds, which no start waits for. */
-  #seen: Promise<readonly ProcessIdentity[]> = Promise.resolve([]);
+  #seen: Promise<readonly ProcessIdentity[]>;
   #isSettled = true;
+  readonly #mark: StartMark;
+  #epoch: number | null;
 
-  constructor(id: string, { instance }: ResourceContext) {
+  constructor(id: string, { instance, runtimeDir }: ResourceContext) {
     this.#id = id;
     this.#instance = instance;
+    this.#mark = new StartMark(id, runtimeDir);
+    const left = this.#mark.read();
+    this.#epoch = left?.epoch ?? null;
+    this.#seen = Promise.resolve(left?.seen ?? []);
+  }
+
+  /** Of the start, by this run or an earlier one, that no stop has followed; null: there is none. */
+  get epoch(): number | null {
+    return this.#epoch;
+  }
+
+  /** A start begins. */
+  starting(epoch = 0): void {
+    this.#epoch = epoch;
+    this.#mark.write({ epoch, seen: [] });
+  }
+
+  /** Nothing is left to stop. */
+  stopped(): void {
+    this.#epoch = null;
+    this.#mark.write(null);
   }
 
   /** A start has ended. */
@@ -44,7 +68,11 @@ export class OwnProcesses {
 
   #look(): void {
     const found = this.#find().catch(() => []);
-    this.#seen = Promise.all([this.#seen, found]).then((all) => all.flat());
+    this.#seen = Promise.all([this.#seen, found]).then((all) => {
+      const seen = all.flat();
+      if (this.#epoch !== null) this.#mark.write({ epoch: this.#epoch, seen });
+      return seen;
+    });
   }
 
   async #find(): Promise<readonly ProcessIdentity[]> {

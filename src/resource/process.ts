@@ -84,6 +84,7 @@ export class ProcessKind implements ResourceKind {
       environment: { ...childEnvironment(this.#context, id), ...environment },
       ...(directory !== undefined && { directory }),
       ...(user !== undefined && { user }),
+      enclosure: this.#context.guard?.enclosure(),
       onLine: (line) => this.#context.output(`${id}: ${line}`),
     });
     this.#child = child;

@@ -6,6 +6,7 @@
  * - `group_runner.ts` carries its wishes out at the resources of one group and tells the agent;
  * - `ip.ts`, `mount.ts`, `process.ts`, `command.ts`, `volume.ts`, `systemd.ts`, `lsb.ts`,
  *   `heartbeat.ts`, `ocf.ts`: one file a kind, behind {@linkcode ResourceKind};
+ * - `guard/` lets nothing that they start run beyond the lease;
  * - `findings.ts` says what this machine lacks for them;
  * - `mount_table.ts`, `file_users.ts`: what is mounted, and who uses it;
  * - `child.ts`, `process_group.ts`, `account.ts`: children in process groups of their own.

@@ -144,6 +144,7 @@ export abstract class ScriptKind implements ResourceKind {
       title: `${command[0]} ${action}`,
       environment: { ...childEnvironment(this.context, this.#id), ...environment },
       directory: "/",
+      enclosure: action === "start" ? this.context.guard?.enclosure() : undefined,
       onLine: (line, from) => {
         onLine(line, from);
         say(line);

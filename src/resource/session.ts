@@ -29,16 +29,20 @@ export const SETSID = (() => {
 /**
  * Starts a program, and resolves when it leads its group. Rejects when there is no such program, as setsid(1)
  * itself could only say by an exit code.
+ *
+ * @param leader the command that makes the session and becomes the program, given the file of that
  */
 export async function startSession(
-  setsid: string,
+  leader: (file: string) => readonly string[],
   program: string,
   args: readonly string[],
   options: Omit<Deno.CommandOptions, "args">,
 ): Promise<Deno.ChildProcess> {
   const path = options.env?.["PATH"] ?? Deno.env.get("PATH") ?? "";
-  await locateProgram(program, path, options.cwd?.toString());
-  const process = new Deno.Command(setsid, { ...options, args: [program, ...args] }).spawn();
+  const file = await locateProgram(program, path, options.cwd?.toString());
+  const [setsid = "", ...before] = leader(program.includes("/") ? program : file);
+  const process = new Deno.Command(setsid, { ...options, args: [...before, program, ...args] })
+    .spawn();
   endAsAnyOther(process.pid);
   const limit = performance.now() + LEAD_PATIENCE;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {

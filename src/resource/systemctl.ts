@@ -28,6 +28,9 @@ export interface UnitState {
   readonly ConsistsOf: string;
   /** Units that start it on demand, such as a socket. */
   readonly TriggeredBy: string;
+  readonly Slice: string;
+  /** Empty while nothing of it runs. */
+  readonly ControlGroup: string;
 }
 
 const NOTHING: UnitState = {
@@ -46,6 +49,8 @@ const NOTHING: UnitState = {
   Job: "",
   ConsistsOf: "",
   TriggeredBy: "",
+  Slice: "",
+  ControlGroup: "",
 };
 
 /** Runs `systemctl` to its end. Rejects when it is aborted, or when this machine has no systemd. */

@@ -43,8 +43,15 @@ export class SystemdKind implements ResourceKind {
     this.#restarts = "0";
     // After a few failures systemd would refuse. It fails where the unit is not loaded yet.
     await systemctl(["reset-failed", "--", unit], signal);
+    const { guard } = this.#context;
+    if (guard !== undefined) {
+      await this.#tellGuard(await showUnit(unit, signal), signal);
+      // Those questions took their time.
+      await guard.admit(signal);
+    }
     const text = await this.#job("start", signal);
     let state = await showUnit(unit, signal);
+    if (guard !== undefined) await this.#tellGuard(state, signal);
     if (text === null && UNAWAITED.includes(state.Type)) {
       await pause(SETTLE, signal);
       state = await showUnit(unit, signal);
@@ -91,6 +98,13 @@ export class SystemdKind implements ResourceKind {
     if (isUp) return { state: "running" };
     const reason = await describe(unit, state);
     return { state: state.ActiveState === "inactive" ? "stopped" : "failed", reason };
+  }
+
+  /** Before the start, in which the agent may die; and after it, when systemd knows all parts. */
+  async #tellGuard(state: UnitState, signal: AbortSignal): Promise<void> {
+    const { guard } = this.#context;
+    guard?.addUnit(state);
+    for (const part of unitsIn(state.ConsistsOf)) guard?.addUnit(await showUnit(part, signal));
   }
 
   /** Has systemd do it, and waits. Null when it is done, else what systemctl said. */

@@ -1,4 +1,4 @@
-/** The agent alone is killed: its machine, and what it started, live on. */
+/** The agent alone is killed: its machine lives on. */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
@@ -9,7 +9,7 @@ import type { Node } from "./node.ts";
 const SERVICE = ["sleep", "7654321"];
 const RESOURCE = `{ kind = "process", name = "app", command = ${JSON.stringify(SERVICE)} }`;
 
-/** Waits until a new agent has ended what the old one left: it does so beside the resync. */
+/** Waits until the guard, or a new agent, has ended what the old one left. */
 function swept(cluster: Cluster, node: Node, command?: readonly string[]): Promise<void> {
   return cluster.until(
     `nothing of the old agent runs on ${node.name}`,
@@ -77,7 +77,7 @@ e2eTest(
 );
 
 e2eTest(
-  "kill -9 of an agent whose group has a service of the system: the next agent stops it",
+  "kill -9 of an agent whose group has a service of the system: it ends with the lease",
   [],
   async () => {
     const script = await Deno.makeTempFile({ prefix: "bascule-lsb-" });
@@ -93,7 +93,7 @@ e2eTest(
         await alpha.kill();
         await cluster.waitForOwner(beta);
         assert.equal(await services(cluster, beta), 1);
-        assert.equal(await services(cluster, alpha), 1);
+        await swept(cluster, alpha);
         alpha.start();
         await cluster.waitInSync(beta);
         await swept(cluster, alpha);
@@ -121,6 +121,11 @@ e2eTest(
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
       await beta.stop();
+      // Else the guard may end the service before the sweep comes to it.
+      await cluster.until(
+        "alpha is sole",
+        async () => (await alpha.volume())?.upToDate.length === 1,
+      );
       await alpha.kill();
       alpha.start();
       await cluster.waitForAnyOwner(epoch);

@@ -19,6 +19,8 @@ export class Node {
   readonly directory: string;
   /** Its configuration; by itself the one that all read. */
   file: string;
+  /** What stands before a command so that it runs on this node. */
+  enter: readonly string[];
   readonly #network: Network;
   readonly #executable: string;
   #agent: Deno.ChildProcess | null = null;
@@ -30,6 +32,7 @@ export class Node {
     this.#executable = executable;
     this.directory = `${network.directory}/${name}`;
     this.file = `${network.directory}/bascule.toml`;
+    this.enter = network.on(name, []);
     Deno.mkdirSync(this.directory);
   }
 
@@ -65,7 +68,8 @@ export class Node {
 
   /** Command line of `bascule` with these arguments, on this node. */
   command(...args: string[]): string[] {
-    return this.#network.on(this.name, [
+    return [
+      ...this.enter,
       this.#executable,
       ...args,
       "--config",
@@ -76,7 +80,7 @@ export class Node {
       this.state,
       "--runtime-dir",
       `${this.directory}/run`,
-    ]);
+    ];
   }
 
   /** Runs `bascule` with these arguments on this node to its end. */
@@ -102,7 +106,7 @@ export class Node {
     return this.#end("SIGTERM");
   }
 
-  /** SIGKILL for the agent alone; what it started lives on. */
+  /** SIGKILL for the agent alone; what it started lives on until its lease ends. */
   async kill(): Promise<void> {
     await this.#end("SIGKILL");
   }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
 
 /** A context that writes down what it is told. */
-export interface TestContext extends ResourceContext {
+export interface TestContext extends Omit<ResourceContext, "guard"> {
   readonly lines: string[];
   readonly deaths: string[];
   /** Resolves with the reason of the next death. */

@@ -10,7 +10,17 @@ import { findingsOf } from "../../src/resource/findings.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { showUnit } from "../../src/resource/systemctl.ts";
 import { SystemdKind } from "../../src/resource/systemd.ts";
-import { abortAfter, never, type TestContext, testContext, TIMES } from "./fixtures.ts";
+import {
+  abortAfter,
+  eventually,
+  lives,
+  never,
+  numberIn,
+  type TestContext,
+  testContext,
+  TIMES,
+} from "./fixtures.ts";
+import { agentCommand, GuardedGroup, installLauncher } from "./guarded_group.ts";
 
 function config(unit: string, change: Partial<SystemdResource> = {}): SystemdResource {
   return { kind: "systemd", id: `systemd:${unit}`, ...TIMES, unit, ...change };
@@ -291,6 +301,47 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       (await findingsOf(web.config)).join(),
       /^web\.socket is enabled and starts web\.service on demand.*disable --now web\.socket$/,
     );
+  },
+
+  async "a unit ends with the lease of an agent that systemd has cleared away"() {
+    // Breaks when KillMode ends the guard, Restart= undoes its work, or what a stop runs is ended, too.
+    const dir = "/run/agent";
+    await Deno.mkdir(dir);
+    await installLauncher(dir);
+    const serves = `ExecStart=/bin/sh -c 'trap "" TERM; echo $$$$ >>/run/pids; exec sleep 1000'`;
+    unit("part@.service", [
+      serves,
+      "Restart=always",
+      "RestartSec=0",
+      "[Unit]",
+      "PartOf=web.service",
+    ]);
+    const { config } = unit("web.service", [
+      "Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true",
+      "ExecStop=/bin/sh -c 'sleep 0.1; echo 1 >/run/stopped'",
+      "[Unit]\nWants=part@one.service",
+    ]);
+    const command = agentCommand(dir, [config]).map((word) => `'${word}'`).join(" ");
+    unit("agent.service", [
+      `ExecStart=${command}`,
+      `Environment=DENO_DIR=${dir}`,
+      "KillMode=mixed",
+      "Delegate=yes",
+    ]);
+    await systemctl("start", "agent");
+    const [agent, pid] = [await numberIn(`${dir}/agent`), await numberIn("/run/pids")];
+    const events = "/sys/fs/cgroup/system.slice/system-part.slice/part@one.service/cgroup.events";
+    for (const [signal, state] of [["SIGSTOP", "frozen 1"], ["SIGCONT", "frozen 0"]] as const) {
+      Deno.kill(agent, signal);
+      await eventually(state, () => Deno.readTextFileSync(events).includes(state));
+    }
+    Deno.kill(agent, "SIGKILL");
+    await eventually("it has ended", () => !lives(pid));
+    await numberIn("/run/stopped");
+    const next = new GuardedGroup(dir, [config]);
+    assert.deepEqual((await next.runner.sweep(dir)).failed, []);
+    assert.match(await next.hears("guard-ended"), /web.service, part@one.service.*was dead/);
+    assert.equal(Deno.readTextFileSync("/run/pids"), `${pid}\n`);
   },
 
   async "a machine without systemd says so"() {

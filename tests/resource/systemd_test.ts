@@ -42,4 +42,5 @@ scenario("a unit that stands for others has stopped when they have");
 scenario("an alias that goes with its unit's enablement is named");
 scenario("a unit made of an init script boots by that script's links");
 scenario("a socket that would start it anywhere is named");
+scenario("a unit ends with the lease of an agent that systemd has cleared away");
 scenario("a machine without systemd says so");

@@ -9,6 +9,8 @@
  * agent on a machine shares one page cache, no file outside is trusted, the process stays the one
  * that was started (signals, exit status, standard streams), and ps shows the command as it was typed.
  *
+ * With --guard or --guarded as first argument it loads nothing, and is what guard.c says.
+ *
  * Freestanding: no libc, since deno's own libc is to be the only one that this process ever sets up.
  */
 #include <asm/unistd.h>
@@ -62,6 +64,8 @@ __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
 }
 #elif defined(__aarch64__)
 #define MACHINE EM_AARCH64
+/* Else gcc calls into a library for the guard's compare-and-exchange. */
+#pragma GCC target("no-outline-atomics")
 __asm__(".globl _start\n_start:\n mov x29,#0\n mov x30,#0\n mov x0,sp\n bl launch\n brk #0\n");
 static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
     register long x8 __asm__("x8") = n;
@@ -258,11 +262,18 @@ static void leave_lost_directory(void) {
         syscall6(__NR_chdir, (long)"/", 0, 0, 0, 0, 0);
 }
 
+#include "guard.c"
+
 /* Called with the stack as the kernel left it: argc, argv, NULL, environment, NULL, auxiliary vector. */
 __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     static struct trailer t;
     static char bundle_path[64];
     static struct image runtime, loader;
+
+    long argc = (long)stack[0];
+    char **argv = (char **)(stack + 1), **environment = argv + argc + 1;
+    if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
+    if (argc >= 7 && same(argv[1], "--guarded")) run_guarded(argv + 2, environment);
 
     long fd = must(syscall6(__NR_openat, AT_FDCWD, (long)"/proc/self/exe", O_RDONLY | O_CLOEXEC,
                             0, 0, 0), "cannot open /proc/self/exe; is /proc mounted?");
@@ -286,8 +297,6 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     syscall6(__NR_close, fd, 0, 0, 0, 0, 0);
     leave_lost_directory();
 
-    long argc = (long)stack[0];
-    char **argv = (char **)(stack + 1), **environment = argv + argc + 1;
     size_t variables = 0, pairs = 0;
     while (environment[variables] != NULL) variables++;
     uintptr_t *auxiliary = (uintptr_t *)(environment + variables + 1);

@@ -1,0 +1,161 @@
+/** The file that an agent and the guard of a group both map; tools/compile/guard_cell.h says what its words mean. */
+
+import { removeCgroup } from "../../os/cgroup.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { closeDisk } from "../../os/files.ts";
+import { mapFile } from "../../os/mapped_file.ts";
+import { unmap } from "../../os/memory.ts";
+
+const VERSION = 1;
+const BYTES = 65536;
+const PLAN_AT = 128;
+const WORDS = [
+  "version",
+  "until",
+  "end",
+  "grace",
+  "born",
+  "planSize",
+  "frozenAt",
+  "freezes",
+  "cause",
+  "firedAt",
+  "killed",
+  "done",
+] as const;
+const ENTRY = {
+  cgroup: "C",
+  cgroupName: "c",
+  mark: "M",
+  process: "P",
+  unit: "U",
+  unitCgroup: "V",
+  unitCgroupName: "v",
+  systemctl: "S",
+  address: "A",
+  refuge: "R",
+} as const;
+
+/** As `end`: all of the group is ended, or about to be. */
+export const FIRED = -1;
+/** As `end`: the group has stopped in order. */
+export const DISMISSED = 0;
+/** A time that does not come. */
+export const NEVER = 2 ** 52;
+/** Why a guard fired. */
+export const CAUSE = { ordered: 0, agentDied: 1, notRenewed: 2 } as const;
+
+/** One cell. Times are milliseconds of CLOCK_BOOTTIME. */
+export class Cell {
+  readonly #path: string;
+  readonly #fd: number;
+  #address: number | null;
+  #words: BigInt64Array;
+  #plan: Uint8Array;
+
+  /** Opens one that is there. Throws. */
+  constructor(path: string) {
+    const { address, buffer, fd } = mapFile(path, BYTES);
+    this.#path = path;
+    this.#fd = fd;
+    this.#address = address;
+    this.#words = new BigInt64Array(buffer, 0, WORDS.length);
+    this.#plan = new Uint8Array(buffer, PLAN_AT);
+    if (this.get("version") === VERSION) return;
+    this.close();
+    throw new Error(`${path} is of another version of this program`);
+  }
+
+  /** Makes one without a lease. All is written, since a store to a hole of a full disk would be fatal. Throws. */
+  static create(path: string, grace: number): Cell {
+    const bytes = new Uint8Array(BYTES);
+    new BigInt64Array(bytes.buffer).set(
+      [VERSION, 0, 1, grace, boottimeMs()].map(Math.floor).map(BigInt),
+    );
+    Deno.writeFileSync(path, bytes, { createNew: true, mode: 0o600 });
+    return new Cell(path);
+  }
+
+  /** What a child can open, also when somebody has emptied the runtime directory. */
+  get reachedBy(): string {
+    try {
+      return Deno.realPathSync(this.#path);
+    } catch {
+      return this.#address === null ? this.#path : `/proc/${Deno.pid}/fd/${this.#fd}`;
+    }
+  }
+
+  /** The agent has frozen the group itself: the next guard will have to thaw it. */
+  markFrozen(now: number): void {
+    if (this.get("frozenAt") === 0) this.#set("frozenAt", now);
+  }
+
+  /** A word as it is now. */
+  get(word: typeof WORDS[number]): number {
+    return Number(Atomics.load(this.#words, WORDS.indexOf(word)));
+  }
+
+  /** Lets the group run until one time, and stay frozen until the other, unless that comes too late. */
+  renew(until: number, end: number): void {
+    if (this.setEnd(end)) this.#set("until", until);
+  }
+
+  /** False: it was fired or dismissed before, which nothing takes back. */
+  setEnd(end: number): boolean {
+    const before = BigInt(this.get("end"));
+    return before > DISMISSED &&
+      Atomics.compareExchange(
+          this.#words,
+          WORDS.indexOf("end"),
+          before,
+          BigInt(Math.floor(end)),
+        ) === before;
+  }
+
+  /** Tells the guard of one more thing. Processes, of which each restart brings one, leave room for the rest. */
+  add(kind: keyof typeof ENTRY, text: string): void {
+    if (this.entries(kind).includes(text)) return;
+    const bytes = new TextEncoder().encode(`${ENTRY[kind]}${text}\0`);
+    const size = this.get("planSize");
+    if (size + bytes.length > this.#plan.length / (kind === "process" ? 2 : 1)) return;
+    this.#plan.set(bytes, size);
+    this.#set("planSize", size + bytes.length);
+  }
+
+  /** What the guard was told of this kind. */
+  entries(kind: keyof typeof ENTRY): string[] {
+    return new TextDecoder().decode(this.#plan.slice(0, this.get("planSize"))).split("\0")
+      .filter((entry) => entry.startsWith(ENTRY[kind])).map((entry) => entry.slice(1));
+  }
+
+  /** Closes it and takes cgroup and file away. A cgroup that stays keeps its file, for the next run. */
+  remove(): void {
+    this.close();
+    if (this.entries("cgroup").every((directory) => removeCgroup(directory))) {
+      removeFile(this.#path);
+    }
+  }
+
+  /** From now on it is a copy that nobody else sees. */
+  close(): void {
+    if (this.#address === null) return;
+    this.#words = this.#words.slice();
+    this.#plan = this.#plan.slice();
+    unmap(this.#address, BYTES);
+    closeDisk(this.#fd);
+    this.#address = null;
+  }
+
+  #set(word: typeof WORDS[number], value: number): void {
+    Atomics.store(this.#words, WORDS.indexOf(word), BigInt(Math.floor(value)));
+  }
+}
+
+/** Takes the file of a cell away, if that can be done. */
+export function removeFile(path: string): void {
+  try {
+    Deno.removeSync(path);
+  } catch {
+    // The next run looks at it again.
+  }
+}

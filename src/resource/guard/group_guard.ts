@@ -1,0 +1,316 @@
+/**
+ * The agent's side of the guard, which lets nothing of a group run beyond its lease: tools/compile/guard.c.
+ *
+ * Each life of a group has a guard, a cell (`cell.ts`), a cgroup and a mark of its own, from its first start to
+ * its stop or until the guard fires: so no guard can end what is started later. Only starts are guarded. What
+ * stops, looks, mounts or unmounts has to run without a lease, too.
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { resolve } from "node:path";
+import { cgroupDirectory, freezeCgroup, makeCgroup } from "../../os/cgroup.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { addressDeletion } from "../../os/netlink.ts";
+import { identityOf } from "../../os/process.ts";
+import { LOOK_INTERVAL, pause } from "../process_group.ts";
+import { findProgram } from "../program.ts";
+import type { KeptAddress } from "../service_address.ts";
+import { Cell, DISMISSED, FIRED, NEVER } from "./cell.ts";
+import { GuardProcess } from "./guard_process.ts";
+import { cellPath, leftCells, sweepGuarded } from "./left_cells.ts";
+import type { Enclosure, Reach, UnitPlace } from "./reach.ts";
+import { type GuardNote, reportOf } from "./report.ts";
+import { refugeDirectory, unitCgroupName } from "./unit_cgroups.ts";
+
+/** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
+const SOLE = { deadtimes: 10, least: 30_000 } as const;
+/** Least time between two starts of a guard that keeps ending, in milliseconds. */
+const RESPAWN_PAUSE = 1_000;
+
+/** What the guard of a group is given. */
+export interface GuardOptions {
+  readonly group: string;
+  /** The launcher. */
+  readonly program: string;
+  readonly runtimeDir: string;
+  /** Milliseconds. */
+  readonly deadtime: number;
+  readonly note: (note: GuardNote) => void;
+}
+
+/** From the first start to the stop, or until the guard has fired. */
+interface Life {
+  readonly id: string;
+  readonly cell: Cell;
+  process: GuardProcess | null;
+  /** The runner knows that it has fired. */
+  told: boolean;
+  /** What the journal knows. */
+  freezes: number;
+  frozen: boolean;
+}
+
+/** Guards one group, through all its lives in this run. */
+export class GroupGuard implements Reach {
+  /** Called when a guard has ended the group. */
+  onFired: () => void = () => {};
+  readonly #options: GuardOptions;
+  /** Messages that take them away, by address. */
+  readonly #addresses = new Map<string, string>();
+  readonly #left: Cell[];
+  #life: Life | null = null;
+  #kept = Promise.resolve();
+  #lease = 0;
+  #lapsedAt = 0;
+  #held = false;
+  #saidLimit = false;
+  #stopping = false;
+
+  constructor(options: GuardOptions) {
+    this.#options = { ...options, runtimeDir: resolve(options.runtimeDir) };
+    this.#left = leftCells(this.#options.runtimeDir, options.group);
+  }
+
+  /** The lease, in milliseconds of CLOCK_BOOTTIME; Infinity: sole. */
+  lease(until: number): void {
+    if (!this.#isLeased) this.#lapsedAt = boottimeMs();
+    this.#lease = until;
+    this.#renew();
+  }
+
+  /** In maintenance no other node starts the group: it outlives its agent. */
+  hold(on: boolean): void {
+    this.#held = on;
+    this.#renew();
+  }
+
+  /** Whether there was no lease at some moment since this one. */
+  lapsedSince(time: number): boolean {
+    return !this.#isLeased || this.#lapsedAt > time;
+  }
+
+  /** Carries a sweep out; when it has resolved, nothing is left of what earlier runs had guarded. */
+  async sweep<T>(sweep: () => Promise<T>): Promise<T> {
+    const cells = this.#left.splice(0);
+    const swept = await sweepGuarded(this.#options.program, cells, sweep);
+    for (const cell of cells) this.#bury(cell);
+    return swept;
+  }
+
+  /** Resolves when a program may be started: under a lease and a guard. Rejects when the signal is aborted. */
+  async admit(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && (!this.#isLeased || this.#hasFired)) {
+      await pause(LOOK_INTERVAL, signal);
+    }
+    if (signal.aborted) throw new Error("it was not started without a lease");
+    this.#life ??= this.#begin();
+  }
+
+  /** How a child is started so that the guard reaches it; undefined: there is none. */
+  enclosure(): Enclosure | undefined {
+    if (this.#life === null) return undefined;
+    const { id, cell } = this.#life;
+    if (cell.entries("mark").length === 0) this.#enclose(this.#life);
+    const [cgroup] = cell.entries("cgroupName");
+    return {
+      command: [this.#options.program, "--guarded", cell.reachedBy],
+      environment: { BASCULE_GUARD: id, ...(cgroup !== undefined && { BASCULE_CGROUP: cgroup }) },
+      started: (pid) => {
+        const identity = identityOf(pid);
+        if (identity !== undefined) cell.add("process", `${pid} ${identity.startTime}`);
+      },
+    };
+  }
+
+  /** A unit runs for the group, or is about to. */
+  addUnit(unit: UnitPlace): void {
+    const cell = this.#life?.cell;
+    if (cell === undefined || unit.LoadState !== "loaded") return;
+    cell.add("systemctl", findProgram("systemctl", Deno.env.get("PATH") ?? "/usr/bin:/bin"));
+    cell.add("unit", unit.Id);
+    const name = unitCgroupName(unit);
+    if (name === null) return;
+    const directory = cgroupDirectory(name);
+    if (directory !== null) cell.add("unitCgroup", directory);
+    cell.add("unitCgroupName", name);
+  }
+
+  /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
+  addAddress({ address, prefix, on }: KeptAddress): void {
+    if (on.loopback) return;
+    const message = Buffer.from(addressDeletion(on.index, address, prefix)).toString("hex");
+    this.#addresses.set(address, message);
+    this.#life ??= this.#begin();
+    this.#life?.cell.add("address", message);
+  }
+
+  /** True once for each time that the guard has fired. */
+  takeFired(): boolean {
+    if (this.#life === null || this.#life.told || !this.#hasFired) return false;
+    return this.#life.told = true;
+  }
+
+  /**
+   * The group begins to stop. What is frozen is not thawed for that, as another node may run it: it is ended,
+   * at once if the stop is `forced`, else unless the lease is back within deadtime.
+   */
+  stopping(forced: boolean): void {
+    this.#stopping = true;
+    if (forced) this.#fire();
+  }
+
+  /** Resolves when programs can be stopped: they run, or the guard has ended them, at once if `forced`. */
+  async settled(signal: AbortSignal, forced: boolean): Promise<void> {
+    const isDoomed = () => this.#stopping && !this.#isLeased && this.#life?.process != null;
+    if (forced && isDoomed()) this.#fire();
+    while (!signal.aborted && (this.#hasFired || isDoomed())) await pause(LOOK_INTERVAL, signal);
+  }
+
+  /** The group has stopped. What a `clean` stop under the lease has left may be ending, or serve others, too. */
+  stopped(clean: boolean): void {
+    const life = this.#life;
+    this.#stopping = false;
+    this.#addresses.clear();
+    if (life === null) return;
+    life.told = true;
+    if (!clean || !this.#isLeased || !life.cell.setEnd(DISMISSED)) return this.#fire();
+    this.#life = null;
+    life.process?.wake();
+    life.cell.remove();
+  }
+
+  /** Resolves when the guards of all lives so far have ended. */
+  gone(): Promise<void> {
+    return this.#kept;
+  }
+
+  get #isLeased(): boolean {
+    return this.#lease > boottimeMs();
+  }
+
+  get #hasFired(): boolean {
+    return this.#life?.cell.get("end") === FIRED;
+  }
+
+  #fire(): void {
+    this.#life?.cell.setEnd(FIRED);
+    this.#life?.process?.wake();
+  }
+
+  /** A group that cannot be guarded runs all the same. */
+  #begin(): Life | null {
+    const { runtimeDir, group, deadtime } = this.#options;
+    const id = crypto.randomUUID().slice(-12);
+    let cell: Cell;
+    try {
+      cell = Cell.create(cellPath(runtimeDir, group, id), deadtime);
+    } catch (error) {
+      const text = `${group} has no guard, and would outlive this agent: ${
+        (error as Error).message
+      }`;
+      this.#note("warning", "guard-absent", text);
+      return null;
+    }
+    const refuge = refugeDirectory();
+    if (refuge !== null) cell.add("refuge", refuge);
+    for (const message of this.#addresses.values()) cell.add("address", message);
+    const life: Life = { id, cell, process: null, told: false, freezes: 0, frozen: false };
+    this.#renew(life);
+    this.#kept = Promise.all([this.#kept, this.#keep(life)]).then(() => {});
+    return life;
+  }
+
+  #enclose({ id, cell }: Life): void {
+    const { group } = this.#options;
+    cell.add("mark", `BASCULE_GUARD=${id}`);
+    try {
+      const { name, directory } = makeCgroup(`bascule-${group}-${id}`);
+      cell.add("cgroup", directory);
+      cell.add("cgroupName", name);
+    } catch (error) {
+      const text = `${group} gets no cgroup (${(error as Error).message}): its guard does not ` +
+        "find a daemon that overwrites its environment";
+      if (!this.#saidLimit) this.#note("info", "guard-limited", text);
+      this.#saidLimit = true;
+    }
+  }
+
+  /** Keeps a guard on the cell until the life is over. */
+  async #keep(life: Life): Promise<void> {
+    const { program, group, deadtime } = this.#options;
+    const { cell } = life;
+    const timer = setInterval(() => this.#renew(life), deadtime / 4);
+    for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
+      const wasFired = cell.get("end") === FIRED;
+      life.process = new GuardProcess(program, cell);
+      const lost = await life.process.ended;
+      life.process = null;
+      if (lost === null || wasFired) break;
+      if (boottimeMs() - lostAt < RESPAWN_PAUSE) await pause(RESPAWN_PAUSE);
+      else {this.#note(
+          "warning",
+          "guard-lost",
+          `The guard of ${group} ${lost}: another one is started`,
+        );}
+    }
+    clearInterval(timer);
+    if (this.#life !== life) return;
+    this.#bury(cell);
+    this.onFired();
+    this.#life = this.#addresses.size > 0 && !this.#stopping ? this.#begin() : null;
+  }
+
+  #bury(cell: Cell): void {
+    const report = reportOf(this.#options.group, cell, this.#stopping);
+    if (report !== null) this.#options.note(report);
+    cell.remove();
+  }
+
+  /** A lease is passed on as it is, never counted from now: this agent may have stood still since it got it. */
+  #renew(life = this.#life): void {
+    if (life === null || life.cell.get("end") <= DISMISSED) return;
+    const { cell, process } = life;
+    const { deadtime } = this.#options;
+    const now = boottimeMs();
+    const before = cell.get("until");
+    const most = now + Math.max(SOLE.deadtimes * deadtime, SOLE.least);
+    const until = this.#held && this.#lease > now ? NEVER : Math.min(this.#lease, most);
+    cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
+    // The guard may have read the former time until a moment ago.
+    if (until < before || (before <= boottimeMs() && until > now)) process?.wake();
+    if (process === null) this.#standIn(cell, until <= now);
+    this.#tellFreezes(life);
+  }
+
+  /** While no guard can be started. */
+  #standIn(cell: Cell, frozen: boolean): void {
+    if (frozen) cell.markFrozen(boottimeMs());
+    for (const directory of [...cell.entries("cgroup"), ...cell.entries("unitCgroup")]) {
+      freezeCgroup(directory, frozen);
+    }
+  }
+
+  #tellFreezes(life: Life): void {
+    const { cell } = life;
+    const { group } = this.#options;
+    const freezes = cell.get("freezes");
+    if (freezes > life.freezes && cell.entries("mark").length + cell.entries("unit").length > 0) {
+      life.frozen = true;
+      this.#note(
+        "warning",
+        "guard-froze",
+        `The guard froze the programs of ${group} when its lease ended`,
+      );
+    }
+    life.freezes = freezes;
+    if (!life.frozen || cell.get("frozenAt") !== 0) return;
+    life.frozen = false;
+    this.#note("info", "guard-thawed", `The programs of ${group} go on where they were`);
+  }
+
+  #note(level: GuardNote["level"], rule: GuardNote["rule"], text: string): void {
+    this.#options.note({ level, rule, text, known: {} });
+  }
+}

@@ -1,0 +1,62 @@
+/** The process of a guard, as its agent sees it. */
+
+import { type Cell, DISMISSED } from "./cell.ts";
+
+/** Of the executable that has the launcher, and so the guard, in front. */
+const MAGIC = "bascule-file-01\0";
+/** In a child, too, this is the very file that the agent runs, whatever has been installed since. */
+const SELF = "/proc/self/exe";
+
+/** The program that can be a guard; null: this agent runs without the launcher. */
+export function guardProgram(): string | null {
+  try {
+    using file = Deno.openSync(SELF);
+    const last = new Uint8Array(MAGIC.length);
+    file.seekSync(-last.length, Deno.SeekMode.End);
+    file.readSync(last);
+    return new TextDecoder().decode(last) === MAGIC ? SELF : null;
+  } catch {
+    return null;
+  }
+}
+
+/** One guard on one cell. */
+export class GuardProcess {
+  /** Resolves when it has ended: to null if its work is done, else to what became of it. Never rejects. */
+  readonly ended: Promise<string | null>;
+  #child: Deno.ChildProcess | null = null;
+
+  /** @param orphan the cell is of an agent that is dead */
+  constructor(program: string, cell: Cell, orphan = false) {
+    this.ended = this.#run(program, cell, orphan).catch((error) =>
+      `cannot be run: ${error.message}`
+    );
+  }
+
+  /** Makes it look at its cell. */
+  wake(): void {
+    try {
+      this.#child?.kill("SIGCONT");
+    } catch {
+      // It has ended, which is told.
+    }
+  }
+
+  async #run(program: string, cell: Cell, orphan: boolean): Promise<string | null> {
+    const child = this.#child = new Deno.Command(program, {
+      args: ["--guard", cell.reachedBy],
+      clearEnv: true,
+      stdin: orphan ? "null" : "piped",
+      stdout: "null",
+      stderr: "null",
+    }).spawn();
+    // Or Deno would take it along when the agent ends by an error.
+    child.unref();
+    // The runtime must not take the wait for one that nothing will end.
+    const waiting = setInterval(() => {}, 2 ** 30);
+    const { code, signal } = await child.status.finally(() => clearInterval(waiting));
+    if (!orphan) await child.stdin.close().catch(() => {});
+    if (code === 0 || cell.get("end") === DISMISSED) return null;
+    return signal === null ? `exited with code ${code}` : `was ended by ${signal}`;
+  }
+}

@@ -1,0 +1,29 @@
+/** The start of what runs programs, in step with the guard. */
+
+import type { ResourceConfig } from "../../config/types.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import type { ResourceKind } from "../kind.ts";
+import type { GroupGuard } from "./group_guard.ts";
+
+/** Whether what it starts is frozen and ended by the guard. */
+export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
+  return kind !== "volume" && kind !== "mount" && kind !== "ip";
+}
+
+/** Starts a resource under a guard. `excuse` is called when it fails, and may have for being frozen. */
+export async function startGuarded(
+  guard: GroupGuard,
+  resource: ResourceKind,
+  signal: AbortSignal,
+  excuse: () => void,
+): Promise<void> {
+  const began = boottimeMs();
+  let failed = true;
+  try {
+    await guard.admit(signal);
+    await resource.start(signal);
+    failed = signal.aborted;
+  } finally {
+    if (failed && guard.lapsedSince(began)) excuse();
+  }
+}

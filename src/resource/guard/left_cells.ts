@@ -1,0 +1,58 @@
+/** The cells of earlier runs. Their guards go on by themselves, and have to be over before the group starts anew. */
+
+import { bootId, boottimeMs } from "../../os/clock.ts";
+import { Cell, FIRED, removeFile } from "./cell.ts";
+import { GuardProcess } from "./guard_process.ts";
+
+/** Where a new cell goes. */
+export function cellPath(runtimeDir: string, group: string, id: string): string {
+  return `${runtimeDir}/guard.${group}@${bootId()}.${id}`;
+}
+
+/** Those of a group that are there. What is of another boot, or no cell, is taken away. */
+export function leftCells(runtimeDir: string, group: string): Cell[] {
+  const ofThisBoot = cellPath(runtimeDir, group, "");
+  return namesIn(runtimeDir).filter((name) => name.startsWith(`guard.${group}@`)).flatMap(
+    (name) => {
+      const path = `${runtimeDir}/${name}`;
+      try {
+        if (path.startsWith(ofThisBoot)) return [new Cell(path)];
+      } catch {
+        // Its agent died while it wrote it: nothing was started yet.
+      }
+      removeFile(path);
+      return [];
+    },
+  );
+}
+
+function namesIn(directory: string): string[] {
+  try {
+    return [...Deno.readDirSync(directory)].map(({ name }) => name);
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Lets a sweep stop in order what still has its lease, and then ends the rest. A guard that is started here waits
+ * for the one before it, or does its work if that was killed, too.
+ */
+export async function sweepGuarded<T>(
+  program: string,
+  cells: readonly Cell[],
+  sweep: () => Promise<T>,
+): Promise<T> {
+  const guard = async (cell: Cell) => {
+    if (cell.get("done") === 0) await new GuardProcess(program, cell, true).ended;
+  };
+  const guards = cells.map(guard);
+  // No script could stop what is frozen.
+  await Promise.all(guards.filter((_, index) => cells[index]!.get("until") <= boottimeMs()));
+  const swept = await sweep();
+  for (const cell of cells) cell.setEnd(FIRED);
+  await Promise.all(guards);
+  // In maintenance the lease has no end, and no guard stays for it.
+  await Promise.all(cells.map(guard));
+  return swept;
+}

@@ -1,0 +1,26 @@
+/** How resources bring what they start within reach of the guard. */
+
+import type { KeptAddress } from "../service_address.ts";
+
+/** How a child comes within reach of its group's guard. */
+export interface Enclosure {
+  /** Takes account, directory, file and the child's own command, and becomes the child. */
+  readonly command: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  readonly started: (pid: number) => void;
+}
+
+/** The properties of a unit that say where its processes are. */
+export type UnitPlace = Readonly<Record<"Id" | "LoadState" | "Slice" | "ControlGroup", string>>;
+
+/** The guard of a group, as its resources see it. */
+export interface Reach {
+  /** Resolves when the lease holds. Rejects when the signal is aborted. */
+  admit(signal: AbortSignal): Promise<void>;
+  /** For a child that starts something; undefined: there is no guard. */
+  enclosure(): Enclosure | undefined;
+  /** A unit runs for the group, or is about to. */
+  addUnit(unit: UnitPlace): void;
+  /** An address is up for the group. */
+  addAddress(kept: KeptAddress): void;
+}

@@ -1,0 +1,31 @@
+/** What a guard did, for the journal. */
+
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { CAUSE, type Cell } from "./cell.ts";
+
+/** A note, but for node and group. */
+export type GuardNote = Pick<Note, "level" | "rule" | "text" | "known">;
+
+/** Of a guard that has fired; null: it was told to, and found nothing. */
+export function reportOf(group: string, cell: Cell, stopping = false): GuardNote | null {
+  const [cause, processes] = [cell.get("cause"), cell.get("killed")];
+  if (cell.get("done") === 0 || (cause !== CAUSE.agentDied && processes === 0)) return null;
+  const why = cause === CAUSE.agentDied
+    ? "the agent was dead when the lease ended"
+    : cause === CAUSE.ordered
+    ? "nothing of it may go on here"
+    : stopping
+    ? "it was frozen without a lease, and had to stop"
+    : "the lease had ended, and the agent did nothing any more";
+  const timeOf = (word: "frozenAt" | "firedAt") =>
+    new Date(Date.now() - boottimeMs() + cell.get(word)).toISOString();
+  const units = cell.entries("unit").map((unit) => `, ${unit}`).join("");
+  const what = `${processes} ${processes === 1 ? "process" : "processes"}${units}`;
+  return {
+    level: "warning",
+    rule: "guard-ended",
+    text: `The guard ended ${group} (${what}) at ${timeOf("firedAt")}: ${why}`,
+    known: { processes, ranUntil: timeOf("frozenAt") },
+  };
+}

@@ -1,0 +1,216 @@
+/** The guard with real programs; in cgroups where this machine lets the test make some. */
+import assert from "node:assert/strict";
+import type { CommandResource, ProcessResource, ResourceConfig } from "../../src/config/types.ts";
+import { cgroupDirectory, cgroupNameOf } from "../../src/os/cgroup.ts";
+import { boottimeMs } from "../../src/os/clock.ts";
+import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
+import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
+
+/** It forks twice, has no status, and a stop that fails when it is dead. */
+function daemon(dir: string, change: Partial<CommandResource> = {}): CommandResource {
+  const runs = `grep -qs "^State:.[^Z]" /proc/$pid/status`;
+  return {
+    kind: "command",
+    id: "command:daemon",
+    ...TIMES,
+    restarts: 0,
+    start: sh(`(setsid sleep 1000 >/dev/null 2>&1 & echo $! >${dir}/pid)`),
+    stop: sh(
+      `echo $BASCULE_EPOCH $BASCULE_FORCED >>${dir}/stops; pid=$(cat ${dir}/pid); ${runs} && kill $pid`,
+    ),
+    ...change,
+  };
+}
+
+function program(
+  command: readonly string[],
+  change: Partial<ProcessResource> = {},
+): ProcessResource {
+  return {
+    kind: "process",
+    id: "process:app",
+    ...TIMES,
+    restarts: 0,
+    command,
+    environment: {},
+    ...change,
+  };
+}
+
+/** The daemon's pid, once the agent has seen it. */
+async function seenPid(dir: string): Promise<number> {
+  const pid = await numberIn(`${dir}/pid`);
+  const mark = () => Deno.readTextFileSync(`${dir}/started.command%3Adaemon`);
+  await eventually("it is seen", () => mark().includes(`"pid":${pid},`));
+  return pid;
+}
+
+function standsStill(pid: number): boolean {
+  const cgroup = cgroupDirectory(cgroupNameOf(pid));
+  return /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${pid}/status`)) ||
+    (cgroup !== null && Deno.readTextFileSync(`${cgroup}/cgroup.events`).includes("frozen 1"));
+}
+
+type Make = (resources: readonly ResourceConfig[], deadtime?: number) => GuardedGroup;
+
+/** In the end no guard and no cell is left, and so no cgroup. */
+function guardTest(
+  name: string,
+  body: (dir: string, make: Make) => Promise<void>,
+  needsRoot = false,
+): void {
+  withDirectory(name, async (dir) => {
+    await installLauncher(dir);
+    let group: GuardedGroup | undefined;
+    try {
+      await body(dir, (resources, deadtime) => group = new GuardedGroup(dir, resources, deadtime));
+      assert.deepEqual(group?.said.filter((line) => /^(failed|restart)/.test(line)), []);
+    } finally {
+      await group?.stop(true);
+      group?.runner.close();
+      await group?.guard.gone();
+    }
+    assert.deepEqual(guardsOf(dir), []);
+    assert.ok(![...Deno.readDirSync(dir)].some(({ name }) => name.startsWith("guard.")));
+  }, { needsRoot });
+}
+
+guardTest(
+  "without a lease a daemon stands still, and goes on with it, also under another guard",
+  async (dir, make) => {
+    // Breaks when a lapse of the lease, or the death of a guard, costs a restart.
+    const group = make([daemon(dir)]);
+    await group.start();
+    const pid = await seenPid(dir);
+    group.lease(false);
+    await eventually("it stands still", () => standsStill(pid));
+    Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
+    await group.hears("guard-lost");
+    group.lease(true);
+    await eventually("it goes on", () => !standsStill(pid));
+    await group.hears("guard-froze");
+    assert.equal(await group.stop(), "stopped clean");
+    assert.equal(Deno.readTextFileSync(`${dir}/stops`), "7 0\n");
+  },
+);
+
+guardTest(
+  "what the guard ended while its agent hung starts anew, and has not failed",
+  async (dir, make) => {
+    // Breaks when the service stays down unnoticed, or its node is barred.
+    const group = make([program(["sleep", "1000"]), daemon(dir)], 100);
+    await group.start();
+    const pid = await seenPid(dir);
+    group.guard.lease(boottimeMs() + 50);
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    for (let turn = 0; turn < 1000 && lives(pid); turn++) Atomics.wait(cell, 0, 0, 10);
+    assert.ok(!lives(pid));
+    group.lease(true);
+    assert.match(await group.hears("guard-ended"), /2 processes.*the agent did nothing/);
+    await eventually("it runs again", async () => lives(await numberIn(`${dir}/pid`)));
+    await seenPid(dir);
+  },
+);
+
+for (const forced of [false, true]) {
+  guardTest(
+    `a stop ${forced ? "by force" : "in order"} runs without a lease, and thaws nothing`,
+    async (dir, make) => {
+      // Breaks when a stop is frozen itself, or waits for what is.
+      const group = make([daemon(dir)], forced ? 60_000 : 100);
+      await group.start();
+      const pid = await seenPid(dir);
+      group.lease(false);
+      assert.equal(await group.stop(forced), "stopped clean");
+      assert.ok(!lives(pid));
+      await group.hears("guard-ended");
+      assert.equal(Deno.readTextFileSync(`${dir}/stops`), forced ? "7 1\n" : "7 0\n7 1\n");
+    },
+  );
+}
+
+guardTest("a stop waits for the lease no longer than its own time", async (dir, make) => {
+  // Breaks when a long deadtime makes a stop unclean, for which a machine may be reset.
+  const deaf = sh(`trap "" TERM; echo $$ >${dir}/pid; exec sleep 1000`);
+  const group = make([program(deaf, { stopTimeout: 300 })]);
+  await group.start();
+  await numberIn(`${dir}/pid`);
+  group.lease(false);
+  assert.equal(await group.stop(), "stopped clean");
+  await group.hears("guard-ended");
+});
+
+guardTest("a start whose time runs out while it is frozen is tried again", async (dir, make) => {
+  const start = sh(`[ -e ${dir}/pid ] || { echo $$ >${dir}/pid; exec sleep 1000; }`);
+  const group = make([daemon(dir, { start, stop: ["true"], startTimeout: 1500 })]);
+  const started = group.start();
+  const pid = await numberIn(`${dir}/pid`);
+  group.lease(false);
+  await eventually("its time is over", () => !lives(pid));
+  group.lease(true);
+  await started;
+});
+
+guardTest("what is still ending after a stop in order is left to it", async (dir, make) => {
+  const group = make([daemon(dir, { stop: ["true"] })]);
+  await group.start();
+  const pid = await seenPid(dir);
+  await group.stop();
+  group.lease(false);
+  await group.guard.gone();
+  assert.ok(lives(pid) && !standsStill(pid));
+  Deno.kill(pid, "SIGKILL");
+});
+
+guardTest("a guarded program has its user, directory and environment", async (dir, make) => {
+  await Deno.chmod(dir, 0o777);
+  const script =
+    `echo $(id -un) $(id -G | wc -w) $PWD $1 $WORD >seen; echo $$ >pid; exec sleep 1000`;
+  Deno.writeTextFileSync(`${dir}/bare`, script, { mode: 0o755 });
+  await make([
+    program(["./bare", "one"], { user: "nobody", directory: dir, environment: { WORD: "two" } }),
+  ]).start();
+  await numberIn(`${dir}/pid`);
+  assert.equal(Deno.readTextFileSync(`${dir}/seen`), `nobody 1 ${dir} one two\n`);
+}, true);
+
+for (const end of ["ends by an error", "is killed with its guard"]) {
+  guardTest(`an agent ${end}: the next one stops what is left, and tells`, async (dir, make) => {
+    // Breaks when the runtime takes the guard along, or a command without a status is never stopped.
+    const [deno = "", ...args] = agentCommand(dir, [daemon(dir)]);
+    await using agent = new Deno.Command(deno, { args, stderr: "null" }).spawn();
+    await numberIn(`${dir}/agent`);
+    const pid = await seenPid(dir);
+    if (end === "ends by an error") {
+      agent.kill("SIGUSR2");
+      await eventually("it ends with the lease", () => !lives(pid));
+    } else {
+      agent.kill("SIGSTOP");
+      await eventually("it stands still", () => standsStill(pid));
+      Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
+      agent.kill("SIGKILL");
+    }
+    await agent.status;
+    const next = make([daemon(dir)]);
+    const { removed, failed } = await next.runner.sweep(dir);
+    assert.deepEqual([removed.length, failed, lives(pid)], [1, [], false]);
+    assert.match(await next.hears("guard-ended"), /1 process.*the agent was dead/);
+    assert.match(Deno.readTextFileSync(`${dir}/stops`), /^7 0\n/);
+    assert.deepEqual(await next.runner.sweep(dir), { removed: [], failed: [] });
+  });
+}
+
+guardTest(
+  "neither a sole group nor one in maintenance minds a pause of its agent",
+  async (dir, make) => {
+    const group = make([daemon(dir)], 20);
+    await group.start();
+    const pid = await seenPid(dir);
+    for (const held of [false, true]) {
+      group.runner.hold(held);
+      if (held) group.guard.lease(boottimeMs() + 200);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 350);
+      assert.ok(lives(pid) && !standsStill(pid));
+    }
+  },
+);

@@ -1,0 +1,107 @@
+/**
+ * A group with its guard, and the test in the place of the cluster core.
+ *
+ * As a program it is an agent that can be killed: guarded_group.ts DIRECTORY RESOURCES
+ */
+import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
+import { boottimeMs } from "../../src/os/clock.ts";
+import { GroupRunner } from "../../src/resource/group_runner.ts";
+import { GroupGuard } from "../../src/resource/guard/group_guard.ts";
+import { compileLauncher } from "../../tools/compile/executable_file.ts";
+import { eventually, testContext } from "./fixtures.ts";
+
+let launcher: Promise<Uint8Array> | undefined;
+
+/** Puts the program of guards into a test's directory. */
+export async function installLauncher(dir: string): Promise<void> {
+  Deno.writeFileSync(`${dir}/launcher`, await (launcher ??= compileLauncher()), { mode: 0o755 });
+}
+
+/** Pids of the guards that were started from a test's directory. */
+export function guardsOf(dir: string): number[] {
+  return [...Deno.readDirSync("/proc")].map(({ name }) => Number(name)).filter((pid) => {
+    try {
+      return Deno.readTextFileSync(`/proc/${pid}/cmdline`).startsWith(`${dir}/launcher\0--guard\0`);
+    } catch {
+      return false;
+    }
+  });
+}
+
+/** The command line of an agent that runs these resources, and writes its pid to the file `agent` then. */
+export function agentCommand(dir: string, resources: readonly ResourceConfig[]): string[] {
+  return [
+    Deno.execPath(),
+    "run",
+    "-A",
+    "--no-config",
+    import.meta.filename!,
+    dir,
+    JSON.stringify(resources),
+  ];
+}
+
+/** Group web, in epoch 7. */
+export class GuardedGroup {
+  readonly guard: GroupGuard;
+  readonly runner: GroupRunner;
+  /** Notes and answers, each behind its rule or name. */
+  readonly said: string[] = [];
+
+  constructor(dir: string, resources: readonly ResourceConfig[], deadtime = 60_000) {
+    const say = (line: string) => void this.said.push(line);
+    const note = ({ rule, text }: { rule: string; text: string }) => say(`${rule} ${text}`);
+    const program = `${dir}/launcher`;
+    this.guard = new GroupGuard({ group: "web", program, runtimeDir: dir, deadtime, note });
+    const context = { ...testContext({ instance: dir, runtimeDir: dir }), guard: this.guard };
+    this.runner = new GroupRunner({ name: "web", resources } as GroupConfig, context, {
+      started: () => say("started"),
+      startFailed: (_, reason) => say(`failed ${reason}`),
+      stopped: (_, clean) => say(clean ? "stopped clean" : "stopped unclean"),
+      failed: (reason) => say(`failed ${reason}`),
+      mended() {},
+      note,
+    });
+  }
+
+  /** Waits for a line that begins so, and takes it out. */
+  async hears(start: string): Promise<string> {
+    const find = () => this.said.findIndex((line) => line.startsWith(start));
+    await eventually(start, () => find() >= 0).catch((cause) => {
+      throw new Error(this.said.join("\n"), { cause });
+    });
+    return this.said.splice(find(), 1)[0]!;
+  }
+
+  /** The lease holds from now on, or does not. */
+  lease(holds: boolean): void {
+    this.guard.lease(holds ? Infinity : 0);
+    this.runner[holds ? "resume" : "suspend"]();
+  }
+
+  /** Resolves when all runs. */
+  async start(): Promise<void> {
+    this.lease(true);
+    this.runner.start({ version: 1, epoch: 7, owner: null, volumes: {} });
+    await this.hears("started");
+  }
+
+  /** Gives how it has stopped. */
+  stop(forced = false): Promise<string> {
+    this.runner.stop({ epoch: 7, forced });
+    return this.hears("stopped");
+  }
+}
+
+if (import.meta.main) {
+  const [dir = "", resources = ""] = Deno.args;
+  const group = new GuardedGroup(dir, JSON.parse(resources));
+  await group.start();
+  const renew = () => group.guard.lease(boottimeMs() + 300);
+  renew();
+  setInterval(renew, 50);
+  Deno.addSignalListener("SIGUSR2", () => {
+    throw new Error("an error that nobody catches");
+  });
+  Deno.writeTextFileSync(`${dir}/agent`, `${Deno.pid}\n`);
+}

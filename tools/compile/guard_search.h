@@ -1,0 +1,142 @@
+/*
+ * Finds a group's processes in /proc: by cgroup, by the mark in their environment, by pid, and by
+ * their parents. It is all there is without cgroup v2, and reaches what has left its cgroup.
+ */
+#include <linux/signal.h>
+
+/* Beyond so many on a machine, none is known by its parent. */
+#define MAX_PROCESSES 32768
+#define TICK 10 /* milliseconds, of start times */
+#define PF_KTHREAD 0x200000
+
+enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
+struct process {
+    uint32_t pid, parent, start, whose;
+};
+
+/* Of this search and the one before, by rising pid: who was found stays so when its parent dies. */
+static struct table {
+    size_t count;
+    struct process all[MAX_PROCESSES];
+} tables[2], *found = tables;
+
+/* Whose cgroups the kernel has frozen. */
+static uint32_t freezers;
+
+static const struct process *look_up(const struct table *table, uint32_t pid) {
+    for (size_t low = 0, high = table->count; low < high;) {
+        size_t middle = (low + high) / 2;
+        if (table->all[middle].pid == pid) return &table->all[middle];
+        if (table->all[middle].pid < pid) low = middle + 1;
+        else high = middle;
+    }
+    return NULL;
+}
+
+/* Good until the next call; empty when it cannot be read. */
+static const char *text_of(long folder, const char *name) {
+    static char text[8192];
+    long fd = CALL(openat, folder, name, O_RDONLY), size = CALL(read, fd, text, sizeof text - 1);
+    CALL(close, fd);
+    text[size < 0 ? 0 : size] = 0;
+    return text;
+}
+
+/* Whether it is a living program, by proc_pid_stat(5). */
+static int read_stat(long folder, struct process *process, int *is_readable) {
+    const char *text = text_of(folder, "stat"), *state = NULL;
+    for (const char *at = text; *at != 0; at++) if (*at == ')') state = at + 2;
+    if (state == NULL || number(field(state, 6)) & PF_KTHREAD) return 0;
+    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0};
+    /* To read the environment of one that hangs in I/O may hang, too: not where it can be helped. */
+    *is_readable = (int64_t)(number(field(state, 19)) + 1) * TICK >= cell->born &&
+                   (*state != 'D' || !(freezers & OWN));
+    /* Threads may outlive the first one. */
+    return (*state != 'Z' && *state != 'X') || number(field(state, 17)) > 1;
+}
+
+static int is_below(const char *cgroups, enum entry kind) {
+    EACH(kind, name) {
+        size_t size = length(name);
+        for (const char *at = cgroups; *at != 0;)
+            if (*at++ == ':' && equal(at, name, size) && (at[size] == '/' || at[size] == '\n')) return 1;
+    }
+    return 0;
+}
+
+static int is_marked(long folder) {
+    static char bytes[8192];
+    const char *mark = next_entry(MARK, NULL), *wanted = mark;
+    if (mark == NULL) return 0;
+    long fd = CALL(openat, folder, "environ", O_RDONLY), size;
+    int is = 0;
+    while (!is && (size = CALL(read, fd, bytes, sizeof bytes)) > 0)
+        for (long i = 0; i < size && !is; i++) {
+            wanted = wanted != NULL && *wanted == bytes[i] ? wanted + 1 : NULL;
+            if (bytes[i] != 0) continue;
+            is = wanted != NULL;
+            wanted = mark;
+        }
+    CALL(close, fd);
+    return is;
+}
+
+static uint32_t whose(long folder, const struct process *process, int is_readable) {
+    const char *cgroups = text_of(folder, "cgroup");
+    uint32_t in = is_below(cgroups, CGROUP_NAME) ? OWN : is_below(cgroups, UNIT_CGROUP_NAME) ? OF_UNIT : 0;
+    if (in) return in & freezers ? in | IN_FREEZER : in;
+    EACH(PROCESS, known)
+        if (number(known) == process->pid && (uint32_t)number(field(known, 1)) == process->start) return OWN;
+    return is_readable && is_marked(folder) ? OWN : 0;
+}
+
+/* What the kernel freezes is spared SIGSTOP, which its parent would see. */
+static int send_to(const struct process *process, uint32_t among, int signal) {
+    if (!(process->whose & among)) return 0;
+    if (signal == SIGKILL || !(process->whose & IN_FREEZER)) CALL(kill, process->pid, signal);
+    return 1;
+}
+
+static long send_to_descendants(uint32_t among, int signal) {
+    long count = 0;
+    for (int again = 1; again--;)
+        for (struct process *each = found->all; each < found->all + found->count; each++) {
+            const struct process *parent = each->whose ? NULL : look_up(found, each->parent);
+            if (parent == NULL || !(parent->whose & OWN)) continue;
+            each->whose = OWN;
+            count += send_to(each, among, signal);
+            again = 1;
+        }
+    return count;
+}
+
+/* Sends a signal to those `among`, and gives their number. Without `anew`: to those found before only. */
+static long search(uint32_t among, int signal, int anew) {
+    static char names[8192];
+    enum { RECORD_LENGTH = 16, NAME = 19 }; /* in struct linux_dirent64 */
+    const struct table *before = found;
+    found = tables + (found == tables);
+    found->count = 0;
+    long proc = CALL(openat, AT_FDCWD, "/proc", O_RDONLY), self = CALL(getpid, 0), count = 0, size;
+    while ((size = CALL(getdents64, proc, names, sizeof names)) > 0) {
+        uint16_t step;
+        for (char *at = names; at < names + size; at += step) {
+            memcpy(&step, at + RECORD_LENGTH, sizeof step);
+            long pid = (long)number(at + NAME);
+            if (pid <= 1 || pid == self) continue;
+            long folder = CALL(openat, proc, at + NAME, O_PATH);
+            struct process process;
+            int is_readable;
+            if (read_stat(folder, &process, &is_readable)) {
+                const struct process *known = look_up(before, process.pid);
+                if (known != NULL && known->start == process.start) process.whose = known->whose;
+                if (!process.whose && anew) process.whose = whose(folder, &process, is_readable);
+                count += send_to(&process, among, signal);
+                if (found->count < MAX_PROCESSES) found->all[found->count++] = process;
+            }
+            CALL(close, folder);
+        }
+    }
+    CALL(close, proc);
+    return count + send_to_descendants(among, signal);
+}
