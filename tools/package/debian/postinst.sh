@@ -26,8 +26,9 @@ if [ $runs = yes ]; then
   echo "bascule: the agent and its services run on, with the former program. One node after the other,"
   echo "the standby first, while \"bascule status\" shows all disks UpToDate (groups are handed over):"
   echo "  systemctl restart bascule"
-elif [ -e "$DPKG_ROOT/etc/bascule/bascule.toml" ]; then
-  echo "bascule: no agent was started or stopped. To start it: systemctl enable --now bascule"
+elif [ -n "$2" ] || [ -e "$DPKG_ROOT/etc/bascule/bascule.toml" ]; then
+  echo "bascule: no agent was started or stopped; one that runs has the former program until its restart."
+  echo "Where none runs: systemctl enable --now bascule"
 else
   echo "bascule: to set a cluster up, say on one of its servers: bascule init"
 fi
