@@ -10,6 +10,7 @@ import { checkCommand } from "./check.ts";
 import { type Command, commandFamily } from "./command.ts";
 import { configKeyCommand } from "./config_key.ts";
 import { configPushCommand } from "./config_push.ts";
+import { configReceiveCommand } from "./copy/receive.ts";
 import { demoCommand } from "./demo.ts";
 import { drillCommand } from "./drill.ts";
 import { eventsCommand } from "./events.ts";
@@ -59,6 +60,7 @@ export const commands: readonly Command[] = [
   commandFamily("config", message`Manage what the nodes of a cluster share.`, [
     configKeyCommand,
     configPushCommand,
+    configReceiveCommand,
   ]),
   commandFamily("volume", message`Make and look at the replicas of this node.`, [
     volumeCreateCommand,

@@ -20,7 +20,7 @@ export interface SshOptions {
 
 /** Options of the commands that log in elsewhere. */
 export const sshOptions = {
-  sshConfig: optional(option("--ssh-config", path({ metavar: "FILE" }), {
+  sshConfig: optional(option("--ssh-config", path({ metavar: "FILE", mustExist: true }), {
     description: message`Users, ports and keys for ssh, in place of ~/.ssh/config.`,
   })),
   sudo: option("--sudo", {

@@ -50,7 +50,7 @@ export function withMachines(name: string, body: (machines: Machines) => Promise
       sshd_config: `HostKey ${dir}/id\nAuthorizedKeysFile ${dir}/id.pub\nStrictModes no
         SetEnv HOME=${dir} PATH=${path}\nPermitUserRC no`,
       ssh_config: `IdentityFile ${dir}/id\nIdentityAgent none\nUserKnownHostsFile ${dir}/known
-        KexAlgorithms curve25519-sha256\n` +
+        KexAlgorithms ecdh-sha2-nistp256\n` +
         // The witness's name is not known.
         [["a", "a"], ["b", "b"], ["192.0.2.9", "w"]].map(([host, name]) =>
           `Host ${host}\nProxyCommand sh ${dir}/enter ${name} /usr/sbin/sshd -ieq -f ${dir}/sshd_config\n`

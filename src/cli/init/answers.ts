@@ -45,7 +45,11 @@ export function mistakesIn(answers: Answers): OfOption[] {
   const { problems } = parseConfig(configurationOf(answers), answers.file);
   // How many nodes there are is for `gapsIn`.
   const errors = problems.filter(({ severity, key }) => severity === "error" && key !== "nodes");
-  return [...new Map(errors.map(({ message, line }) => [message, lines[line - 1]?.[1] ?? ""]))];
+  // No file has these lines yet.
+  const said = (message: string) => message.replace(/ \(line \d+\)/, "");
+  return [
+    ...new Map(errors.map(({ message, line }) => [said(message), lines[line - 1]?.[1] ?? ""])),
+  ];
 }
 
 /** What all answers together lack, or have too much of. */
@@ -121,7 +125,7 @@ function linesOf(answers: Answers): OfOption[] {
       : from("--fence", `fence = { command = ${tomlArray([fence, name])} }`)),
   ]);
   return [
-    ["# The same on every node. After a change: bascule check, then bascule config push."],
+    ["# The same on every node. After a change: bascule check, then bascule config push --copy."],
     ...from("--cluster", "", "[cluster]", `name = ${tomlString(cluster)}`),
     [`key_file = ${tomlString(join(dirname(answers.file), "key"))}`, "--config"],
     ['keepalive = "200ms"'],

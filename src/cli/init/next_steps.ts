@@ -1,5 +1,4 @@
 /** What is left to type after `init`, machine by machine; a shell takes the indented lines as they are. */
-import { dirname } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { statIfThere } from "../new_file.ts";
@@ -37,10 +36,14 @@ function bascule({ file }: Config, ...words: string[]): string {
   return shellLine("bascule", ...words, ...(file === DEFAULT_CONFIG_FILE ? [] : ["-c", file]));
 }
 
-function copySteps({ file, cluster }: Config, others: readonly NodeConfig[]): string[] {
-  return others.map((node) =>
-    shellLine("scp", "-p", file, cluster.keyFile, `[${addressesOf(node)[0]}]:${dirname(file)}/`)
-  );
+function copySteps(config: Config, others: readonly NodeConfig[]): string[] {
+  return [
+    "# Without ssh, bring file and key to the same place on each in another way.",
+    ...others.map((node) =>
+      `ssh-copy-id ${addressesOf(node)[0]}  # unless a key lets you in already`
+    ),
+    bascule(config, "config", "push", "--copy"),
+  ];
 }
 
 function serverSteps(config: Config, node: NodeConfig, here: NodeConfig | undefined): string[] {

@@ -1,0 +1,26 @@
+/** `[paths]` is each node's own: with another one's an agent would not find how it has voted. */
+import { isDeepStrictEqual } from "node:util";
+import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
+import { tomlString } from "../init/answers.ts";
+
+const parse = (text: string) => parseTOML(text, { tomlVersion: "1.1" });
+
+/** The good configuration `next` with the paths of `former`; undefined: that is too broken to tell them. */
+export function withOwnPaths(next: string, former: string): string | undefined {
+  const own = pathsIn(former);
+  if (own === undefined) return undefined;
+  if (isDeepStrictEqual(own, pathsIn(next))) return next;
+  const rest = parse(next).body[0].body.filter(({ key }) => getStaticTOMLValue(key)[0] === "paths")
+    .reduceRight((text, { range: [from, to] }) => text.slice(0, from) + text.slice(to), next);
+  return own.length === 0 ? rest : `${rest.trimEnd()}\n\n[paths]\n${own.join("")}`;
+}
+
+function pathsIn(text: string): string[] | undefined {
+  try {
+    const { paths = {} } = getStaticTOMLValue(parse(text));
+    return Object.entries(paths).filter(([key]) => key === "state" || key === "runtime")
+      .map(([key, path]) => `${key} = ${tomlString(String(path))}\n`);
+  } catch {
+    return /^[^#\n]*\b(state|runtime)\b/m.test(text) ? undefined : [];
+  }
+}

@@ -1,0 +1,169 @@
+/** `bascule config receive`: the other end of a copy, which ssh starts. It is in no help. */
+import { command, constant } from "@optique/core/primitives";
+import { checkKeyFile, parseKeys } from "../../config/key_file.ts";
+import { loadConfig } from "../../config/load.ts";
+import { parseConfig } from "../../config/parse.ts";
+import { formatProblem } from "../../config/problem.ts";
+import { checkTlsFiles } from "../../config/tls_files.ts";
+import type { Config, TlsConfig } from "../../config/types.ts";
+import { hostFindings } from "../check_host.ts";
+import type { Command } from "../command.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { reasonOf, statIfThere } from "../new_file.ts";
+import { printLine } from "../output.ts";
+import { hasOneOf } from "../own_addresses.ts";
+import { lineOf, messagesIn, nextWithin, type Order, type Parcel } from "./orders.ts";
+import { withOwnPaths } from "./own_paths.ts";
+import { lockFolderOf, Replacement } from "./replacement.ts";
+
+/** A sender that is silent for so long has died, in milliseconds; it waits less for the slowest node. */
+const PATIENCE = 300_000;
+
+/** The command `config receive`. */
+export const configReceiveCommand: Command = command("receive", constant({ action: runReceive }), {
+  hidden: true,
+});
+
+/** Exit code 0 says that the files are all new or all as they were; a refusal is a reply. */
+async function runReceive(): Promise<number> {
+  const orders = messagesIn<Order>(Deno.stdin.readable);
+  const receiver = new Receiver();
+  for (const signal of ["SIGHUP", "SIGTERM"] as const) {
+    Deno.addSignalListener(signal, () => {
+      receiver.close();
+      Deno.exit(EXIT.done);
+    });
+  }
+  try {
+    for (let order; (order = await nextWithin(PATIENCE, orders)) !== undefined;) {
+      printLine(lineOf({ lines: await receiver.handle(order) }));
+    }
+  } catch (error) {
+    printLine(lineOf({ refused: error instanceof Error ? error.message : String(error) }));
+  } finally {
+    receiver.close();
+  }
+  return EXIT.done;
+}
+
+class Receiver {
+  readonly #files = new Replacement();
+  #node = "";
+  #config: Config | undefined;
+  #lock: Deno.FsFile | undefined;
+
+  async handle(order: Order): Promise<string[]> {
+    switch (order.type) {
+      case "greet":
+        checkIdentity(order.node, order.addresses);
+        this.#node = order.node;
+        return [];
+      case "stage":
+        return this.#stage(order.parcels, order.hash);
+      case "replace":
+        this.#files.replace();
+        return [];
+      case "keep":
+        this.#files.keep();
+        return [];
+      case "inspect":
+        return await hostFindings(
+          this.#config!,
+          this.#config!.nodes.find(({ name }) => name === this.#node),
+        );
+    }
+  }
+
+  close(): void {
+    this.#files.undo();
+    this.#lock?.close();
+  }
+
+  /** Gives the paths at which this node has something else. */
+  #stage(parcels: readonly Parcel[], hash: string): string[] {
+    const sent = parcels.find(({ kind }) => kind === "configuration")!;
+    this.#files.makeFolder(sent);
+    this.#lock = lockFolderOf(sent.path);
+    const text = textForHere(sent);
+    this.#config = checkedConfig(text, sent.path, hash);
+    const own = { ...sent, base64: new TextEncoder().encode(text).toBase64() };
+    const staged = new Map<string, string>();
+    for (const parcel of parcels) {
+      if (parcel.kind === "key") checkKeys(parcel);
+      const draft = this.#files.stage(parcel === sent ? own : parcel);
+      if (draft !== undefined) staged.set(parcel.path, draft);
+    }
+    for (const { replicas, export: { tcp } } of this.#config.volumes) {
+      if (tcp?.tls && replicas.some(({ node }) => node === this.#node)) checkTls(tcp.tls, staged);
+    }
+    return [...staged.keys()];
+  }
+}
+
+function checkIdentity(node: string, addresses: readonly string[]): void {
+  const short = (name: string) => name.toLowerCase().split(".")[0];
+  if (short(node) === short(Deno.hostname()) || hasOneOf(addresses)) return;
+  throw new CommandError(
+    `ssh leads to ${Deno.hostname()}, which has neither the name nor an address of this node; ` +
+      `correct its links, or give "Host ${node}" a HostName in ~/.ssh/config`,
+  );
+}
+
+function textIn({ base64 }: Parcel): string {
+  return new TextDecoder().decode(Uint8Array.fromBase64(base64));
+}
+
+function textForHere(sent: Parcel): string {
+  if (!statIfThere(sent.path)?.isFile) return textIn(sent);
+  let former: string;
+  try {
+    former = Deno.readTextFileSync(sent.path);
+  } catch (error) {
+    throw new CommandError(`${sent.path}: ${reasonOf(error)}; log in as root, or give --sudo`);
+  }
+  const text = withOwnPaths(textIn(sent), former);
+  if (text !== undefined) return text;
+  throw new CommandError(`${sent.path} is no TOML, so its [paths] cannot be kept; mend it there`);
+}
+
+function checkedConfig(text: string, path: string, hash: string): Config {
+  const { config, problems } = parseConfig(text, path);
+  if (config?.hash !== hash) {
+    const error = problems.find(({ severity }) => severity === "error");
+    const why = error === undefined ? `${path} has another hash there` : formatProblem(path, error);
+    throw new CommandError(`${why}; if bascule is of another version there, upgrade first`);
+  }
+  const { name, keyFile } = loadConfig(path).config?.cluster ?? config.cluster;
+  // With the same key file it is the key that tells a renamed cluster from another one.
+  if (name === config.cluster.name || keyFile === config.cluster.keyFile) return config;
+  throw new CommandError(
+    `${path} is that of cluster ${name}; if the machine has left it, move the file away`,
+  );
+}
+
+/** Agents go from key to key by way of one that both files hold, and refuse another under the same id. */
+function checkKeys(parcel: Parcel): void {
+  const former = checkKeyFile(parcel.path);
+  if (former.state !== "good") return;
+  const { keys } = former.keys;
+  const common = [...parseKeys(textIn(parcel)).keys?.keys ?? []].filter(([id]) => keys.has(id));
+  if (common.length > 0 && common.every(([id, key]) => key.toHex() === keys.get(id)!.toHex())) {
+    return;
+  }
+  throw new CommandError(
+    `${parcel.path} holds other keys, perhaps those of another cluster; change a key with ` +
+      "bascule config key --add, or move that file away if no agent uses it",
+  );
+}
+
+/** The files that come, together with those that stay. */
+function checkTls(tls: TlsConfig, staged: ReadonlyMap<string, string>): void {
+  const drafts = Object.entries(tls).map(([key, path]) => [key, staged.get(path) ?? path]);
+  const error = checkTlsFiles(Object.fromEntries(drafts), new Date()).find(({ severity }) =>
+    severity === "error"
+  );
+  if (error === undefined) return;
+  throw new CommandError(
+    [...staged].reduce((text, [path, draft]) => text.split(draft).join(path), error.text),
+  );
+}

@@ -1,0 +1,86 @@
+/** A node at the other end of ssh, for as long as a copy takes. */
+import type { NodeConfig } from "../../config/types.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { addressesOf } from "../own_addresses.ts";
+import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../ssh.ts";
+import { lineOf, messagesIn, nextWithin, type Order, type Reply } from "./orders.ts";
+
+/** For a reply, and for the end of ssh, in milliseconds. */
+const PATIENCE = { reply: 60_000, end: 15_000 };
+const NO_SUCH_COMMAND = 127;
+
+/** ssh itself has failed. */
+class Unreached extends CommandError {}
+
+/** Its errors are {@link CommandError}s that do not name it. */
+export class RemoteNode {
+  readonly #child: Deno.ChildProcess;
+  readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #replies: AsyncGenerator<Reply, undefined>;
+  readonly #said: Promise<string>;
+
+  private constructor(readonly name: string, host: string, options: SshOptions) {
+    this.#child = startOn(host, ["bascule", "config", "receive"], options);
+    this.#orders = this.#child.stdin.getWriter();
+    this.#replies = messagesIn<Reply>(this.#child.stdout);
+    this.#said = new Response(this.#child.stderr).text();
+  }
+
+  /** Logs in by the node's name, else by its addresses, one after the other. */
+  static async reach(node: NodeConfig, options: SshOptions): Promise<RemoteNode> {
+    const addresses = addressesOf(node);
+    const reasons: string[] = [];
+    for (const host of [node.name, ...addresses]) {
+      const remote = new RemoteNode(node.name, host, options);
+      try {
+        await remote.ask({ type: "greet", node: node.name, addresses });
+        return remote;
+      } catch (error) {
+        await remote.close();
+        if (!(error instanceof Unreached)) throw error;
+        reasons.push(`\n  ${host}: ${error.message}`);
+      }
+    }
+    throw new CommandError(
+      `ssh does not get in; give it a key with ssh-copy-id ${
+        addresses[0] ?? node.name
+      }, or, if the ` +
+        `node is down, say --without ${node.name}${reasons.join("")}`,
+    );
+  }
+
+  /** Has an order carried out, and gives what the node tells of it. */
+  async ask(order: Order): Promise<readonly string[]> {
+    // A write that fails or hangs shows as a reply that does not come.
+    this.#orders.write(new TextEncoder().encode(`${lineOf(order)}\n`)).catch(() => {});
+    const reply = await nextWithin(PATIENCE.reply, this.#replies);
+    if (reply === undefined) throw await this.#whySilent();
+    if ("refused" in reply) throw new CommandError(reply.refused);
+    return reply.lines;
+  }
+
+  /** Hangs up, at which the node takes back what it was not told to keep. False: it is not known to have. */
+  async close(): Promise<boolean> {
+    this.#orders.close().catch(() => {});
+    const timer = setTimeout(() => this.#child.kill("SIGKILL"), PATIENCE.end);
+    const { success } = await this.#child.status;
+    clearTimeout(timer);
+    return success;
+  }
+
+  async #whySilent(): Promise<CommandError> {
+    await this.close();
+    const { code, signal } = await this.#child.status;
+    if (signal !== null || code === EXIT.done) {
+      return new CommandError("it does not answer; see whether its disk hangs, and try again");
+    }
+    if (code === NO_SUCH_COMMAND) return new CommandError("ssh finds no bascule there; install it");
+    if (code === EXIT.usage) {
+      return new CommandError(
+        "its bascule is too old to receive files; upgrade it, or copy them with scp -p",
+      );
+    }
+    const why = lastWords(await this.#said);
+    return code === SSH_FAILED ? new Unreached(why) : new CommandError(why);
+  }
+}

@@ -1,0 +1,136 @@
+import assert from "node:assert/strict";
+import { namedFiles } from "../../src/cli/copy/named_files.ts";
+import { withOwnPaths } from "../../src/cli/copy/own_paths.ts";
+import { lockFolderOf } from "../../src/cli/copy/replacement.ts";
+import { shellLine } from "../../src/cli/shell_line.ts";
+import { serveApi } from "../../src/status/api.ts";
+import { Journal } from "../../src/status/journal.ts";
+import { configOf } from "../config/sample.ts";
+import { DOCUMENT, RUNNING } from "../status/fixtures.ts";
+import { type Machines, withMachines } from "./machines.ts";
+
+const textFor = (home: string) => `
+cluster = { name = "web", key_file = "${home}/etc/key", keepalive = "1s", deadtime = "5s", quorum = "majority" }
+[nodes]
+a.links = ["udp://192.0.2.1:6940"]
+b.links = ["udp://192.0.2.2:6940"]
+w = { witness = true, links = ["udp://192.0.2.9:6940"] }
+[volumes.data]
+size = "1GiB"
+device = "/dev/nbd0"
+export = { address = "tcp://0.0.0.0:10809", allow = ["192.0.2.0/24"], tls = { psk = "${home}/etc/psk" } }
+replicas.a = { disk = "/disk", address = "192.0.2.1:6941" }
+replicas.b = { disk = "/disk", address = "192.0.2.2:6941" }
+[groups.web]
+prefer = ["a", "b"]
+resources = ["volume:data", "mount:/srv",
+  { kind = "command", name = "one", start = ["/srv/start"], stop = ["/bin/rm", "${home}/pid"] },
+  { kind = "process", name = "two", command = ["/bin/sh", "bin/serve"], directory = "${home}" }]
+`;
+
+/** Gives `a` its files. The function copies them, and gives exit code and all that is said. */
+async function sender(machines: Machines) {
+  await machines.sh(
+    `cd a; mkdir etc bin; echo ${shellLine(textFor(machines.home))} >etc/bascule.toml
+    echo one >bin/serve; chown nobody bin/serve; chmod 750 bin/serve
+    umask 077; echo 1 ${"ab".repeat(32)} >etc/key; echo client:${"cd".repeat(32)} >etc/psk`,
+  );
+  return async (...more: string[]) =>
+    (await machines.bascule("a", "config", "push", "--copy", machines.ssh, ...more)).join();
+}
+
+const ALL_FILES = "(find b w; find b w -type f -exec md5sum {} +) | sort";
+
+Deno.test("programs of the system, files on a volume and mere arguments are not copied", () => {
+  const named = namedFiles({ ...configOf(textFor("/h")), file: "/h/file" });
+  assert.deepEqual(named.map(({ path, nodes }) => `${path} ${nodes}`), [
+    "/h/bin/serve a,b",
+    "/h/etc/psk a,b",
+    "/h/etc/key a,b,w",
+    "/h/file a,b,w",
+  ]);
+});
+
+// Breaks when a node would look for its votes in another node's directory.
+Deno.test("a node keeps its paths, however they are written", () => {
+  const text = textFor("/h");
+  const forms = [
+    text,
+    `paths.state = "/a"${text}`,
+    `paths = { runtime = "/b" }${text}`,
+    `${text}[paths]\nstate = '/c"'`,
+  ];
+  for (const next of forms) {
+    for (const former of forms) {
+      assert.deepEqual(configOf(withOwnPaths(next, former)!), configOf(former));
+    }
+  }
+  assert.equal(withOwnPaths(text, "[broken"), text);
+  assert.equal(withOwnPaths(text, '[paths\nstate = "/a"'), undefined);
+});
+
+withMachines("each node gets what it needs, and keeps what it had", async (machines) => {
+  const copy = await sender(machines);
+  assert.match(await copy("--dry-run"), /^0,b: would get .*serve/);
+  assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
+  assert.match(await copy(), /^0,b: got .*\nw: got .*\nno agent runs here/);
+  assert.equal(
+    await machines.sh("diff -r a b; stat -c '%a %U' b/bin/serve w/etc/key; ls -A w/*"),
+    "750 nobody\n600 root\nbascule.toml\nkey\n",
+  );
+  await machines.sh(`echo two >a/bin/serve; mv b/bin/serve b/real; ln -s ../real b/bin/serve
+    sed -i s/client/other/ b/etc/psk; printf '\n[paths]\nstate = "/own"\n' >>w/etc/bascule.toml`);
+  assert.match(await copy(`--except=${machines.home}/etc/psk`), /^0,b: got .*serve\n/);
+  assert.equal(
+    await machines.sh("cat b/real b/.real.bascule-old; grep -c /own w/etc/*.toml"),
+    "two\none\n1\n",
+  );
+});
+
+withMachines("one node that cannot take the files keeps them from all", async (machines) => {
+  const copy = await sender(machines);
+  const fails = async (script: string, expected: RegExp) => {
+    const before = await machines.sh(`${script}; ${ALL_FILES}`);
+    assert.match(await copy(), expected);
+    assert.equal(await machines.sh(ALL_FILES), before);
+  };
+  await fails(
+    "echo exit 1 >b.boot; echo 'hostname x; ip address flush lo' >w.boot",
+    /^1,,b: ssh does not get in.*--without b.*\nw: ssh leads to x/s,
+  );
+  await fails("rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key", /^1,,w: .*holds other keys/);
+  const lock = lockFolderOf(`${machines.dir}/w/etc/bascule.toml`);
+  await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is under way/)
+    .finally(() => lock.close());
+  // The witness loses the sender when the other has been told to replace.
+  await machines.sh(
+    `mv w/etc/psk a/etc; rm -r w/etc; cp -a a/etc b; echo '# new' >>a/etc/bascule.toml
+    mkdir cut; printf '#!/bin/sh\nsed -u 2q | %s "$@"' "$(readlink bin/bascule)" >cut/bascule; chmod +x cut/*`,
+  );
+  await fails(
+    "echo mount --bind cut bin >w.boot",
+    /^1,,w: .*\nevery node has its former files again\n/,
+  );
+});
+
+withMachines("the copy is pushed; what could not be is not copied", async (machines) => {
+  const copy = await sender(machines);
+  const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
+  const refused = ["cluster.deadtime"];
+  const api = serveApi(machines.dir, {
+    status: () => DOCUMENT,
+    config: () => ({ ...RUNNING, file: configOf(textFor(machines.home)).hash, refused }),
+    command: () => machines.sh("diff -r a b").then(() => null),
+    journal,
+  });
+  try {
+    const agent = `--runtime-dir=${machines.dir}`;
+    assert.match(await copy(agent), /^1,.*nothing is copied/s);
+    assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
+    refused.pop();
+    assert.match(await copy(agent, "--without=w"), /^0,.*w: left out.*is in force/s);
+  } finally {
+    await api.close();
+    await journal.close();
+  }
+});
