@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
-import { nextSteps } from "../../src/cli/init/next_steps.ts";
 import { shellLine } from "../../src/cli/shell_line.ts";
 import { configOf } from "../config/sample.ts";
 import { sh } from "../shell.ts";
@@ -63,10 +62,6 @@ Deno.test("what was typed stays text, in the file and in a shell", async () => {
   assert.equal(await sh("/", shellLine("printf", "%s|", odd, "", "~", "\n")), `${odd}||~|\n|`);
 });
 
-Deno.test("no step formats a disk that nobody has looked at", () => {
-  assert.match(nextSteps(configWith({}), undefined).find((line) => line.includes("mkfs"))!, /^ *#/);
-});
-
 withMachines(
   "the steps that init prints work, and a second init loses nothing",
   async (machines) => {
@@ -77,17 +72,18 @@ withMachines(
     const [code, out, err] = await init();
     assert.equal(code, 0, err);
     assert.match(err, /warning: groups.main: mount:/);
-    const steps = out.match(/^ {2}(mkdir|mkfs|.*--keep-data).*/gm)!.join("\n");
+    assert.match(out, /volume format data --type ext4/);
+    const files = await machines.sh("cat a/etc/*");
+    assert.match((await init()).join(), /^1,.*exists already/);
+    await machines.sh("rm a/etc/bascule.toml; /sbin/mkfs.ext4 -q a/disk 8M");
+    const [, again] = await init();
+    assert.match(again, /The disk holds .*ext/);
+    assert.doesNotMatch(again, /volume format/);
+    const steps = again.match(/^ {2}(mkdir|#|.*--keep-data).*/gm)!.join("\n");
     assert.match(
       (await machines.on("a", "sh", "-ec", steps)).join(),
       /^0,.*kept: the volume begins/s,
     );
-    const files = await machines.sh("cat a/etc/*");
-    assert.match((await init()).join(), /^1,.*exists already/);
-    await machines.sh("rm a/etc/bascule.toml");
-    const [, again] = await init();
-    assert.match(again, /The disk holds .*ext/);
-    assert.doesNotMatch(again, /mkfs/);
     assert.equal(await machines.sh("cat a/etc/*"), files);
   },
 );

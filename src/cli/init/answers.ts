@@ -141,7 +141,7 @@ function linesOf(answers: Answers): OfOption[] {
 
 /** The disk is asked for before the size, and has to be judged with some. */
 function volumeLines(
-  { servers, disks, size = "1GiB", mount, port = DEFAULT_PORT }: Answers,
+  { servers, disks, size = "1GiB", port = DEFAULT_PORT }: Answers,
 ): OfOption[] {
   if (disks.length === 0) return [];
   const pair = servers.slice(0, 2).map(machineOf);
@@ -153,7 +153,6 @@ function volumeLines(
   );
   return [
     ...from("--size", "", "[volumes.data]", `size = ${tomlString(size)}`),
-    ...(mount === undefined ? [] : from("--mount", 'device = "/dev/nbd0"')),
     ...from("--disk", "", "[volumes.data.replicas]", ...replicas),
   ];
 }

@@ -1,6 +1,6 @@
 /** What is left to type after `init`, machine by machine; a shell takes the indented lines as they are. */
 import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
+import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
 import { statIfThere } from "../new_file.ts";
 import { nodeOfHost } from "../options.ts";
 import { addressesOf } from "../own_addresses.ts";
@@ -19,7 +19,10 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
     ...config.nodes.flatMap((node) =>
       section(`On ${node.name}${node === here ? ", this machine" : ""}`, steps(node))
     ),
-    ...section("Groups start when each node has been heard once", [bascule(config, "status")]),
+    ...section("On one server, when all agents run", [
+      ...formatSteps(config, here),
+      bascule(config, "status"),
+    ]),
   ];
 }
 
@@ -61,27 +64,28 @@ function serverSteps(config: Config, node: NodeConfig, here: NodeConfig | undefi
   ];
 }
 
-/** The volume begins on the disk that was looked at, and no step formats one that was not. */
+/** Data on the disk of this machine are kept; on another one `volume create` stops at them. */
 function volumeSteps(config: Config, node: NodeConfig, here: NodeConfig | undefined): string[] {
-  return config.volumes.flatMap(({ name, size, device, replicas }) => {
-    const own = replicas.find((replica) => replica.node === node.name);
-    if (own === undefined) return [];
-    const create = (...more: string[]) => bascule(config, "volume", "create", ...more, name);
-    const first = replicas.find((replica) => replica.node === here?.name) ?? replicas[0];
-    if (own !== first) return [create()];
-    const content = node === here ? lookAtDisk(own.disk)?.content : undefined;
-    if (content) {
-      return [`# The disk holds ${content}: the volume begins with that.`, create("--keep-data")];
-    }
-    if (device === undefined) return [create()];
-    const isNewFile = node === here && !own.disk.startsWith("/dev/") && !statIfThere(own.disk);
-    const format = shellLine("mkfs.ext4", own.disk, `${size / 1024}k`);
-    const isEmpty = content === null || isNewFile;
-    return [
-      isEmpty ? format : `# Only if the disk holds nothing: ${format.replaceAll("\n", "\n  # ")}`,
-      create("--keep-data"),
-    ];
+  return config.volumes.flatMap((volume) => {
+    if (!volume.replicas.some((replica) => replica.node === node.name)) return [];
+    const create = (...more: string[]) => bascule(config, "volume", "create", ...more, volume.name);
+    const content = node === here && contentHere(volume, here);
+    if (!content) return [create()];
+    return [`# The disk holds ${content}: the volume begins with that.`, create("--keep-data")];
   });
+}
+
+function formatSteps(config: Config, here: NodeConfig | undefined): string[] {
+  const isMounted = config.groups.some(({ resources }) =>
+    resources.some(({ kind }) => kind === "mount")
+  );
+  return config.volumes.filter((volume) => isMounted && !contentHere(volume, here))
+    .map(({ name }) => bascule(config, "volume", "format", name, "--type", "ext4"));
+}
+
+function contentHere({ replicas }: VolumeConfig, here: NodeConfig | undefined) {
+  const own = replicas.find(({ node }) => node === here?.name);
+  return own && lookAtDisk(own.disk)?.content;
 }
 
 function naming({ nodes }: Config, here: NodeConfig): string[] {
