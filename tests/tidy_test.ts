@@ -11,7 +11,8 @@ const IMPORTS = SOURCES.flatMap(importsOf);
 
 const PURE = ["journal", "cluster", "volume", "nbd", "wire"];
 const isPure = (path: string) =>
-  PURE.some((folder) => path.startsWith(`src/${folder}/`)) || path === "src/config/types.ts";
+  PURE.some((folder) => path.startsWith(`src/${folder}/`)) ||
+  /^src\/config\/(resource_)?types\.ts$/.test(path);
 
 /**
  * Which folders of src a folder may import from, beside itself. Arrows run one way: the command line

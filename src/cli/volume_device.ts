@@ -4,9 +4,9 @@
  *
  * @module
  */
+import { whenUnused } from "../agent/disk/device_users.ts";
 import { mountOf } from "../config/mounts.ts";
 import type { Config } from "../config/types.ts";
-import { isClaimed } from "../os/claimed.ts";
 import { holdMount, type MountHold } from "../resource/mount_hold.ts";
 import { pause } from "../resource/process_group.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
@@ -66,9 +66,9 @@ export async function withUnmountedDevice(
   using hold = holdMount(config.paths.runtime, name);
   if (hold === null) throw new CommandError(`another command works on volume ${name}; wait for it`);
   const { device, group } = await awaitDevice(config, name, hold);
-  if (await isClaimed(device)) {
-    throw new CommandError(`volume ${name} is in use; lsblk ${device} shows by what`);
-  }
+  await whenUnused(device, printError).catch((error) => {
+    throw new CommandError(`nothing was done to volume ${name}: ${error.message}`);
+  });
   await work(device, async () => {
     const now = await placeOf(config, name);
     if (now.device === device && now.group.epoch === group.epoch) return;

@@ -6,6 +6,8 @@ import { question } from "./question.ts";
 
 /** How the kernel marks a file system on which it gave up. */
 const BROKEN: readonly string[] = ["emergency_ro", "shutdown"];
+/** Needs the journal. A sync does not: Linux 6.1 reports success for one on an aborted journal. */
+const WRITE = 'made=$(mktemp -d "$1/.bascule-XXXXXX") && rmdir "$made"';
 
 /** Watches one mount, without I/O for as long as nothing is amiss. */
 export class MountHealth {
@@ -20,14 +22,14 @@ export class MountHealth {
     false,
   );
   /** In a child: a thread of the agent that waits for the agent's own device would keep it from ever dying. */
-  readonly #trySync = question(async () => {
+  readonly #tryWrite = question(async () => {
     const counted = this.#counted;
-    const command = ["sync", this.#config.path];
-    const child = await Child.spawn({ command, environment: {}, onLine: () => {} });
-    const { code } = await child.exited;
+    const command = ["sh", "-c", WRITE, "sh", this.#config.path];
+    const child = await Child.spawn({ command, environment: { LC_ALL: "C" }, onLine: () => {} });
+    await child.exited;
     await child.outputEnded();
-    if (code === 0) this.#sound = counted;
-    this.#aborted = code === 1;
+    this.#aborted = /Read-only file system|Input\/output error/.test(child.lastLine);
+    if (!this.#aborted) this.#sound = counted;
   }, undefined);
 
   constructor(config: MountResource) {
@@ -46,8 +48,8 @@ export class MountHealth {
     }
     // With errors=continue ext4 works on after most errors: only a write tells.
     this.#counted = await ext4Errors(mount);
-    if (this.#counted === this.#sound) return null;
-    await this.#trySync();
+    if (this.#counted === this.#sound || mount.options.includes("ro")) return null;
+    await this.#tryWrite();
     if (!this.#aborted) return null;
     return `${path} takes no writes any more, its journal was aborted; dmesg says why`;
   }

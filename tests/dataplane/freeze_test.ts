@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { bytes } from "../nbd/fixtures.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
-import { NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
+import { HeaderStyle, NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
+import { libc } from "../../src/os/libc.ts";
+import { socketPair } from "../../src/os/sockets.ts";
 import { ENGINES, MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 import { RawClient, request } from "./raw_client.ts";
@@ -214,5 +216,38 @@ Deno.test("a client that took leave in a freeze gets its answers, and the end of
       await client.ended();
     } finally {
       client.close();
+    }
+  }));
+
+Deno.test("the node's own device waits beyond freeze_limit, and is served at the thaw", () =>
+  withRig(async (rig) => {
+    // Breaks when a long freeze aborts the journal of the mounted file system.
+    const pair = await Pair.start(rig, { freezeLimit: 300 });
+    await pair.promote(pair.a);
+    await pair.connected();
+    const [kernel, fd] = socketPair();
+    const handshake = { style: HeaderStyle.Simple, contexts: [], reply: "", rest: "" };
+    pair.a.worker.adopt({ volume: "data", fd, ...handshake, patient: true });
+    const other = await NbdConnection.open(pair.a.socket, "data");
+    try {
+      pair.a.worker.lease(pair.epoch, 0);
+      await pair.a.until("frozen", () => pair.a.report.frozen);
+      // One write from before the limit, one from after it.
+      for (const offset of [0, 4096]) {
+        const write = new Uint8Array([...request(NBD_CMD.WRITE, offset, 512), ...randomBytes(512)]);
+        assert.equal(libc.write(kernel, write, write.length), write.length);
+        await assert.rejects(other.read(0, 512), { error: NBD_ERROR.EIO });
+      }
+      pair.a.worker.lease(pair.epoch, Infinity);
+      for (const _ of [1, 2]) {
+        const reply = new DataView(new ArrayBuffer(16));
+        for (let tries = 0; libc.read(kernel, reply, 16) < 16; await pause(20)) {
+          assert.ok(++tries < 1500, "no answer");
+        }
+        assert.equal(reply.getUint32(4), NBD_ERROR.OK);
+      }
+    } finally {
+      libc.close(kernel);
+      await other.close();
     }
   }));

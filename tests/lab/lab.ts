@@ -233,7 +233,10 @@ export class Lab {
   /** The end of the log of every agent that can still be asked. */
   async lastWords(): Promise<string> {
     const words = await Promise.all(this.#guests.map(async (guest) => {
-      const log = guest.run("journalctl --no-pager -o short-monotonic --no-hostname -n 60 -t bascule -t kernel", 20_000);
+      const log = guest.run(
+        "dmesg | tail -n 8; journalctl --no-pager -o cat -n 50 -t bascule",
+        20_000,
+      );
       const text = await log.then(({ stdout }) => stdout, (error) => String(error));
       return `--- log of ${guest.name}\n${text}`;
     }));
