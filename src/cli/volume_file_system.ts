@@ -4,13 +4,14 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { optional } from "@optique/core/modifiers";
+import { multiple, optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import { choice } from "@optique/core/valueparser";
+import { choice, string } from "@optique/core/valueparser";
 import { readAttribute } from "../agent/disk/block_device.ts";
-import { signaturesOf } from "../agent/disk/disk_content.ts";
+import { readAt, signaturesOf } from "../agent/disk/disk_content.ts";
 import { mountOf } from "../config/mounts.ts";
 import type { Config } from "../config/types.ts";
 import { formatSize } from "../config/units.ts";
@@ -28,6 +29,8 @@ import { placeOf, withUnmountedDevice } from "./volume_device.ts";
 
 /** How long the kernel may take to learn a volume's new size, milliseconds. */
 const GROWTH_PATIENCE = 60_000;
+/** Every file system has more than its superblock within so many bytes. */
+const BEGINNING = 32 << 20;
 
 const volumeArgument = argument(volumeName, {
   description: message`A volume of the configuration.`,
@@ -57,6 +60,10 @@ export const volumeFsckCommand = defineCommand(
   object({
     volume: volumeArgument,
     yes: optional(option("--yes", { description: message`Answer yes to all that e2fsck asks.` })),
+    program: multiple(argument(string({ metavar: "PROGRAM" }), {
+      description:
+        message`After --: what to run in place of the usual; the device is its last word.`,
+    })),
   }),
   runVolumeFsck,
 );
@@ -77,12 +84,7 @@ async function runVolumeFormat(
     throw new CommandError(text, EXIT.usage);
   }
   await withUnmountedDevice(config, name, async (device, stillOurs) => {
-    const content = signaturesOf(device, sizeOf(device)).join(" and ") || await typeOn(device);
-    if (content !== "" && options.force !== true) {
-      throw new CommandError(
-        `volume ${name} holds ${content}: leave it as it is, or say --force to lose it`,
-      );
-    }
+    if (options.force !== true) await refuseContent(name, device);
     const question = `Make ${type} on volume ${name}, ${formatSize(size)}? ` +
       "What it holds is lost on all its replicas.";
     confirm(question, options.yes === true);
@@ -93,18 +95,38 @@ async function runVolumeFormat(
   return EXIT.done;
 }
 
-async function runVolumeFsck(options: Options): Promise<number> {
+async function refuseContent(name: string, device: string): Promise<void> {
+  const content = signaturesOf(device, sizeOf(device)).join(" and ") || await typeOn(device);
+  if (content !== "") {
+    throw new CommandError(
+      `volume ${name} holds ${content}: leave it as it is, or say --force to lose it`,
+    );
+  }
+  const beginning = readAt(device, 0, BEGINNING);
+  if (Buffer.alloc(beginning.length).equals(beginning)) return;
+  throw new CommandError(
+    `volume ${name} holds data of no known kind: if it had a file system, say bascule volume ` +
+      `fsck ${name}; if it is new, on a used or encrypted disk, say --force`,
+  );
+}
+
+async function runVolumeFsck(
+  options: Options & { readonly program: readonly string[] },
+): Promise<number> {
   const config = openConfig(options);
   const { name } = findVolume(config, options.volume);
   await withUnmountedDevice(config, name, async (device) => {
+    if (options.program.length > 0) return await runTool([...options.program, device], "it");
     // Its first superblock may be what is damaged.
     const type = await typeOn(device) || mountOf(config.groups, name)?.type;
     const tools = toolsOf(type);
     if (tools === undefined) {
-      const why = type
-        ? `holds ${type}; only ${FILE_SYSTEMS.join(", ")} are known here`
-        : "shows no file system; if it had one, write its type at the mount";
-      throw new CommandError(`volume ${name} ${why}`);
+      throw new CommandError(
+        `volume ${name} shows ${
+          type || "no file system"
+        }; name the program that repairs it, as in ` +
+          `bascule volume fsck ${name} -- e2fsck -f`,
+      );
     }
     const answers = options.yes === true && tools.preen !== undefined ? ["-y"] : [];
     await runTool([...tools.repair, ...answers, device], tools.package, tools.sound);

@@ -60,7 +60,9 @@ export async function runVolumeResize(
     const found = volumes.find((volume) => volume.name === name);
     if (found?.size === size) {
       printLine(
-        `volume ${name}: ${formatSize(size)}; clients see it when they connect anew, and what is ` +
+        `volume ${name}: ${
+          formatSize(size)
+        }; clients of its export see it when they connect anew, and what is ` +
           "new reads as zeroes",
       );
       await growFileSystem?.();

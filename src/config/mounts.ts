@@ -18,7 +18,13 @@ import {
   whyNotAbsolute,
 } from "./schema.ts";
 import { didYouMean } from "./suggest.ts";
-import type { GroupConfig, MountResource, ResourceBase, VolumeConfig } from "./types.ts";
+import type {
+  GroupConfig,
+  MountResource,
+  PathsConfig,
+  ResourceBase,
+  VolumeConfig,
+} from "./types.ts";
 import type { VolumeDeclaration } from "./volumes.ts";
 
 type Times = Omit<ResourceBase, "id">;
@@ -127,10 +133,27 @@ export function withDevices(
   );
 }
 
+/** A warning for each file of the agent that it could not find again under a mount. */
+export function hiddenFiles(
+  groups: readonly GroupConfig[],
+  volumes: readonly VolumeConfig[],
+  { state, runtime }: PathsConfig,
+): string[] {
+  const replicas = volumes.flatMap((volume) => volume.replicas);
+  const files = new Set([state, runtime, ...replicas.flatMap((it) => [it.disk, it.metaDisk])]);
+  return mountsOf(groups).flatMap(({ id, path }) =>
+    [...files].filter((file) => `${file}/`.startsWith(`${path}/`))
+      .map((file) => `${id} hides ${file}, which the agent needs; put that elsewhere`)
+  );
+}
+
+function mountsOf(groups: readonly GroupConfig[]): MountResource[] {
+  return groups.flatMap(({ resources }) => resources.filter((each) => each.kind === "mount"));
+}
+
 /** The mount of the file system on a volume. */
 export function mountOf(groups: readonly GroupConfig[], volume: string): MountResource | undefined {
-  return groups.flatMap(({ resources }) => resources.filter((each) => each.kind === "mount"))
-    .find((mount) => mount.volume === volume);
+  return mountsOf(groups).find((mount) => mount.volume === volume);
 }
 
 function sourceOf(

@@ -16,7 +16,7 @@ import { Claims } from "./claims.ts";
 import { readCluster, readPaths } from "./cluster.ts";
 import { readGroups } from "./groups.ts";
 import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./heartbeat_room.ts";
-import { withDevices } from "./mounts.ts";
+import { hiddenFiles, withDevices } from "./mounts.ts";
 import { type NodeSet, readNodes } from "./nodes.ts";
 import { type Problem, Problems } from "./problem.ts";
 import { readTable, table } from "./schema.ts";
@@ -73,6 +73,9 @@ export function parseConfig(
       ping: written?.ping ?? [],
       hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
     });
+    for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
+      problems.warning(groupsTable!.at, hidden);
+    }
     const room = heartbeatBytes({ nodes: nodes.nodes, volumes: volumes.volumes, groups });
     if (groupsTable !== undefined && room > HEARTBEAT_ROOM) {
       problems.error(

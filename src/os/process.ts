@@ -54,6 +54,11 @@ export function endAsAnyOther(pid: number): void {
   }
 }
 
+/** The parent of a process; 0: it has none, or has ended. */
+export function parentOf(pid: number): number {
+  return statOf(pid)?.parent ?? 0;
+}
+
 interface ProcessStat {
   readonly state: string;
   readonly parent: number;

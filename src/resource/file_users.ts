@@ -3,9 +3,10 @@
  * holds up whoever asks for its memory mappings.
  */
 
-import { identityOf, type ProcessIdentity } from "../os/process.ts";
+import { identityOf, parentOf, type ProcessIdentity } from "../os/process.ts";
 import { runCommand } from "./child.ts";
 import { isWithin } from "./mount_table.ts";
+import { within } from "./process_group.ts";
 
 /** A process, and the name of its program. */
 export interface FileUser extends ProcessIdentity {
@@ -17,6 +18,8 @@ const NAMED = 5;
 /** What of /proc has no links to files that processes use. */
 const OTHERS = ["[!0-9]*", "*/task", "*/net", "*/attr", "*/ns", "*/fdinfo"]
   .flatMap((path) => ["-o", "-path", `/proc/${path}`]).slice(1);
+/** Has find(1) print the device of the file that a link leads to, and the link. */
+const PRINT_DEVICE = ["-exec", "stat", "-L", "-c", "%d %n", "{}", "+"];
 /** How long the search may take, in milliseconds. */
 const PATIENCE = 5_000;
 
@@ -46,36 +49,60 @@ export async function usersOf(
   const paths = [...new Set(places.map(({ path }) => path))];
   const sockets = await socketsIn(places);
   const tests = [...paths.flatMap(linksTo), ...[...sockets.keys()].flatMap(linkNamed)];
-  const patience = new AbortController();
-  const timer = setTimeout(() => patience.abort("it takes too long"), PATIENCE);
+  const what = [
+    ...["(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
+    ...(covered === undefined ? [] : PRINT_DEVICE),
+  ];
+  await search(paths.join(", "), what, complain, (line) => {
+    if (line.startsWith(`${covered} `)) return void links.delete(line.replace(/^\d+ /, ""));
+    const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
+    if (link === undefined) return;
+    const file = target.replace(/ \(deleted\)$/, "");
+    const found = sockets.get(target) ?? places.filter(({ path }) => isWithin(file, path));
+    // Elsewhere other files have the same names: in a container, "/" is no more than its root.
+    const isMeant = ({ namespace }: Place) =>
+      namespace === undefined || namespace === namespaceOf(pid);
+    if (found.some(isMeant)) links.set(link, Number(pid));
+  });
+  return othersAmong(links.values());
+}
+
+/**
+ * Processes with files on a block device, whatever their paths: those of a detached file system say nothing. Asks
+ * every file system that anybody uses, so it is for when {@linkcode usersOf} has found nobody.
+ */
+export async function holdersOf(
+  device: string,
+  complain: (text: string) => void,
+): Promise<FileUser[]> {
+  const { rdev } = await Deno.stat(device).catch(() => ({ rdev: null }));
+  const pids: number[] = [];
+  await search(device, ["-lname", "/*", ...PRINT_DEVICE], complain, (line) => {
+    const [, on, pid] = /^(\d+) \/proc\/(\d+)\//.exec(line) ?? [];
+    if (Number(on) === rdev) pids.push(Number(pid));
+  });
+  return othersAmong(pids);
+}
+
+/** Lets find(1) do `what` with the links of all processes. */
+async function search(
+  where: string,
+  what: readonly string[],
+  complain: (text: string) => void,
+  onLine: (line: string) => void,
+): Promise<void> {
+  const command = ["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o", ...what];
   try {
-    await runCommand({
-      command: [
-        ...["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune"],
-        ...["-o", "(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
-        ...(covered === undefined ? [] : ["-exec", "stat", "-L", "-c", "%d %n", "{}", "+"]),
-      ],
-      environment: {},
-      onLine: (line) => {
-        if (line.startsWith(`${covered} `)) return void links.delete(line.replace(/^\d+ /, ""));
-        const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
-        if (link === undefined) return;
-        const file = target.replace(/ \(deleted\)$/, "");
-        const found = sockets.get(target) ?? places.filter(({ path }) => isWithin(file, path));
-        // Elsewhere other files have the same names: in a container, "/" is no more than its root.
-        const isMeant = ({ namespace }: Place) =>
-          namespace === undefined || namespace === namespaceOf(pid);
-        if (found.some(isMeant)) links.set(link, Number(pid));
-      },
-    }, patience.signal);
+    await within(PATIENCE, (signal) => runCommand({ command, environment: {}, onLine }, signal));
   } catch (error) {
-    const where = paths.join(", ");
     complain(`who uses ${where} is not known: ${error instanceof Error ? error.message : error}`);
-  } finally {
-    clearTimeout(timer);
   }
-  const pids = new Set(links.values());
-  pids.delete(Deno.pid);
+}
+
+/** Without this process, and those that it was started by: their end may be its own. */
+function othersAmong(found: Iterable<number>): FileUser[] {
+  const pids = new Set(found);
+  for (let pid = Deno.pid; pid > 1; pid = parentOf(pid)) pids.delete(pid);
   return [...pids].flatMap((pid) => {
     const identity = identityOf(pid);
     return identity === undefined ? [] : [{ ...identity, program: programOf(pid) }];

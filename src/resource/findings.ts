@@ -12,7 +12,7 @@ import { listAddresses } from "../os/netlink.ts";
 import { findAccount } from "./account.ts";
 import { findHeartbeatScript } from "./heartbeat.ts";
 import { interfaceOf } from "./ip.ts";
-import { checkMountPoint } from "./mount.ts";
+import { checkMountPoint } from "./mount_needs.ts";
 import { isWithin } from "./mount_table.ts";
 import { agentPath } from "./ocf.ts";
 import { readMetadata } from "./ocf_metadata.ts";

@@ -24,6 +24,8 @@ export interface VolumeControl {
 export interface VolumeDevice {
   /** `/dev/nbdN` while it is this volume's; else null. */
   readonly path: string | null;
+  /** Connects it again, after it was failed or somebody has disconnected it. */
+  attach(): Promise<void>;
   /** Whoever uses it, or waits for it, gets errors from now on. Never rejects. */
   fail(): Promise<void>;
 }

@@ -4,12 +4,13 @@ import { dirname } from "node:path";
 import type { MountResource } from "../config/types.ts";
 import { isClaimed } from "../os/claimed.ts";
 import { killProcess, type SIGNAL } from "../os/process.ts";
-import { Child } from "./child.ts";
-import { type FileUser, nameUsers, usersOf } from "./file_users.ts";
+import { Child, runCommand } from "./child.ts";
+import { type FileUser, holdersOf, nameUsers, usersOf } from "./file_users.ts";
 import { childEnvironment } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "./kind.ts";
 import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
+import { checkDevice, checkMountPoint } from "./mount_needs.ts";
 import {
   deviceNumber,
   deviceOf,
@@ -22,7 +23,6 @@ import {
   withBelow,
 } from "./mount_table.ts";
 import { Mounting } from "./mounting.ts";
-import { Lacking } from "./lacking.ts";
 import { pause } from "./process_group.ts";
 import { question } from "./question.ts";
 import { whileWorking } from "./while_working.ts";
@@ -70,6 +70,8 @@ export class MountKind implements ResourceKind {
       const tell = () => log("info", `${id}: waits for bascule volume format or fsck`);
       await whenNotHeld(runtimeDir, volume, signal, tell);
     }
+    // A restart in place leaves the volume as it is, whatever has become of its device.
+    await this.#volumeDevice?.attach();
     const isOurs = await this.#device();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
@@ -86,10 +88,8 @@ export class MountKind implements ResourceKind {
         `${device} is mounted on ${elsewhere.path} already; umount ${elsewhere.path}`,
       );
     }
-    await checkMountPoint(path);
-    await this.#checkDevice();
+    await this.ready();
     const mounting = new Mounting(this.#config, this.#context, signal);
-    this.#health = new MountHealth(this.#config);
     this.#taken = true;
     try {
       await mounting.check();
@@ -98,12 +98,15 @@ export class MountKind implements ResourceKind {
       this.#taken = signal.aborted || mounting.wasCutShort;
       throw error;
     }
+    this.#health = new MountHealth(this.#config, (await this.#mounts())[0]);
   }
 
   async ready(): Promise<void> {
     await checkMountPoint(this.#config.path);
     // A volume's device comes only with the start.
-    if (this.#config.volume === undefined) await this.#checkDevice();
+    if (this.#config.volume === undefined) {
+      await checkDevice(this.#config.device, this.#context.node);
+    }
   }
 
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -118,10 +121,18 @@ export class MountKind implements ResourceKind {
     });
   }
 
-  /** By whomever it was mounted, and wherever: the path may have been another one. */
+  /**
+   * By whomever it was mounted. A volume is found wherever: the path may have been another one. Any other device
+   * on another path is the machine's own, as its name may mean another disk on each node.
+   */
   async leftover(): Promise<Health> {
-    this.#taken = true;
-    this.#taken = (await this.#mounts()).length > 0 || (await this.#foreign()).length > 0;
+    const { path, volume } = this.#config;
+    const isOurs = await this.#device();
+    const paths = [...await mountTable(), ...await this.#foreign()].filter(isOurs)
+      .map((mount) => mount.path);
+    const isRoot = (await mountTable()).some((mount) => mount.path === "/" && isOurs(mount));
+    this.#taken = volume !== undefined || paths.includes(path) && !isRoot;
+    this.#taken &&= (await this.#mounts()).length > 0 || (await this.#foreign()).length > 0;
     return { state: this.#taken ? "running" : "stopped" };
   }
 
@@ -172,18 +183,6 @@ export class MountKind implements ResourceKind {
     return (mount) => isOurs(mount) || isHeld && isKeptIn(this.#config.path, mount);
   }
 
-  async #checkDevice(): Promise<void> {
-    const { device } = this.#config;
-    try {
-      await Deno.stat(device);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-      throw new Lacking(
-        `there is no device ${device} on ${this.#context.node}; see lsblk, and mend device`,
-      );
-    }
-  }
-
   /**
    * Null once it is unmounted, else why not. Tries again for so many milliseconds. `all`: further mounts of the
    * file system go, too.
@@ -206,7 +205,9 @@ export class MountKind implements ResourceKind {
         return `what belongs to it is mounted on ${paths}; unmount that first`;
       }
       // Until it is mounted nowhere, it may have something to write.
-      const foreign = mount === undefined ? (await this.#foreign()).at(-1) : undefined;
+      const foreign = mount === undefined && this.#taken
+        ? (await this.#foreign()).at(-1)
+        : undefined;
       if (mount === undefined && foreign === undefined) {
         if (!this.#taken || !await this.#isHeld()) {
           this.#taken = false;
@@ -270,14 +271,31 @@ export class MountKind implements ResourceKind {
     const patience = AbortSignal.any([signal, limit.signal]);
     try {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
+        // Of a detached file system there is only the wait for its users.
+        if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
         const ends = how !== null && await this.#timed("looking for its users", this.#end(how));
         const unmount = this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
         if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
+      if (!isFrozen) await this.#timed("sync", this.#sync(patience));
     } finally {
       clearTimeout(timer);
     }
     return await this.#timed("umount --lazy", this.#detach());
+  }
+
+  /** Writes back what cannot be unmounted, as the copy in a rootless container, before its device goes. */
+  async #sync(signal: AbortSignal): Promise<string | null> {
+    const isOurs = await this.#device();
+    const [here, there] = [
+      (await this.#mounts()).find(isOurs),
+      (await this.#foreign()).find(isOurs),
+    ];
+    const path = here?.path ?? (there && `/proc/${there.pid}/root${there.path}`);
+    if (path === undefined) return "it is mounted nowhere";
+    const sync = { command: ["sync", "-f", path], environment: {}, onLine: () => {} };
+    return await runCommand(sync, signal)
+      .then(({ code, text }) => code === 0 ? null : text, (error) => error.message);
   }
 
   /** Tells how long a step of the forced stop took, and why not if that is its result. */
@@ -333,6 +351,10 @@ export class MountKind implements ResourceKind {
   async #users(): Promise<string> {
     const users = await this.#findUsers();
     if (users.length > 0) return `it is used by ${nameUsers(users)}`;
+    const [copy] = await this.#foreign();
+    if (copy && (await this.#mounts()).length === 0) {
+      return `pid ${copy.pid}, as in a container, keeps it on ${copy.path}`;
+    }
     return "no process has files of it open: a loop device, swap, an NFS export or this agent may";
   }
 
@@ -341,26 +363,13 @@ export class MountKind implements ResourceKind {
     const complain = (text: string) => this.#context.log("warning", `${id}: ${text}`);
     const belongs = await this.#belongs();
     const namespace = await ownNamespace();
-    const here = [{ path }, ...(await this.#mounts()).filter(belongs)];
+    const here = (await this.#mounts()).filter(belongs);
     const { dev: covered } = await Deno.stat(dirname(path)).catch(() => ({ dev: undefined }));
     const places = here.map(({ path }) => ({ path, namespace }));
-    return await usersOf(
-      [...places, ...(await this.#foreign()).filter(belongs)],
-      complain,
-      covered,
-    );
-  }
-}
-
-/** Rejects with the mend if nothing can be mounted on this path. */
-export async function checkMountPoint(path: string): Promise<void> {
-  try {
-    const real = await Deno.realPath(path);
-    if (real !== path) throw new Error(`${path} leads to ${real}; write that as the path`);
-    if (!(await Deno.stat(path)).isDirectory) throw new Error(`${path} is no directory`);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Lacking(`there is no directory ${path}; make it with mkdir -p ${path}`);
+    const all = [...places, ...(await this.#foreign()).filter(belongs)];
+    const users = all.length === 0 ? [] : await usersOf(all, complain, covered);
+    const device = this.#source;
+    return users.length > 0 || device === null ? users : await holdersOf(device, complain);
   }
 }
 

@@ -12,6 +12,7 @@ const WRITE = 'made=$(mktemp -d "$1/.bascule-XXXXXX") && rmdir "$made"';
 /** Watches one mount, without I/O for as long as nothing is amiss. */
 export class MountHealth {
   readonly #config: MountResource;
+  readonly #wasReadOnly: boolean;
   /** The errors that ext4 had counted when it was last seen to work, and at the last look. */
   #sound = "0";
   #counted = "0";
@@ -32,14 +33,17 @@ export class MountHealth {
     if (!this.#aborted) this.#sound = counted;
   }, undefined);
 
-  constructor(config: MountResource) {
+  /** `made`: as it was mounted. Some devices, but no volume, can only be read. */
+  constructor(config: MountResource, made?: Mount) {
     this.#config = config;
+    const options = config.volume === undefined && made ? made.options : config.options?.split(",");
+    this.#wasReadOnly = options?.includes("ro") ?? false;
   }
 
   /** What is wrong with it, or null. */
   async fault(mount: Mount): Promise<string | null> {
-    const { path, options = "" } = this.#config;
-    const readOnly = mount.options.includes("ro") && !options.split(",").includes("ro");
+    const { path } = this.#config;
+    const readOnly = mount.options.includes("ro") && !this.#wasReadOnly;
     if (readOnly || BROKEN.some((mark) => mount.options.includes(mark))) {
       return `${path} has become read-only, as after an error; dmesg says why`;
     }

@@ -10,7 +10,7 @@ import { whileWorking } from "./while_working.ts";
 const PROGRESS = 10_000;
 /** A mount whose disk has done nothing for so long will not go on, milliseconds. */
 const STALL_PATIENCE = 120_000;
-/** In the exit code of fsck(8): it could not do its work, as with features that are newer than it. */
+/** The exit code of an fsck(8) that could not do its work, and has found nothing. */
 const NOT_CHECKED = 8;
 
 /** One attempt to mount. Its methods reject with what is wrong, and the mend. */
@@ -87,7 +87,8 @@ export class Mounting {
       else this.#progress = progress;
     }).catch((error) => isAbsence(error) ? null : Promise.reject(error));
     if (ended === null) return unchecked(`there is no ${command[0]}; install ${tools.package}`);
-    if (ended.code & NOT_CHECKED) return unchecked(ended.text);
+    const isTooOld = ended.text.includes("newer version");
+    if (ended.code === NOT_CHECKED || isTooOld) return unchecked(ended.text);
     if (ended.code <= tools.sound) return;
     throw new Error(
       `its file system is damaged (${command[0]} exited with code ${ended.code}); ` +
@@ -117,7 +118,7 @@ export class Mounting {
     if (seen === undefined) {
       const make = volume === undefined
         ? `mkfs.${type ?? "ext4"} ${device} on its node`
-        : `bascule volume format ${volume}`;
+        : `bascule volume format ${volume}, else fsck`;
       return `blkid sees no file system on ${disk}; if it is new, say ${make}`;
     }
     const sees = `${why}; blkid sees ${seen} on ${disk}`;
@@ -153,7 +154,7 @@ export class Mounting {
       this.#context.log("info", `${id}: ${command[0]} has worked for ${seconds} s${progress}`);
     }, PROGRESS);
     try {
-      const environment = childEnvironment(this.#context, id);
+      const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };
       return await runCommand({ command, environment, onLine }, signal);
     } finally {
       clearInterval(timer);

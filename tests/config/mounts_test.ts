@@ -122,3 +122,8 @@ bad("mount options with spaces, and a type that is none", [[
   '33:67: groups.web.resources[2].options: "-o noatime, nodev" is no list of options with commas and no spaces; write "noatime,nodev"',
   '33:95: groups.web.resources[2].type: "" is no file system; write "ext4" or "xfs"',
 ]);
+
+Deno.test("configuration: a mount over the agent's own files is warned of", () => {
+  const { problems } = parseConfig(edited([IP, '"mount:/data"']), "file", { state: "/data/state" });
+  assert.match(JSON.stringify(problems), /mount:\/data hides \/data\/state, which the agent needs/);
+});

@@ -10,6 +10,7 @@ import { Pair } from "./pair.ts";
 import { RawClient, request } from "./raw_client.ts";
 
 const FREEZE_LIMIT = 3000;
+const POLLIN = 1;
 
 /** Settles to what became of it: nothing yet, "done", or the error's value. */
 function watch(promise: Promise<unknown>): { readonly state: string | number } {
@@ -241,9 +242,8 @@ Deno.test("the node's own device waits beyond freeze_limit, and is served at the
       pair.a.worker.lease(pair.epoch, Infinity);
       for (const _ of [1, 2]) {
         const reply = new DataView(new ArrayBuffer(16));
-        for (let tries = 0; libc.read(kernel, reply, 16) < 16; await pause(20)) {
-          assert.ok(++tries < 1500, "no answer");
-        }
+        assert.equal(libc.poll(Int32Array.of(kernel, POLLIN), 1, 30_000), 1, "no answer");
+        assert.equal(libc.read(kernel, reply, 16), 16);
         assert.equal(reply.getUint32(4), NBD_ERROR.OK);
       }
     } finally {

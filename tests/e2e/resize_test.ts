@@ -19,7 +19,7 @@ e2eTest(
       const load = ledger.load(before, blocks(15_000, 1384));
       cluster.reconfigure(["64MiB", "96MiB"]);
       const said = await must(alpha.command("volume", "resize", "data"));
-      assert.match(said, /data: 96MiB; clients see it when they connect anew/);
+      assert.match(said, /data: 96MiB; clients of its export see it when they connect anew/);
       await cluster.until("beta says so", async () => (await beta.volume())?.size === 96 * MIB);
       const after = await alpha.nbd();
       assert.deepEqual([before.info.size, after.info.size], [64 * MIB, 96 * MIB]);

@@ -42,6 +42,8 @@ export class Lab {
   /** What has the programs that a lab needs on this machine. */
   static readonly PACKAGES = "qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils";
   readonly plan: Plan;
+  /** Of the volume, which a trial may enlarge. */
+  sizeMiB: number;
   /** For clients, and between the servers. */
   readonly networks = [new Switch(), new Switch()] as const;
   readonly #directory: string;
@@ -50,6 +52,7 @@ export class Lab {
 
   private constructor(plan: Plan, directory: string) {
     this.plan = plan;
+    this.sizeMiB = plan.sizeMiB;
     this.#directory = directory;
     this.#guardian = new Deno.Command("sh", {
       args: ["-c", GUARDIAN, "guardian", directory],
@@ -183,7 +186,7 @@ export class Lab {
 
   /** Fails unless both disks begin with the same volume; as ext4, with nothing to replay or mend. */
   async compareDisks(): Promise<void> {
-    await must(["cmp", "-n", `${this.plan.sizeMiB * MIB}`, this.a.disk, this.b.disk]);
+    await must(["cmp", "-n", `${this.sizeMiB * MIB}`, this.a.disk, this.b.disk]);
     if (this.plan.type !== "ext4") return;
     assert.doesNotMatch(await must(["e2fsck", "-f", "-n", this.a.disk]), /journal recovery/);
   }

@@ -22,7 +22,9 @@ export class SyncedFiles {
   async writeOne(guest: Guest): Promise<boolean> {
     const file = `${this.#series}-${this.count + 1}`;
     try {
-      const { code } = await guest.run(`${content(file)} >/srv/${file} && sync /srv/${file}`);
+      const { code } = await guest.run(
+        `cd /srv && [ -d lost+found ] && ${content(file)} >${file} && sync ${file}`,
+      );
       if (code === 0) this.count++;
       return code === 0;
     } catch {

@@ -221,14 +221,3 @@ await deviceTest(
       assert.deepEqual(await kind.stop(never(), false), { clean: true });
     }),
 );
-
-await deviceTest("ext4", "a leftover is unmounted wherever it was mounted", async (loop) => {
-  await kindOf(loop).start(never());
-  const path = `${loop.directory}/new`;
-  await Deno.mkdir(path);
-  const kind = kindOf({ ...loop, path });
-  assert.equal((await kind.leftover()).state, "running");
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  await kind.start(never());
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-});

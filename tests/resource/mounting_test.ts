@@ -15,7 +15,8 @@ function configOf({ device, path }: LoopDevice, more: Partial<MountResource> = {
   return { kind: "mount", id: "mount:/srv", ...TIMES, path, device, ...more };
 }
 
-const volumeWith = (device: VolumeDevice) => () => ({ device: () => device }) as VolumeControl;
+const volumeWith = (device: Omit<VolumeDevice, "attach">) => () =>
+  ({ device: () => ({ ...device, attach: () => Promise.resolve() }) }) as VolumeControl;
 const damage = ({ device }: LoopDevice, how: string) => must(["debugfs", "-w", "-R", how, device]);
 const mountOn = async ({ path }: LoopDevice) =>
   (await mountTable()).find((mount) => mount.path === path);
@@ -91,7 +92,7 @@ await deviceTest("ext4", "a start waits while a command holds the mount", async 
   const context = testContext({ volumes, runtimeDir: loop.directory });
   const kind = new MountKind(configOf(loop, { volume: "data" }), context);
   await must(["wipefs", "--quiet", "--all", loop.device]);
-  await assert.rejects(kind.start(never()), /if it is new, say bascule volume format data$/);
+  await assert.rejects(kind.start(never()), /if it is new, say bascule volume format data, else/);
   let started;
   {
     using hold = holdMount(loop.directory, "data")!;
@@ -127,4 +128,46 @@ await deviceTest("ext4", "a forced stop fails the device first, if it is frozen"
     const steps = context.lines.flatMap((line) => /: (.*) took [\d.]+ s/.exec(line)?.[1] ?? []);
     assert.equal(steps[0], holds ? "umount" : "failing its device");
   }
+});
+
+await deviceTest("ext4", "a device that the machine has mounted elsewhere stays", async (loop) => {
+  // Breaks when /dev/sdb1 is the system's disk on the standby, and its agent unmounts it.
+  await must(["mount", loop.device, loop.path]);
+  const kind = new MountKind(configOf(loop, { path: "/mnt" }), testContext());
+  assert.equal((await kind.leftover()).state, "stopped");
+  await assert.rejects(kind.start(never()), /is mounted on/);
+  await kind.stop(never(), true);
+  assert.ok(await mountOn(loop));
+});
+
+await deviceTest("ext4", "what was detached is not mounted again; its users end", async (loop) => {
+  // Breaks when a file system of the past is served.
+  const kind = new MountKind(configOf(loop), testContext());
+  await kind.start(never());
+  await using user = new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
+  await must(["umount", "--lazy", loop.path]);
+  await assert.rejects(cycle(loop), /is still in use, as by a file system that was detached/);
+  assert.deepEqual(await kind.stop(never(), true), { clean: true });
+  assert.equal((await user.status).signal, "SIGTERM");
+});
+
+await deviceTest("ext4", "what cannot be unmounted is synced before it goes", async (loop) => {
+  const kind = new MountKind(configOf(loop), testContext());
+  await kind.start(never());
+  using held = await Deno.create(`${loop.path}/held`);
+  const word = crypto.randomUUID();
+  await held.write(new TextEncoder().encode(word));
+  assert.deepEqual(await kind.stop(never(), true), { clean: false });
+  await must(["grep", "-q", "-z", "-F", word, `${loop.directory}/image`]);
+});
+
+await deviceTest("ext4", "a volume that was left is unmounted wherever it is", async (loop) => {
+  await must(["mount", loop.device, loop.path]);
+  const context = testContext({
+    volumes: volumeWith({ path: loop.device, fail: () => Promise.resolve() }),
+  });
+  const kind = new MountKind(configOf(loop, { path: "/mnt", volume: "data" }), context);
+  assert.equal((await kind.leftover()).state, "running");
+  assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  assert.equal(await mountOn(loop), undefined);
 });

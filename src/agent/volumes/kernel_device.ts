@@ -17,7 +17,6 @@ import type { Config, VolumeConfig } from "../../config/types.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { changeNbd, connectNbd, disconnectNbd, type NbdDevice } from "../../os/nbd_device.ts";
 import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/sockets.ts";
-import { instanceOf } from "../../resource/marked.ts";
 import { mountTable } from "../../resource/mount_table.ts";
 import { pause } from "../../resource/process_group.ts";
 import { type DeviceIdentity, DeviceOwner, indexOf } from "./device_owner.ts";
@@ -35,6 +34,11 @@ const RETRY = 100;
 const CLOSE_PATIENCE = 10_000;
 /** How often it is looked whether the connection is whole, in milliseconds. */
 const LOOK = 1_000;
+/**
+ * Least time for a new connection, in milliseconds. Short, as systemd starts a killed agent again only when the
+ * programs that wait for its device have ended.
+ */
+const RECONNECT = 10_000;
 
 /** Which device, of what. */
 export interface KernelDeviceSettings extends DeviceIdentity {
@@ -52,18 +56,18 @@ export interface KernelDeviceSettings extends DeviceIdentity {
 export function deviceSettings(
   { cluster, paths, volumes }: Config,
   node: string,
-  { name, device, freezeLimit }: VolumeConfig,
+  { name, device }: VolumeConfig,
 ): KernelDeviceSettings | null {
   if (device === undefined) return null;
   return {
     cluster: cluster.name,
     node,
-    state: instanceOf(paths.state),
+    state: paths.state,
     volume: name,
     device,
     reserved: volumes.flatMap((each) => each.device ?? []).filter((each) => each !== "auto"),
     link: deviceLink(paths.runtime, name),
-    reconnect: freezeLimit,
+    reconnect: Math.max(RECONNECT, cluster.deadtime),
   };
 }
 

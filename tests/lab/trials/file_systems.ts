@@ -15,7 +15,8 @@ async function grow(lab: Lab): Promise<void> {
   const owner = await lab.owner();
   const size = async () => Number(await owner.must("findmnt -b -n -o SIZE /srv"));
   const before = await size();
-  const edit = `s/^size = .*/size = "${lab.plan.sizeMiB + 32}MiB"/`;
+  lab.sizeMiB += 32;
+  const edit = `s/^size = .*/size = "${lab.sizeMiB}MiB"/`;
   await lab.everywhere(`sed -i '${edit}' /etc/bascule/bascule.toml && sync`);
   const resize = "bascule volume resize data --filesystem";
   assert.match((await lab.other(owner).run(resize)).stderr, new RegExp(`this on ${owner.name}`));
@@ -72,6 +73,12 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
       return failed.length === 2 && failed.some((why) => why.includes("volume fsck data"));
     });
     assert.match(await format(), /volume data holds .*ext/);
+    // Without its magic number it is not blank, and with it again it can be repaired.
+    const magic = (bytes: string) =>
+      `bascule volume fsck data -- bash -c 'printf "${bytes}" | dd of=$0 bs=1 seek=1080 conv=fsync'`;
+    await lab.b.must(magic("xx"));
+    assert.match(await format(), /holds data of no known kind/);
+    await lab.b.must(magic("\\x53\\xef"));
     await lab.b.must("bascule volume fsck data --yes");
     await waitForCount(lab);
   },
@@ -91,6 +98,10 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
     assert.match(await next.must("bascule volume status"), /volume data is \/dev\/nbd2 here/);
     await next.must(`kill ${holder}nbd-client -d /dev/nbd0`);
     await waitForCount(lab);
+    // Disconnected by hand, it is connected anew where it is.
+    await next.must("nbd-client -d /dev/nbd2");
+    await waitForCount(lab);
+    assert.equal(await lab.owner(), next);
   },
 }, {
   name: "memory",

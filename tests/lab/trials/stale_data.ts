@@ -3,16 +3,13 @@ import { Chance } from "../../../src/sim/chance.ts";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
+import { killAgent, supervise } from "../supervision.ts";
 import type { Trial } from "../trial.ts";
 
-/** The worst case: systemd neither starts a killed agent again, nor ends what it has left. */
-const UNSUPERVISED = `folder=/run/systemd/system/bascule.service.d
-[ -e $folder ] || { mkdir -p $folder && printf '[Service]\\nRestart=no\\nKillMode=process\\n' >$folder/lab.conf &&
-  systemctl daemon-reload; }`;
-
-/** Kills the agent; gives what starts it again. */
+/** Kills the agent, and systemd neither ends what it has left nor starts it again; gives what does. */
 async function kill(guest: Guest): Promise<() => Promise<unknown>> {
-  await guest.must(`${UNSUPERVISED}\nsystemctl kill --kill-whom=main --signal=KILL bascule`);
+  await supervise(guest, false);
+  await killAgent(guest);
   return () => guest.must("systemctl restart bascule");
 }
 

@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Lab } from "../lab.ts";
+import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
 const TROUBLE = /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
 
 /** What nobody has synced is there afterwards only if the stop was in order. */
 async function aroundStop(lab: Lab, stopAndStart: () => Promise<void>): Promise<void> {
+  for (const guest of [lab.a, lab.b]) await supervise(guest, true);
   await waitForCount(lab);
   const word = crypto.randomUUID();
   await (await lab.owner()).must(`echo ${word} >/srv/${word}`);
@@ -38,6 +40,22 @@ const ALL_AGENTS = Object.values(COUNTERS).map((plan): Trial => ({
 
 /** Of agents, machines and links. */
 export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
+  name: "crash",
+  about: "the active agent is killed amid writes: its unit brings it back, and nothing is left",
+  plan: COUNTERS.ext4,
+  async play(lab) {
+    await waitForCount(lab);
+    const victim = await lab.owner();
+    await supervise(victim, true);
+    await killAgent(victim);
+    const back = await secondsOf(() =>
+      lab.until("it is back", async () => await lab.status(victim) !== null)
+    );
+    await waitForCount(lab);
+    await lab.waitUntilNothingIsLeft(lab.other(await lab.owner()));
+    return { back };
+  },
+}, {
   name: "shutdown",
   about: "all machines shut down together: both replicas are clean, and it all comes back",
   plan: COUNTERS.ext4,
