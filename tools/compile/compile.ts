@@ -2,9 +2,10 @@
  * `deno task compile`: makes dist/bascule, one executable file that needs no deno, no cache and no
  * network where it runs.
  *
- * With `denort` on this machine that is `deno compile`; without, an equivalent file: a small launcher,
- * the deno executable and the bundled program (launcher.c says how it starts). The program is bundled
- * first either way, so both forms run the same code and a worker is `new Worker(import.meta.url)`.
+ * It is a small launcher, the deno executable and the bundled program (launcher.c says how it starts).
+ * Without a C compiler, and with `denort`, it is what `deno compile` makes, which lacks the guard: that
+ * is part of the launcher. The program is bundled first either way, so both forms run the same code
+ * and a worker is `new Worker(import.meta.url)`.
  *
  * @module
  */
@@ -17,7 +18,7 @@ import {
   writeExecutable,
 } from "./executable_file.ts";
 
-/** Longest that `deno compile` may take, in milliseconds, before the launcher is used instead. */
+/** Longest that `deno compile` may take, in milliseconds. */
 const DENO_COMPILE_DEADLINE = 120_000;
 
 /** What to compile. */
@@ -43,18 +44,22 @@ export interface CompileOptions {
 export async function compile(options: CompileOptions): Promise<"deno compile" | "launcher"> {
   const { root, entry, output, say } = options;
   await Deno.mkdir(output.replace(/\/?[^/]*$/, "") || ".", { recursive: true });
-  const denort = findDenort(options.surroundings);
-  if (denort !== undefined) {
+  let launcher: Uint8Array;
+  try {
+    launcher = await compileLauncher();
+  } catch (error) {
+    const denort = findDenort(options.surroundings);
+    if (denort === undefined) throw error;
     const problem = await denoCompile(options);
-    if (problem === undefined) {
-      say(`${output}: made by deno compile with ${denort}`);
-      return "deno compile";
+    if (problem !== undefined) {
+      say(`deno compile did not work with ${denort}: ${problem}`);
+      throw error;
     }
-    say(`deno compile did not work with ${denort}: ${problem}`);
+    say(`${output}: made by deno compile, WITHOUT THE GUARD: ${(error as Error).message}`);
+    return "deno compile";
   }
   const deno = await readDeno();
   const program = await bundle(root, entry, Object.keys(DENO_ENVIRONMENT));
-  const launcher = await compileLauncher();
   await writeExecutable(output, joinParts({ launcher, deno, program }));
   say(`${output}: launcher, deno ${Deno.version.deno} and program in one file`);
   return "launcher";
