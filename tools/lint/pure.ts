@@ -9,7 +9,8 @@
  */
 
 /** Folders (and one file) whose code must be a function of its inputs alone. */
-export const PURE_PATHS = /(^|\/)src\/(?:(?:journal|cluster|volume|nbd|wire)\/|config\/types\.ts$)/;
+export const PURE_PATHS =
+  /(^|\/)src\/(?:(?:journal|cluster|volume|nbd|wire)\/|config\/(resource_)?types\.ts$)/;
 
 /** The one folder that may call foreign functions. */
 const FFI_HOME = /(^|\/)src\/os\//;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
+import { killAgent, supervise } from "../supervision.ts";
 import { keepWriting, SyncedFiles } from "../synced_files.ts";
 import type { Trial } from "../trial.ts";
 
@@ -11,6 +12,21 @@ async function hasAddress(guest: Guest): Promise<boolean> {
 
 /** Each begins with the group on server a. */
 export const MACHINES: readonly Trial[] = [{
+  name: "guard",
+  about: "the active agent is killed and nobody mends that: its programs and its address are gone",
+  plan: PLAIN,
+  async play(lab) {
+    await lab.settle();
+    await supervise(lab.a, false);
+    await killAgent(lab.a);
+    await lab.waitForOwner(lab.b);
+    assert.equal((await lab.a.run("pgrep -a -f '^[^ ]*(sleep infinity|tail -f)'")).stdout, "");
+    assert.ok(!await hasAddress(lab.a), "both servers have the address");
+    await supervise(lab.a, true);
+    await lab.a.must("systemctl restart bascule");
+    await lab.waitUntilNothingIsLeft(lab.a);
+  },
+}, {
   name: "container",
   about: "a container has a copy of the mount: a move takes along what nobody has synced",
   plan: PLAIN,
