@@ -118,7 +118,7 @@ export class Mounting {
     if (seen === undefined) {
       const make = volume === undefined
         ? `mkfs.${type ?? "ext4"} ${device} on its node`
-        : `bascule volume format ${volume}, else fsck`;
+        : `bascule volume format ${volume}, else bascule volume fsck ${volume}`;
       return `blkid sees no file system on ${disk}; if it is new, say ${make}`;
     }
     const sees = `${why}; blkid sees ${seen} on ${disk}`;

@@ -12,7 +12,7 @@ export async function supervise(guest: Guest, asShipped: boolean): Promise<void>
   const change = asShipped
     ? `[ -e ${FOLDER} ] || exit 0; rm -r ${FOLDER}`
     : `[ ! -e ${FOLDER} ] || exit 0; mkdir -p ${FOLDER} && ` +
-      `echo '[Service]\nRestart=no\nKillMode=process' >${FOLDER}/lab.conf`;
+      `echo '[Service]\nRestart=no' >${FOLDER}/lab.conf`;
   await guest.must(`${change} && systemctl daemon-reload`);
 }
 

@@ -34,10 +34,7 @@ const RETRY = 100;
 const CLOSE_PATIENCE = 10_000;
 /** How often it is looked whether the connection is whole, in milliseconds. */
 const LOOK = 1_000;
-/**
- * Least time for a new connection, in milliseconds. Short, as systemd starts a killed agent again only when the
- * programs that wait for its device have ended.
- */
+/** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
 const RECONNECT = 10_000;
 
 /** Which device, of what. */
@@ -370,7 +367,7 @@ export class KernelDevice {
     return openedBy(this.#path, this.#complainOfUsers);
   }
 
-  readonly #complainOfUsers = (text: string) => this.#complain("device-users", text);
+  readonly #complainOfUsers = (text: string) => this.#note("warning", "device-users", text);
 
   #complain(rule: Rule, text: string): void {
     this.#note("warning", rule, `${this.#path} ${text}`);

@@ -47,6 +47,9 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     await waitForCount(lab);
     const victim = await lab.owner();
     await supervise(victim, true);
+    // Breaks when systemd waits for a program whose request the agent has taken along.
+    await victim.must("systemctl kill --kill-whom=main --signal=STOP bascule");
+    await lab.sleep(2);
     await killAgent(victim);
     const back = await secondsOf(() =>
       lab.until("it is back", async () => await lab.status(victim) !== null)
