@@ -6,8 +6,7 @@
  * everything it started, save what made a session of its own.
  *
  * When the agent is killed with SIGKILL nothing can be done at that moment: PR_SET_PDEATHSIG could
- * only be set from inside the child, and it watches a thread, not a process. Under systemd the
- * service's control group is emptied when the agent dies (KillMode=mixed). Elsewhere the
+ * only be set from inside the child, and it watches a thread, not a process. The
  * children live on, adopted by init, until their guard or the next start of the agent ends them:
  * {@link findMarked} finds every process that inherited a variable from the child's environment,
  * whatever group it is in, and {@link identityOf} tells a recorded process from a later one that

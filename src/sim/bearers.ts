@@ -33,6 +33,11 @@ export class Bearers {
     this.#restored.add(disk);
   }
 
+  /** Whether a disk is a backup that has joined no set since. */
+  isRestored(disk: Disk): boolean {
+    return this.#restored.has(disk);
+  }
+
   /** A voter made something durable: what was chosen by that is looked at. */
   look(): void {
     const { config, registers } = this.#world;

@@ -77,6 +77,7 @@ function checkNamed(
   // So is an old copy of a disk, by the marks.
   const ahead = (one.metadata.superblock.mark ?? 0) - (other.metadata.superblock.mark ?? 0);
   if (Math.abs(ahead) > 1) return;
+  if (isBackupFromBeforeBits(one, other) || isBackupFromBeforeBits(other, one)) return;
   for (const block of blocks) {
     const [here, there] = [one.disk.cache[block], other.disk.cache[block]];
     if (here === there || names(one.metadata, block) || names(other.metadata, block)) continue;
@@ -86,6 +87,13 @@ function checkNamed(
         `${other.machine.name}; after a crash now no log and no bitmap would name it`,
     );
   }
+}
+
+/** With few writes its marks are nearly the other's: its generation has it copied as a whole. */
+function isBackupFromBeforeBits({ machine, disk, metadata }: Replica, other: Replica): boolean {
+  const { current, bitmap } = other.metadata.superblock.generations;
+  return machine.world.bearers.isRestored(disk) &&
+    ![current, bitmap].includes(metadata.superblock.generations.current);
 }
 
 function names({ logExtents, bitmaps }: Metadata, block: number): boolean {
