@@ -132,10 +132,15 @@ export class Lab {
 
   /** Moves the group, and does not bind it there. */
   async move(to: Guest): Promise<void> {
-    for (const command of [{ type: "move", to: to.name }, { type: "unmove" }]) {
-      const answer = await this.#ask(to, "POST /v1/command", { ...command, group: "web" });
-      assert.match(answer, /^HTTP\S+ 200/);
-    }
+    const tell = (what: object) => this.#ask(to, "POST /v1/command", { ...what, group: "web" });
+    let answer = "";
+    // A guest that gets no processor for seconds is passed over, rightly.
+    await this.until(`the group has moved to ${to.name}`, async () => {
+      if (answer !== "") await this.waitInSync();
+      answer = await tell({ type: "move", to: to.name });
+      return !answer.includes("was taken elsewhere");
+    });
+    for (const each of [answer, await tell({ type: "unmove" })]) assert.match(each, /^HTTP\S+ 200/);
     await this.waitForOwner(to);
   }
 
