@@ -1,7 +1,7 @@
 /** A planned stop of the agent: announce it, stop and release every own group, then end, bounded. */
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
-import { type ClusterState, emit, knownGroup, note } from "./state/cluster_state.ts";
+import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 import { handOver } from "./voters/fencing.ts";
@@ -28,6 +28,7 @@ export function driveShutdown(state: ClusterState): void {
     const isSettled = handOver(state) && !isCounted(state);
     if (!isSettled && now - shutdown.idleAt < 3 * timing.deadtime) return;
     if (isNeeded(state) && now - shutdown.at < patienceOf(state)) return;
+    if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
     // Ended without a last word, the others would learn of the release only after deadtime.
     if (state.urgent || state.lastHeartbeat < shutdown.idleAt) return;
     shutdown.done = true;
@@ -78,6 +79,31 @@ function isNeeded(state: ClusterState): boolean {
     const owner = ownerOf(state, group);
     return owner?.phase === "stopping" && owner.asks[group.config.name] !== undefined;
   });
+}
+
+/**
+ * How long after its announcement this voter stays for an owner that goes on, in milliseconds. When all are shut
+ * down together, the owner's signal may be the last by seconds. A replica of the group does not stay: it would be
+ * asked to join again, and the owner could not go on alone.
+ */
+function staysFor(state: ClusterState, group: Group): number {
+  const { timing, self, config, membership } = state;
+  const record = knownGroup(state, group);
+  const voters = knownCluster(state)?.voters ?? [];
+  const owner = ownerOf(state, group);
+  const isAsked = owner?.phase === "running" && owner.asks[group.config.name] !== undefined;
+  if (!isAsked || record === null || config.cluster.quorum !== "majority") return 0;
+  if (group.volumes.some(({ name }) => state.replicas.has(name))) return 0;
+  if (!voters.some(({ node }) => node === self.node)) return 0;
+  const remaining = voters.filter(({ node }) => {
+    const peer = membership.peers.get(node);
+    return peer !== undefined && isAlive(peer) && peer.heartbeat?.phase !== "stopping";
+  });
+  // Not at once: two that stop together would each rely on the other.
+  if (2 * remaining.length > voters.length) return timing.keepalive;
+  const sets = Object.values(record.volumes);
+  const isSole = sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1);
+  return (isSole ? 1 : 3) * timing.deadtime;
 }
 
 /** What another node that owns the group says of itself; null: it is not heard, or there is none. */
