@@ -77,7 +77,12 @@ function isCounted(state: ClusterState): boolean {
 function isNeeded(state: ClusterState): boolean {
   return [...state.groups.values()].some((group) => {
     const owner = ownerOf(state, group);
-    return owner?.phase === "stopping" && owner.asks[group.config.name] !== undefined;
+    if (owner?.phase !== "stopping") return false;
+    if (owner.asks[group.config.name] !== undefined) return true;
+    // It asks for no lease while it releases. It is through when it knows a newer record than its own.
+    const { version, owner: run } = knownGroup(state, group)!;
+    return state.membership.peers.get(run!.node)?.incarnation === run!.incarnation &&
+      (owner.known[group.register]?.version ?? 0) <= version;
   });
 }
 

@@ -36,3 +36,22 @@ Deno.test("the others end though the owner is left serving, and it goes on alone
   assert.deepEqual([world.node("w").state, world.node("b").state], [null, null]);
   assert.equal(world.owner(), "a");
 });
+
+Deno.test("the voters stay when the owner's heartbeats overtake its release", () => {
+  // Breaks when they stay only while it asks for a lease.
+  let isLossy = false;
+  const world = new World({
+    config: makeConfig(),
+    wire: (frame) => isLossy && frame.body.type !== "HEARTBEAT" ? null : frame,
+  });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(4 * DEADTIME);
+  isLossy = true;
+  for (const name of ["a", "b", "w"]) world.event(name, { type: "shutdown" });
+  world.run(DEADTIME);
+  isLossy = false;
+  const haveEnded = () => [...world.nodes.values()].every(({ state }) => state === null);
+  world.until("all have ended", haveEnded, 4 * DEADTIME);
+  assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.story());
+});
