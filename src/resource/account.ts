@@ -1,6 +1,7 @@
 /** Looks up the account that a process runs under. */
 
 import { Lacking } from "./lacking.ts";
+import { locateProgram } from "./program.ts";
 
 /** What a child needs of an account. */
 export interface Account {
@@ -16,9 +17,23 @@ export interface Account {
 export async function findAccount(user: string): Promise<Account> {
   const local = parsePasswd(await Deno.readTextFile("/etc/passwd"), user);
   if (local !== undefined) return local;
-  const named = parsePasswd(await askGetent("passwd", user), user);
+  const named = parsePasswd(await ask("getent", "passwd", user), user);
   if (named !== undefined) return named;
   throw new Lacking(`user ${user} does not exist on this node; create it or change user`);
+}
+
+/**
+ * What goes before a command so that it runs as this user with all its groups, as after a login: Deno can only
+ * drop them. Empty where it has none beside its own, or the agent could not give them.
+ */
+export async function withGroups(user: string, { uid, gid }: Account): Promise<string[]> {
+  if (Deno.uid() !== 0) return [];
+  const groups = (await ask("id", "-G", "--", user)).match(/\d+/g) ?? [];
+  if (groups.every((each) => Number(each) === gid)) return [];
+  const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch(() => {
+    throw new Error(`user ${user} is in further groups, which takes setpriv; install util-linux`);
+  });
+  return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`, "--"];
 }
 
 /** The number of a group's name, looked up as an account is. Rejects when there is none. */
@@ -26,7 +41,7 @@ export async function findGroup(group: string): Promise<number> {
   const numberIn = (text: string) =>
     text.split("\n").map((line) => line.split(":")).find(([name]) => name === group)?.[2];
   const gid = numberIn(await Deno.readTextFile("/etc/group")) ??
-    numberIn(await askGetent("group", group));
+    numberIn(await ask("getent", "group", group));
   if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
   throw new Lacking(`group ${group} does not exist on this node; create it or change group`);
 }
@@ -53,10 +68,10 @@ export function parsePasswd(text: string, user: string): Account | undefined {
   return undefined;
 }
 
-async function askGetent(database: "passwd" | "group", key: string): Promise<string> {
+async function ask(program: string, ...args: string[]): Promise<string> {
   try {
-    const { stdout } = await new Deno.Command("getent", {
-      args: [database, key],
+    const { stdout } = await new Deno.Command(program, {
+      args,
       stdin: "null",
       stderr: "null",
       signal: AbortSignal.timeout(5_000),
