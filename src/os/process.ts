@@ -97,6 +97,18 @@ export function isRunning(identity: ProcessIdentity): boolean {
     !isDead(stat) && identity.bootId === bootId();
 }
 
+/** Does this very process still have its pid, if only as a zombie? */
+export function isThere(identity: ProcessIdentity): boolean {
+  const stat = statOf(identity.pid);
+  return stat !== undefined && stat.startTime === identity.startTime &&
+    identity.bootId === bootId();
+}
+
+/** Pids of a process's children, zombies too. */
+export function childrenOf(parent: number): number[] {
+  return allPids().filter((pid) => parentOf(pid) === parent);
+}
+
 function isDead(stat: ProcessStat): boolean {
   return stat.state === "Z" || stat.state === "X";
 }

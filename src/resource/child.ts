@@ -1,18 +1,19 @@
 /** Children of the agent, each the leader of its own process group, their output line by line. */
 
-import { endAsAnyOther, groupMembers, identityOf, killGroup, type Signal } from "../os/process.ts";
-import { findAccount, mayEnter } from "./account.ts";
+import { signalText } from "../config/signals.ts";
+import { endAsAnyOther, groupMembers, identityOf, isThere, killGroup } from "../os/process.ts";
+import type { ProcessIdentity, Signal } from "../os/process.ts";
+import { endOf, type ProcessEnd } from "../os/process_end.ts";
+import { findAccount, mayEnter, withGroups } from "./account.ts";
 import type { Enclosure } from "./guard/reach.ts";
+import { forEachLine } from "./output/lines.ts";
+import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
 import { Missing } from "./program.ts";
 import { SETSID, startSession } from "./session.ts";
 
-/** Longest line of output that is passed on, in UTF-16 units; the rest of it is dropped. */
-const LINE_MAX = 2_000;
 /** How long output is waited for after the child ended, in milliseconds. */
 const OUTPUT_PATIENCE = 200;
-/** So many lines are passed on in one go: whoever floods its output must not keep heartbeats waiting. */
-const LINES_AT_ONCE = 100;
 
 /** What to run. */
 export interface ChildOptions {
@@ -30,86 +31,67 @@ export interface ChildOptions {
   readonly input?: string;
   /** Default: it runs whether or not there is a lease. */
   readonly enclosure?: Enclosure | undefined;
+  /** For what may outlive this run of the agent. All that it says then counts as `stderr`. */
+  readonly outlets?: OutletPlace | undefined;
   readonly onLine: (line: string, from: Output) => void;
 }
 
 /** Where a child said something. */
 export type Output = "stdout" | "stderr";
 
+/** What a child says. */
+type Voice = Pick<Outlet, "lastLine" | "drained">;
+
+/** Those that this run has started, until they end: only the runtime may wait for them. */
+const started = new Map<number, Child>();
+
 /** A running or ended child. */
 export class Child {
   /** Resolves when the child itself ended, to words such as `exited with code 3`. */
-  readonly exited: Promise<{ readonly code: number; readonly text: string }>;
-  /** The last line that it said. */
-  lastLine = "";
+  readonly exited: Promise<CommandResult>;
   /** Pid, which is also the id of its process group. */
   readonly pid: number;
-  /** When it was started; undefined: it had ended by then. */
-  readonly #startTime: string | undefined;
-  readonly #output: Promise<unknown>;
+  /** Undefined: it had ended before anybody looked. */
+  readonly identity: ProcessIdentity | undefined;
+  readonly #voices: readonly Voice[];
   /** Nobody is left in the group: from then on the number may be another's. */
   #gone = false;
 
-  /** Use {@linkcode Child.spawn}. */
-  private constructor(process: Deno.ChildProcess, { input, onLine }: ChildOptions) {
-    this.pid = process.pid;
-    this.#startTime = identityOf(this.pid)?.startTime;
-    if (input !== undefined) void feed(process.stdin, input);
-    const take = (from: Output) => (line: string) => {
-      this.lastLine = line;
-      onLine(line, from);
-    };
-    this.#output = Promise.all([
-      forEachLine(process.stdout, take("stdout")),
-      forEachLine(process.stderr, take("stderr")),
-    ]).catch((error) => onLine(`its output cannot be read any more: ${error}`, "stderr"));
-    this.exited = process.status.then(({ code, signal }) => {
+  /** Use {@linkcode Child.spawn} or {@linkcode Child.adopt}. */
+  private constructor(pid: number, end: Promise<CommandResult>, voices: readonly Voice[]) {
+    this.pid = pid;
+    this.identity = identityOf(pid);
+    this.#voices = voices;
+    this.exited = end.finally(() => {
+      if (started.get(pid) === this) started.delete(pid);
       this.members();
-      return {
-        code,
-        text: signal === null ? `exited with code ${code}` : `was ended by ${signal}`,
-      };
     });
   }
 
   /** Starts a child. Rejects when it cannot be run, with the mend. */
   static async spawn(options: ChildOptions): Promise<Child> {
-    const [program = "", ...args] = options.command;
-    const account = options.user === undefined ? undefined : await findAccount(options.user);
-    const environment = account === undefined ? {} : { HOME: account.home };
-    const isShut = account !== undefined && !mayEnter(Deno.cwd(), account);
-    const directory = options.directory ?? (isShut ? "/" : undefined);
-    const { enclosure } = options;
-    const common = {
-      env: { ...environment, ...options.environment, ...enclosure?.environment },
-      ...(directory !== undefined && { cwd: directory }),
-      stdin: options.input === undefined ? "null" : "piped",
-      stdout: "piped",
-      stderr: "piped",
-    } as const;
-    try {
-      if (enclosure !== undefined) {
-        const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
-        const leader = (file: string) => [...enclosure.command, ids, directory ?? "", file];
-        const child = new Child(await startSession(leader, program, args, common), options);
-        enclosure.started(child.pid);
-        return child;
-      }
-      if (account === undefined && SETSID !== null) {
-        const leader = [SETSID];
-        return new Child(await startSession(() => leader, program, args, common), options);
-      }
-      const process = new Deno.Command(program, {
-        args,
-        ...common,
-        ...(account !== undefined && { uid: account.uid, gid: account.gid }),
-        detached: true,
-      }).spawn();
-      endAsAnyOther(process.pid);
-      return new Child(process, options);
-    } catch (error) {
-      throw new Error(cannotRun(program, options.directory, error), { cause: error });
-    }
+    const { input, onLine, outlets, enclosure } = options;
+    const { outlet, inlet } = (outlets && makeOutlet(outlets)) ?? {};
+    if (outlet !== undefined) outlet.onLine = (line) => onLine(line, "stderr");
+    const process = await launch(options, inlet?.fd).finally(() => inlet?.close());
+    enclosure?.started(process.pid);
+    if (input !== undefined) void feed(process.stdin, input);
+    const end = exitOf(process, outlet !== undefined && enclosure !== undefined);
+    const child = new Child(process.pid, end, [outlet ?? listenTo(process, onLine)]);
+    started.set(child.pid, child);
+    return child;
+  }
+
+  /** One that an earlier run has started. Null: it is gone, and the number of its group may be another's. */
+  static adopt(identity: ProcessIdentity, outlets: readonly Outlet[]): Child | null {
+    if (!isThere(identity)) return null;
+    return started.get(identity.pid) ??
+      new Child(identity.pid, endOf(identity).then(resultOf), outlets);
+  }
+
+  /** The last line that it said. */
+  get lastLine(): string {
+    return this.#voices.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
   }
 
   /** Living members of its process group: itself and what it started. */
@@ -117,7 +99,7 @@ export class Child {
     if (this.#gone) return [];
     // The kernel gives the number to nobody else while the group has a member.
     const leader = identityOf(this.pid);
-    const isOurs = leader === undefined || leader.startTime === this.#startTime;
+    const isOurs = leader === undefined || leader.startTime === this.identity?.startTime;
     const members = isOurs ? groupMembers(this.pid) : [];
     this.#gone = members.length === 0;
     return members;
@@ -156,9 +138,77 @@ export class Child {
   /** Waits a little for the last lines; what it left running may hold the pipes for ever. */
   async outputEnded(): Promise<void> {
     const patience = new AbortController();
-    await Promise.race([this.#output, pause(OUTPUT_PATIENCE, patience.signal)]);
+    const drained = Promise.all(this.#voices.map((voice) => voice.drained()));
+    await Promise.race([drained, pause(OUTPUT_PATIENCE, patience.signal)]);
     patience.abort();
   }
+}
+
+/** `output`: the descriptor that it writes to; default: two pipes. */
+async function launch(options: ChildOptions, output?: number): Promise<Deno.ChildProcess> {
+  const [program = "", ...args] = options.command;
+  const account = options.user === undefined ? undefined : await findAccount(options.user);
+  const environment = account === undefined ? {} : { HOME: account.home };
+  const login = account === undefined ? [] : await withGroups(options.user!, account);
+  const isShut = account !== undefined && !mayEnter(Deno.cwd(), account);
+  const directory = options.directory ?? (isShut ? "/" : undefined);
+  const { enclosure } = options;
+  const common = {
+    env: { ...environment, ...options.environment, ...enclosure?.environment },
+    ...(directory !== undefined && { cwd: directory }),
+    stdin: options.input === undefined ? "null" : "piped",
+    // The runtime takes a descriptor here, as for node:child_process, though its types do not say so.
+    stdout: (output ?? "piped") as "piped",
+    stderr: (output ?? "piped") as "piped",
+  } as const;
+  try {
+    if (enclosure !== undefined) {
+      const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
+      const leader = (file: string) =>
+        login.length > 0
+          ? [...enclosure.command, "", "", login[0]!, ...login]
+          : [...enclosure.command, ids, directory ?? "", file];
+      return await startSession(leader, program, args, common);
+    }
+    if ((account === undefined || login.length > 0) && SETSID !== null) {
+      const leader = [SETSID, ...login];
+      return await startSession(() => leader, program, args, common);
+    }
+    const process = new Deno.Command(program, {
+      args,
+      ...common,
+      ...(account !== undefined && { uid: account.uid, gid: account.gid }),
+      detached: true,
+    }).spawn();
+    endAsAnyOther(process.pid);
+    return process;
+  } catch (error) {
+    throw new Error(cannotRun(program, options.directory, error), { cause: error });
+  }
+}
+
+/** `outlives`: the runtime is not to take it along when the agent ends by an error; its guard decides. */
+async function exitOf(process: Deno.ChildProcess, outlives: boolean): Promise<CommandResult> {
+  if (outlives) process.unref();
+  // The runtime must not take the wait for one that nothing will end.
+  const waiting = outlives ? setInterval(() => {}, 2 ** 30) : undefined;
+  const { code, signal } = await process.status.finally(() => clearInterval(waiting));
+  return { code, text: signal === null ? `exited with code ${code}` : `was ended by ${signal}` };
+}
+
+function resultOf(end: ProcessEnd): CommandResult {
+  if (end === null) return { code: -1, text: "ended" };
+  if ("code" in end) return { code: end.code, text: `exited with code ${end.code}` };
+  return { code: 128 + end.signal, text: `was ended by ${signalText(end.signal)}` };
+}
+
+function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): Voice {
+  const voice = { lastLine: "", drained: async () => void await ended };
+  const read = (from: Output) =>
+    forEachLine(process[from], (line) => onLine(voice.lastLine = line, from));
+  const ended: Promise<unknown> = Promise.all([read("stdout"), read("stderr")])
+    .catch((error) => onLine(`its output cannot be read any more: ${error}`, "stderr"));
+  return voice;
 }
 
 /** How a command ended. */
@@ -179,7 +229,8 @@ export async function runCommand(
   const name = options.title ?? options.command[0];
   if (signal.aborted) throw new Error(`${name} was not run: ${signal.reason}`);
   const began = performance.now();
-  const child = await Child.spawn(options);
+  let { onLine } = options;
+  const child = await Child.spawn({ ...options, onLine: (line, from) => onLine(line, from) });
   const aborted = Promise.withResolvers<"aborted">();
   const abort = () => aborted.resolve("aborted");
   signal.addEventListener("abort", abort, { once: true });
@@ -198,6 +249,8 @@ export async function runCommand(
     const said = child.lastLine === "" ? "" : `: ${child.lastLine}`;
     return { code: ended.code, text: `${name} ${ended.text}${said}` };
   } finally {
+    // What comes from now on is not the command's word, but that of a daemon.
+    onLine = options.outlets?.onLine ?? onLine;
     signal.removeEventListener("abort", abort);
   }
 }
@@ -211,36 +264,6 @@ async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<v
   } catch {
     // It has ended, or closed its end.
   }
-}
-
-/** Colours, moves of the cursor, titles: a terminal that shows the line later would obey them. */
-// deno-lint-ignore no-control-regex
-const ESCAPES = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
-// deno-lint-ignore no-control-regex
-const CONTROLS = /[\x00-\x08\x0b-\x1f\x7f-\x9f]+/g;
-
-/** A line as text, without control characters. */
-function plain(line: string): string {
-  return line.replace(ESCAPES, "").replace(CONTROLS, " ").trimEnd().slice(0, LINE_MAX);
-}
-
-async function forEachLine(
-  stream: ReadableStream<Uint8Array>,
-  onLine: (line: string) => void,
-): Promise<void> {
-  let rest = "";
-  let passed = 0;
-  const decoder = new TextDecoder();
-  for await (const bytes of stream) {
-    const lines = (rest + decoder.decode(bytes, { stream: true })).split("\n");
-    rest = (lines.pop() ?? "").slice(0, LINE_MAX);
-    for (const line of lines) {
-      if (++passed % LINES_AT_ONCE === 0) await pause(0);
-      const text = plain(line);
-      if (text.trim() !== "") onLine(text);
-    }
-  }
-  if (plain(rest).trim() !== "") onLine(plain(rest));
 }
 
 function cannotRun(program: string, directory: string | undefined, error: unknown): string {

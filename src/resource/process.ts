@@ -2,12 +2,15 @@
 
 import { SIGNAL, signalText } from "../config/signals.ts";
 import type { ProcessResource } from "../config/types.ts";
+import { isRunning } from "../os/process.ts";
 import { findAccount } from "./account.ts";
 import { checkPresence } from "./program.ts";
 import { Child, runCommand } from "./child.ts";
 import { askMarked, endMarked } from "./marked.ts";
 import { childEnvironment } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
+import { outletsOf, readOn } from "./output/outlet.ts";
+import { PidNote } from "./pid_note.ts";
 import { pause } from "./process_group.ts";
 
 /** A process without health command has started when it lives for so long, in milliseconds. */
@@ -19,11 +22,14 @@ const HEALTH_INTERVAL = 250;
  * `{ kind = "process", … }`. The process stays in the foreground, in a process group of its own;
  * whatever remains of the group when it ends is ended too, as is what left the group. A stop is TERM, or the
  * signal that the process wants, a forced stop is KILL, of the whole group. Once it runs, its end is told at
- * once; the runner decides about restarts.
+ * once; the runner decides about restarts. What an earlier run has left is treated as if this one had started it.
  */
 export class ProcessKind implements ResourceKind {
   readonly #config: ProcessResource;
   readonly #context: ResourceContext;
+  readonly #note: PidNote;
+  /** Something of it may run, with or without a child. */
+  #begun = false;
   #child: Child | null = null;
   /** `exited with code 3`, once it did. */
   #end: string | null = null;
@@ -32,16 +38,21 @@ export class ProcessKind implements ResourceKind {
   constructor(config: ProcessResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.#note = new PidNote(config.id, context);
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    // An earlier run is over, but what it left behind may hold its port.
-    if (this.#child !== null && this.#end !== null) await this.#finish(this.#child);
-    if (this.#child === null) await this.#spawn();
+    this.#adopt();
+    const identity = this.#child?.identity;
+    const isNew = identity === undefined || !isRunning(identity);
+    // It is over, but what it left behind may hold its port.
+    if (isNew && this.#begun) await this.#finish();
     try {
-      await this.#settle(signal);
+      if (isNew) await this.#spawn();
+      if (isNew || this.#config.health !== undefined) await this.#settle(signal);
     } catch (error) {
-      if (this.#child !== null) await this.#finish(this.#child);
+      // One that has served is left to the stop that follows, which asks first.
+      if (isNew) await this.#finish();
       throw error;
     }
     this.#watched = true;
@@ -57,43 +68,59 @@ export class ProcessKind implements ResourceKind {
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#watched = false;
-    const child = this.#child;
-    if (child === null) return { clean: true };
+    this.#adopt();
+    if (!this.#begun) return { clean: true };
     if (!forced) {
       const { stopSignal = SIGNAL.SIGTERM } = this.#config;
-      const left = await this.#ask(child, stopSignal, signal);
+      const left = await this.#ask(stopSignal, signal);
       if (left.length > 0) {
         throw new Error(`pid ${left.join(", ")} still run after ${signalText(stopSignal)}`);
       }
     }
-    await this.#finish(child);
+    await this.#finish();
     return { clean: true };
   }
 
   async monitor(signal: AbortSignal): Promise<Health> {
+    this.#adopt();
     if (this.#child === null) return { state: "stopped", reason: "it was not started" };
     if (this.#end !== null) return { state: "stopped", reason: this.#end };
     const why = await this.#askHealth(signal);
     return why === null ? { state: "running" } : { state: "failed", reason: why };
   }
 
+  #adopt(): void {
+    const left = this.#begun ? null : this.#note.read();
+    if (left === null) return;
+    this.#begun = true;
+    const outlets = readOn(this.#context, this.#config.id);
+    const child = left === "unknown" ? null : Child.adopt(left, outlets);
+    if (child === null) return;
+    void this.#watch(child);
+    if (child.identity === undefined || !isRunning(child.identity)) this.#end = "ended";
+  }
+
   async #spawn(): Promise<void> {
     const { id, command, environment, directory, user } = this.#config;
+    this.#begun = true;
+    this.#note.write("unknown");
     const child = await Child.spawn({
       command,
       environment: { ...childEnvironment(this.#context, id), ...environment },
       ...(directory !== undefined && { directory }),
       ...(user !== undefined && { user }),
       enclosure: this.#context.guard?.enclosure(),
+      outlets: outletsOf(this.#context, id),
       onLine: (line) => this.#context.output(`${id}: ${line}`),
     });
-    this.#child = child;
-    this.#end = null;
-    this.#watch(child);
+    this.#note.write(child.identity ?? "unknown");
+    void this.#watch(child);
   }
 
   /** Waits for the end of the child, and tells it if nobody asked for it. */
   async #watch(child: Child): Promise<void> {
+    this.#child = child;
+    this.#end = null;
     const { code, text } = await child.exited;
     await child.outputEnded();
     if (this.#child !== child) return;
@@ -140,19 +167,24 @@ export class ProcessKind implements ResourceKind {
   }
 
   /** Pids of those that run on after this signal: of the group, or of what made a session of its own. */
-  async #ask(child: Child, stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
-    child.signal(stopSignal);
-    if (!await child.ended(signal)) return child.members();
+  async #ask(stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
+    const child = this.#child;
+    child?.signal(stopSignal);
+    if (child !== null && !await child.ended(signal)) return child.members();
     const { instance } = this.#context;
     if (instance === undefined) return [];
     return await askMarked(this.#config.id, instance, stopSignal, signal);
   }
 
   /** Ends whatever is left of the group, and what made a session of its own. */
-  async #finish(child: Child): Promise<void> {
-    await child.kill();
+  async #finish(): Promise<void> {
+    const child = this.#child;
+    await child?.kill();
     const { instance } = this.#context;
     if (instance !== undefined) await endMarked(this.#config.id, instance);
-    if (this.#child === child) this.#child = null;
+    if (this.#child !== child) return;
+    this.#child = null;
+    this.#begun = false;
+    this.#note.write(null);
   }
 }

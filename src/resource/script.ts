@@ -5,6 +5,7 @@ import { type ChildOptions, type CommandResult, runCommand } from "./child.ts";
 import { childEnvironment, operationOutput } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
 import { stopOrKill } from "./marked.ts";
+import { outletsOf } from "./output/outlet.ts";
 import { pause } from "./process_group.ts";
 import { checkPresence, isAbsence } from "./program.ts";
 
@@ -145,6 +146,7 @@ export abstract class ScriptKind implements ResourceKind {
       environment: { ...childEnvironment(this.context, this.#id), ...environment },
       directory: "/",
       enclosure: action === "start" ? this.context.guard?.enclosure() : undefined,
+      outlets: action === "start" ? outletsOf(this.context, this.#id) : undefined,
       onLine: (line, from) => {
         onLine(line, from);
         say(line);

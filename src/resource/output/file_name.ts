@@ -1,0 +1,13 @@
+/** Files that belong to one resource. */
+
+import { createHash } from "node:crypto";
+
+/** Leaves room for what is put around it within the 255 bytes of a name. */
+const LONGEST = 160;
+
+/** An id as part of a file's name: no other id has the same, and there is no `/` or `+` in it. */
+export function fileNameOf(id: string): string {
+  const name = encodeURIComponent(id).replaceAll("%3A", ":");
+  if (name.length <= LONGEST) return name;
+  return name.slice(0, LONGEST) + createHash("sha256").update(id).digest("hex").slice(0, 16);
+}

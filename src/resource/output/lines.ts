@@ -1,0 +1,55 @@
+/** Bytes that a program prints, as lines of plain text. */
+
+import { pause } from "../process_group.ts";
+
+/** Longest line of output that is passed on, in UTF-16 units; the rest of it is dropped. */
+const LINE_MAX = 2_000;
+/** So many lines are passed on in one go: whoever floods its output must not keep heartbeats waiting. */
+export const LINES_AT_ONCE = 100;
+
+/** Colours, moves of the cursor, titles: a terminal that shows the line later would obey them. */
+// deno-lint-ignore no-control-regex
+const ESCAPES = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
+// deno-lint-ignore no-control-regex
+const CONTROLS = /[\x00-\x08\x0b-\x1f\x7f-\x9f]+/g;
+
+/** A line as text, without control characters. */
+function plain(line: string): string {
+  return line.replace(ESCAPES, "").replace(CONTROLS, " ").trimEnd().slice(0, LINE_MAX);
+}
+
+/** Cuts bytes into lines; empty ones are left out. */
+export class Lines {
+  readonly #decoder = new TextDecoder();
+  #rest = "";
+
+  /** The lines that these bytes complete. */
+  add(bytes: Uint8Array): string[] {
+    const lines = (this.#rest + this.#decoder.decode(bytes, { stream: true })).split("\n");
+    this.#rest = (lines.pop() ?? "").slice(0, LINE_MAX);
+    return lines.map(plain).filter((line) => line !== "");
+  }
+
+  /** The line that has no end yet, if there is one. */
+  takeRest(): string[] {
+    return this.add(Uint8Array.of(0x0a));
+  }
+}
+
+/** Passes on the lines of a stream until it ends. */
+export async function forEachLine(
+  stream: ReadableStream<Uint8Array>,
+  onLine: (line: string) => void,
+): Promise<void> {
+  const lines = new Lines();
+  let passed = 0;
+  for await (const bytes of stream) {
+    for (const line of lines.add(bytes)) {
+      if (++passed % LINES_AT_ONCE === 0) await pause(0);
+      onLine(line);
+    }
+    // A flood need not have a single line in it.
+    if (bytes.length > LINE_MAX) await pause(0);
+  }
+  for (const line of lines.takeRest()) onLine(line);
+}

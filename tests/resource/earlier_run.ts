@@ -1,0 +1,60 @@
+/** A run of an agent that starts one service and ends as it is told: `DIRECTORY process|script kill|throw|exec`. */
+
+import { replaceProcess } from "../../src/os/exec.ts";
+import { childrenOf } from "../../src/os/process.ts";
+import { reapInherited } from "../../src/os/process_end.ts";
+import { runCommand } from "../../src/resource/child.ts";
+import type { Reach } from "../../src/resource/guard/reach.ts";
+import { outletsOf } from "../../src/resource/output/outlet.ts";
+import { ProcessKind } from "../../src/resource/process.ts";
+import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.ts";
+
+/** The id of the service. */
+export const ID = "process:web";
+
+/** Prints the file `say` whenever there is one, and exits when there is `end`. */
+function service(dir: string): string {
+  return `cd ${dir}; trap 'echo bye; exit 0' TERM; echo $$ >>pids; for i in $(seq 3000); do ` +
+    'if [ -e say ]; then echo "$(cat say)"; echo aside >&2; rm say; fi; ' +
+    "if [ -e end ]; then echo no space; exit 3; fi; sleep 0.02; done";
+}
+
+/** Starts programs as a guard does, and ends none. */
+const guard = {
+  enclosure: () => ({
+    command: [...sh('shift 3; exec setsid "$@"'), "guarded"],
+    environment: {},
+    started: () => {},
+  }),
+} as unknown as Reach;
+
+/** The service as a new run sees it. */
+export function newRun(dir: string) {
+  const context = testContext({ instance: dir, runtimeDir: dir, guard });
+  const command = sh(service(dir));
+  const config = { kind: "process", id: ID, ...TIMES, environment: {}, command } as const;
+  return { context, kind: new ProcessKind(config, context) };
+}
+
+if (import.meta.main) {
+  const [dir = "", what, end] = Deno.args;
+  reapInherited();
+  const { context, kind } = newRun(dir);
+  if (what === "process") await kind.start(never());
+  else {
+    const command = ["setsid", "-f", ...sh(service(dir))];
+    const outlets = outletsOf(context, ID);
+    await runCommand({ command, environment: {}, outlets, onLine: () => {} }, never());
+  }
+  await numberIn(`${dir}/pids`);
+  if (end === "kill") Deno.kill(Deno.pid, "SIGKILL");
+  if (end === "throw") throw new Error("a mistake in the agent");
+  if (end === "exec") {
+    new Deno.Command("sleep", { args: ["0.05"] }).spawn();
+    const words = ["deno", "run", "-A", import.meta.filename!, dir, "process", "watch"];
+    replaceProcess(Deno.execPath(), words, Deno.env.toObject());
+  }
+  Deno.writeTextFileSync(`${dir}/end`, "");
+  Deno.writeTextFileSync(`${dir}/death`, await context.death());
+  await eventually("no child, not even a zombie", () => childrenOf(Deno.pid).length === 0);
+}

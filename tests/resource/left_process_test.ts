@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { identityOf } from "../../src/os/process.ts";
+import { readOn } from "../../src/resource/output/outlet.ts";
+import { PidNote } from "../../src/resource/pid_note.ts";
+import { ID, newRun } from "./earlier_run.ts";
+import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
+
+/** The pid of the service that a run has left. */
+async function leftBy(dir: string, what: string, end: "kill" | "throw" | "exec"): Promise<number> {
+  const args = ["run", "-A", `${import.meta.dirname}/earlier_run.ts`, dir, what, end];
+  const { code, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  assert.equal(code, { kill: 137, throw: 1, exec: 0 }[end], new TextDecoder().decode(stderr));
+  return await numberIn(`${dir}/pids`);
+}
+
+async function say(dir: string, text: string): Promise<void> {
+  await Deno.writeTextFile(`${dir}/draft`, text);
+  await Deno.rename(`${dir}/draft`, `${dir}/say`);
+  await eventually("it has printed", () => !existsSync(`${dir}/say`));
+}
+
+function copies(dir: string): number {
+  return Deno.readTextFileSync(`${dir}/pids`).trim().split("\n").length;
+}
+
+for (const end of ["kill", "throw"] as const) {
+  withDirectory(`a process outlives its agent (${end}) and is adopted`, async (dir, ends) => {
+    // Breaks when SIGPIPE or the runtime ends it, or a second copy is started.
+    const pid = ends(await leftBy(dir, "process", end));
+    await say(dir, "to nobody");
+    const { kind, context } = newRun(dir);
+    await kind.start(never());
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    assert.ok(lives(pid));
+    await Deno.writeTextFile(`${dir}/end`, "");
+    assert.equal(await context.death(), "ended: no space");
+    const said = ["to nobody", "aside", "no space"];
+    assert.deepEqual(context.lines, said.map((line) => `output ${ID}: ${line}`));
+    await kind.stop(never(), false);
+    assert.equal(copies(dir), 1);
+    assert.deepEqual([...Deno.readDirSync(`${dir}/output.web`)], []);
+    assert.equal(new PidNote(ID, context).read(), null);
+  });
+}
+
+withDirectory("after an exec its exit code is known, and all are reaped", async (dir, ends) => {
+  ends(await leftBy(dir, "process", "exec"));
+  assert.equal(await Deno.readTextFile(`${dir}/death`), "exited with code 3: no space");
+  assert.equal(copies(dir), 1);
+});
+
+withDirectory("a stop without a start asks what is left to end", async (dir, ends) => {
+  const pid = ends(await leftBy(dir, "process", "kill"));
+  const { kind, context } = newRun(dir);
+  assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  assert.equal(lives(pid), false);
+  assert.equal(context.lines.at(-1), `output ${ID}: bye`);
+  assert.deepEqual(context.deaths, []);
+});
+
+withDirectory("one whose pid was never noted is ended before the next", async (dir, ends) => {
+  const pid = ends(await leftBy(dir, "process", "kill"));
+  const { kind, context } = newRun(dir);
+  new PidNote(ID, context).write("unknown");
+  await kind.start(never());
+  assert.equal(lives(pid), false);
+  await eventually("the next", () => copies(dir) === 2);
+  await kind.stop(never(), true);
+});
+
+withDirectory("a stranger with the noted pid is neither adopted nor ended", async (dir) => {
+  await using stranger = new Deno.Command("sleep", { args: ["60"], detached: true }).spawn();
+  for (const other of [{ startTime: "1" }, { bootId: "another" }]) {
+    const { kind, context } = newRun(dir);
+    new PidNote(ID, context).write({ ...identityOf(stranger.pid)!, ...other });
+    assert.equal((await kind.monitor(never())).state, "stopped");
+    await kind.stop(never(), false);
+    assert.ok(lives(stranger.pid));
+  }
+});
+
+withDirectory("a script's daemon prints on, and the next run reads all", async (dir, ends) => {
+  ends(await leftBy(dir, "script", "kill"));
+  // More than an ordinary pipe holds.
+  const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
+  await say(dir, said.join("\n"));
+  const { context } = newRun(dir);
+  assert.deepEqual(readOn(context, ID), readOn(context, ID));
+  await Deno.writeTextFile(`${dir}/end`, "");
+  await eventually("its outlet is gone", () => readOn(context, ID).length === 0);
+  const all = [...said, "aside", "no space"];
+  assert.deepEqual(context.lines, all.map((line) => `output ${ID}: ${line}`));
+});
