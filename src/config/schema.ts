@@ -49,6 +49,11 @@ export class TableReader {
     return value === undefined ? undefined : { value, at: entry.value.at };
   }
 
+  /** Whether a key is written. */
+  has(key: string): boolean {
+    return this.#table.entries.has(key);
+  }
+
   /** A table that must be there. */
   section(key: string): TomlTable | undefined {
     if (!this.#table.entries.has(key)) {
