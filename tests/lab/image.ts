@@ -22,7 +22,7 @@ const BOOT_MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "virtio_console"
   .concat(["crc32c_generic", "ext4", "af_packet"]);
 /** What `modprobe` finds in a guest. */
 const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300esb", "autofs4"]
-  .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs"]);
+  .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"]);
 /** Nobody reads it in a guest, and it is most of a system. */
 const LEFT_OUT = ["usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info"]
   .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/x86_64-linux-gnu/perl", "usr/lib/udev"])
