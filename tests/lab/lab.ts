@@ -11,11 +11,14 @@ import assert from "node:assert/strict";
 import { hasTool } from "../dataplane/fixtures.ts";
 import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
+import { VERSION } from "../../src/cli/version.ts";
 import { createKeyFile } from "../../src/config/key_file.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
+import { writePackage } from "../../tools/package/debian.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { Guest } from "./guest.ts";
 import { guestImage } from "./image.ts";
+import { installedImage } from "./installed_image.ts";
 import { Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
@@ -66,7 +69,8 @@ export class Lab {
 
   /** Makes the machines, installs bascule on each, and brings the group up. */
   static async create(plan: Plan): Promise<Lab> {
-    const [image, executable] = [await guestImage(plan.packages), await basculeExecutable()];
+    const image = await (plan.installed ? installedImage() : guestImage(plan.packages));
+    const executable = await basculeExecutable();
     const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }));
     try {
       const programs = await lab.#makePrograms(executable);
@@ -84,7 +88,7 @@ export class Lab {
       }
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
-      await lab.explained(() => lab.#format());
+      if (!plan.fresh) await lab.explained(() => lab.#format());
       return lab;
     } catch (error) {
       await lab.remove();
@@ -277,11 +281,14 @@ export class Lab {
     await this.owner();
   }
 
-  /** A disk with the executable on it. */
+  /** A disk with the executable on it, or its package. */
   async #makePrograms(executable: string): Promise<string> {
     const [folder, disk] = [`${this.#directory}/programs`, `${this.#directory}/programs.img`];
     await Deno.mkdir(folder);
-    await Deno.copyFile(executable, `${folder}/bascule`);
+    if (this.plan.fresh) {
+      const release = { version: VERSION, date: new Date(), architecture: "amd64" } as const;
+      await writePackage({ ...release, executable: await Deno.readFile(executable) }, folder);
+    } else await Deno.copyFile(executable, `${folder}/bascule`);
     const size = Math.ceil(Deno.statSync(executable).size / MIB * 1.05) + 8;
     await must([
       "mke2fs",
@@ -302,11 +309,14 @@ export class Lab {
   /** Boots a guest and puts everything in place that a user would. */
   async #install(guest: Guest): Promise<void> {
     await guest.powerOn();
+    if (this.plan.fresh) return;
+    if (this.plan.installed) await guest.must("mkdir /etc/bascule");
     const unit = await Deno.readTextFile(`${ROOT}/config/bascule.service`);
     await guest.write("/etc/systemd/system/bascule.service", unit);
     for (const [path, text] of Object.entries(this.plan.files)) await guest.write(path, text);
     await guest.write("/etc/bascule/key", await Deno.readTextFile(`${this.#directory}/key`), "077");
     await guest.write("/etc/bascule/bascule.toml", configuration(this.plan));
+    if (guest !== this.witness && this.plan.setUp) await guest.must(this.plan.setUp);
     if (guest !== this.witness) await guest.must("bascule volume create data");
     await guest.must("systemctl enable --no-reload bascule && sync && systemctl start bascule");
   }

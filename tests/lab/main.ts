@@ -12,12 +12,23 @@ import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { DATABASE } from "./trials/database.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
+import { INSTALLATION } from "./trials/installation.ts";
+import { KINDS } from "./trials/kinds.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
 
-const TRIALS = [...DATABASE, ...FILE_SYSTEMS, ...STALE_DATA, ...STOPS, ...MACHINES, ...WATCHDOG];
+const TRIALS = [
+  ...DATABASE,
+  ...FILE_SYSTEMS,
+  ...STALE_DATA,
+  ...STOPS,
+  ...MACHINES,
+  ...WATCHDOG,
+  ...KINDS,
+  ...INSTALLATION,
+];
 const USAGE = "deno task lab [--long] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
   `trials: ${TRIALS.map(({ name }) => name).join(", ")}`;
 
@@ -53,7 +64,7 @@ async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger):
   try {
     const seconds = await secondsOf(() =>
       lab.explained(async () => {
-        await lab.waitInSync();
+        if (!trial.plan.fresh) await lab.waitInSync();
         figures = await trial.play(lab, round) ?? {};
       })
     );

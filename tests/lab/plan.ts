@@ -24,6 +24,16 @@ export interface Plan {
   readonly files: Readonly<Record<string, string>>;
   /** Debian's, beside those of every guest. */
   readonly packages: readonly string[];
+  /** Guests are whole systems with the services of `guest/install.sh`, in place of `packages`. */
+  readonly installed?: boolean;
+  /** They have nothing of bascule but its Debian package, in /usr/local/bin: the trial does the rest. */
+  readonly fresh?: boolean;
+  /** What each server runs before its agent, in bash. */
+  readonly setUp?: string;
+  /** Of the volume, for resources that name it. */
+  readonly device?: string;
+  /** One of `resources` puts the address up. */
+  readonly ownAddress?: boolean;
 }
 
 /** A process, and a unit that works in the volume's file system. */
@@ -44,7 +54,7 @@ export const PLAIN: Plan = {
 };
 
 /** The one file of all nodes. */
-export function configuration({ sizeMiB, deadtime, resources }: Plan): string {
+export function configuration({ sizeMiB, deadtime, resources, device, ownAddress }: Plan): string {
   return `
 [cluster]
 name = "lab"
@@ -62,6 +72,7 @@ links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
 [volumes.data]
 size = "${sizeMiB}MiB"
 timeout = "30s"
+${device === undefined ? "" : `device = "${device}"`}
 resync = { stall = "1m" }
 [volumes.data.replicas]
 serveur-a = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
@@ -71,7 +82,7 @@ prefer = ["serveur-a"]
 resources = [
   "volume:data",
   ${resources.join(",\n  ")},
-  "ip:${VIRTUAL_ADDRESS}/24",
+  ${ownAddress ? "" : `"ip:${VIRTUAL_ADDRESS}/24",`}
 ]
 `;
 }

@@ -1,0 +1,73 @@
+/** From three fresh machines to a serving cluster, by the very lines of the manual. */
+import assert from "node:assert/strict";
+import { textOf } from "../../../tools/source_tree.ts";
+import type { Lab } from "../lab.ts";
+import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
+import { secondsOf, type Trial } from "../trial.ts";
+
+/** The manual's addresses and disk, and the lab's. */
+const HERE = [
+  ["192.0.2.3", VIRTUAL_ADDRESS],
+  [".9", ".3"],
+  ["192.0.2.", "10.89.0."],
+  ["198.51.100.", "10.89.1."],
+  ["/dev/vg0/data", "/dev/vdc"],
+] as const;
+
+/** What the manual takes for granted: root gets from the first server to the others, and nginx runs. */
+async function prepare(lab: Lab): Promise<void> {
+  const key = await lab.a.must(
+    "ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/*.pub",
+  );
+  await lab.everywhere(`set -e; mkdir -p ~/.ssh; echo '${key}' >~/.ssh/authorized_keys
+    echo "* $(</etc/ssh/ssh_host_ed25519_key.pub)" >~/.ssh/known_hosts
+    sed -i 's|/var/www/html|/srv|' /etc/nginx/sites-available/default
+    rmdir /srv/ftp; systemctl start ssh nginx`);
+}
+
+/** Each comment of the block names the machines of the lines below it. */
+async function type(lab: Lab): Promise<void> {
+  const block = /^## In short\n[^]*?^```sh\n([^]*?)^```/m.exec(textOf("docs/install.md"))![1]!;
+  const machines = new Map([
+    ["all three", lab.guests],
+    ["both servers", [lab.a, lab.b]],
+    ["serveur-a", [lab.a]],
+    ["temoin", [lab.witness]],
+  ]);
+  const own = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), block);
+  for (const [, where = "", lines] of own.matchAll(/^# On (.*)\n((?:[^#].*\n)+)/gm)) {
+    const guests = machines.get(where);
+    assert.ok(guests, `the manual names machines that the trial does not know: ${where}`);
+    await Promise.all(guests.map((guest) => guest.must(`set -e; cd /usr/local/bin\n${lines}`)));
+  }
+}
+
+async function serves(lab: Lab, word: string): Promise<void> {
+  const get = () => lab.witness.run(`curl -fsS -m 20 http://${VIRTUAL_ADDRESS}/word`);
+  await lab.until("nginx serves from the volume", async () => (await get()).stdout === `${word}\n`);
+}
+
+/** The package, `bascule init`, and a reboot. */
+export const INSTALLATION: readonly Trial[] = [{
+  name: "installation",
+  about:
+    "apt install and bascule init as docs/install.md has them; it serves again after a reboot of all",
+  plan: { ...PLAIN, installed: true, fresh: true, memoryMiB: 1024 },
+  async play(lab) {
+    await prepare(lab);
+    const word = crypto.randomUUID();
+    const typed = await secondsOf(async () => {
+      await type(lab);
+      await (await lab.owner()).must(`echo ${word} >/srv/word`);
+      await serves(lab, word);
+    });
+    await lab.waitInSync();
+    const rebooted = await secondsOf(async () => {
+      await Promise.all(lab.guests.map((guest) => guest.shutDown()));
+      await Promise.all(lab.guests.map((guest) => guest.powerOn()));
+      await serves(lab, word);
+    });
+    await lab.waitInSync();
+    return { "from apt install to the first page": typed, "reboot": rebooted };
+  },
+}];
