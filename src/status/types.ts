@@ -37,6 +37,9 @@ export interface StatusDocument {
   readonly watchdog?: WatchdogStatus;
   /** Somebody who names this cluster seals with a key that the answering node does not have. */
   readonly otherKey?: true;
+  /** By node that was heard: ids of the keys that its agent holds. */
+  readonly keys?: Readonly<Record<string, readonly number[]>>;
+  readonly files?: readonly FileStatus[];
   /** Nodes whose configuration does not name the one that answers, as they tell it; absent: none. */
   readonly unknownTo?: readonly string[];
   /** What is wrong with the state directory there, and the mend; absent: nothing. */
@@ -51,6 +54,13 @@ export interface StatusDocument {
   /** Version of the cluster protocol in force, and those that the agent which answers speaks. */
   readonly protocol?: { readonly inForce: number; readonly least: number; readonly newest: number };
   readonly config?: ConfigStatus;
+}
+
+/** A script or certificate that the configuration names. */
+export interface FileStatus {
+  readonly path: string;
+  /** By node that needs it and tells: the first digits of its SHA-256, `missing` or `unreadable`. */
+  readonly hashes: Readonly<Record<string, string>>;
 }
 
 /** The watchdog of the machine that answers. */

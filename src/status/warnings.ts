@@ -50,6 +50,7 @@ export function clusterWarnings(document: StatusDocument): Warning[] {
     ...watchdogWarnings(document),
     ...voteWarnings(document),
     ...configWarnings(document),
+    ...fileWarnings(document),
   ];
 }
 
@@ -75,6 +76,16 @@ function keyWarnings({ otherKey, nodes, node }: StatusDocument): Warning[] {
       `${who} speaks for this cluster with ANOTHER KEY than ${node} has: make the key files the same`,
     ),
   ];
+}
+
+/** Only notes: a node may have a certificate or a script of its own. */
+function fileWarnings({ files = [] }: StatusDocument): Warning[] {
+  return files.flatMap(({ path, hashes }) => {
+    if (new Set(Object.values(hashes)).size < 2) return [];
+    const each = Object.entries(hashes).map(([node, hash]) => `${node}: ${hash}`).join(", ");
+    const mend = "unless that is meant, say bascule config push --copy where it is right";
+    return [{ level: "note", text: `${path} DIFFERS (${each}); ${mend}` }];
+  });
 }
 
 /** So long votes, milliseconds, are worth a word: who waits for a takeover waits for several. */
