@@ -7,8 +7,8 @@
  */
 import { type ClusterState, step } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
+import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type {
-  ClusterEvent,
   Frame,
   GroupRecord,
   Mint,

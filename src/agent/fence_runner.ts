@@ -8,7 +8,8 @@
  *
  * @module
  */
-import type { ClusterEvent, Note } from "../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../cluster/protocol/events.ts";
+import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, FenceMethod } from "../config/types.ts";
 import { runCommand } from "../resource/child.ts";
 

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { ClusterEvent, GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../cluster/protocol/events.ts";
+import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";

@@ -2,7 +2,7 @@
  * For which groups this machine had itself reset. Where that happens again and again the service, or its script, is
  * broken on every node, and each takes its turn: then it has to rest before it is tried here again.
  */
-import type { PastFailure } from "../cluster/protocol/messages.ts";
+import type { PastFailure } from "../cluster/protocol/events.ts";
 import { bootId } from "../os/clock.ts";
 import { replaceFile } from "../os/durable_file.ts";
 

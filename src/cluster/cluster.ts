@@ -35,13 +35,8 @@ import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
 import { driveCommands, handleCommand } from "./operator/commands.ts";
 import { handlePause } from "./pause.ts";
-import type {
-  ClusterEffect,
-  ClusterEvent,
-  Frame,
-  Message,
-  RegisterName,
-} from "./protocol/messages.ts";
+import type { ClusterEffect, ClusterEvent } from "./protocol/events.ts";
+import type { Frame, Message, RegisterName } from "./protocol/messages.ts";
 import { createRandom, nextBetween } from "./protocol/random.ts";
 import { SPOKEN, unfitFor, UnfitProgram } from "./protocol/versions.ts";
 import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
@@ -72,6 +67,8 @@ import { driveFencing, handleFenced } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
 import { askNowAndThen, votesOf } from "./voters/seen_votes.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
+import { handleCrashLoop, handleSwept } from "./groups/adoption.ts";
+import { forgetHold, handleHoldKept } from "./register/windows.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { wakeAt } from "./wake.ts";
@@ -86,28 +83,21 @@ const MAX_ROUNDS = 1000;
  * @throws if the configuration does not name the node
  */
 export function createCluster(init: ClusterInit): ClusterState {
-  const { config, node, incarnation, now } = init;
+  const { config, node, incarnation, now, hold = 0 } = init;
   const { keepalive, warntime, deadtime, initdead, shrinkAfter } = config.cluster;
   if (!config.nodes.some(({ name }) => name === node)) {
     throw new Error(`${config.file}: no node is called ${node}; name it with --node`);
   }
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SPOKEN;
-  const acceptor = createAcceptor(init.log, init.voterId, now + deadtime);
+  const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
   const accepted = acceptedCluster(acceptor);
   const unfit = unfitFor(accepted, speaks);
   if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
   // Until the record is read: hands off what an operator may have begun.
   const maintenance = accepted?.maintenance ?? false;
-  const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
-  const groups = new Map<string, Group>();
-  for (const group of config.groups) {
-    const name = groupRegister(group.name);
-    registers.set(name, createRegister(name));
-    groups.set(group.name, createGroup(group, volumesOf(group, config.volumes), name));
-  }
   // Nodes that start together shall not read all at the same time.
-  registers.get("cluster")!.notBefore = now + nextBetween(random, 0, keepalive / 2);
+  const { registers, groups } = createRegisters(init, nextBetween(random, 0, keepalive / 2));
   return {
     config,
     self: { node, incarnation },
@@ -137,6 +127,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     quorumSince: null,
     allHeardAt: null,
     shutdown: null,
+    restart: null,
     maintenance,
     pushed: config,
     leaving: [],
@@ -149,6 +140,21 @@ export function createCluster(init: ClusterInit): ClusterState {
     inbox: [],
     effects: maintenance ? [{ type: "maintenance", on: true }] : [],
   };
+}
+
+/** @param pause before the first read, milliseconds; what an earlier run left cannot wait for that */
+function createRegisters({ config, now, left = {} }: ClusterInit, pause: number) {
+  const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
+  const groups = new Map<string, Group>();
+  const epochs = new Map(Object.entries(left));
+  for (const group of config.groups) {
+    const name = groupRegister(group.name);
+    registers.set(name, createRegister(name));
+    groups.set(group.name, createGroup(group, volumesOf(group, config.volumes), name));
+    groups.get(group.name)!.left = epochs.get(group.name) ?? null;
+  }
+  registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
+  return { registers, groups };
 }
 
 function createVoters(): ClusterState["voters"] {
@@ -233,6 +239,12 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       state.file = event.found;
       state.urgent = true;
       return;
+    case "holdKept":
+      return handleHoldKept(state, event.durable);
+    case "swept":
+      return handleSwept(state, event.group);
+    case "crashLoop":
+      return handleCrashLoop(state, event.group, event.deaths);
     case "shutdown":
       return beginShutdown(state);
   }
@@ -320,9 +332,9 @@ function fillVoters(state: ClusterState): void {
 
 /** When the voters become known everybody wants to read every group: likely owners go first. */
 function spreadFirstReads(state: ClusterState): void {
-  for (const { config, register } of state.groups.values()) {
+  for (const { config, register, left } of state.groups.values()) {
     const each = state.registers.get(register)!;
-    if (each.known !== null || each.failures > 0 || each.attempt) continue;
+    if (each.known !== null || each.failures > 0 || each.attempt || left !== null) continue;
     const order = [...new Set([...config.prefer, ...config.candidates])];
     const place = order.indexOf(state.self.node);
     const rank = place < 0 ? order.length : place;
@@ -350,5 +362,6 @@ function drive(state: ClusterState): void {
   }
   driveFencing(state);
   driveCommands(state);
+  forgetHold(state);
   driveShutdown(state);
 }

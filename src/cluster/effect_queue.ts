@@ -4,7 +4,8 @@
  * What follows a `persist` may leave only when the `persist` is durable. So it waits, while the core goes on.
  * What depends on no vote does not wait: that this node lives, and that what must end here by force does.
  */
-import type { ClusterEffect, Heartbeat, VoterLogRecord } from "./protocol/messages.ts";
+import type { ClusterEffect } from "./protocol/events.ts";
+import type { Heartbeat, VoterLogRecord } from "./protocol/messages.ts";
 import type { ClusterState } from "./state/cluster_state.ts";
 
 /** An effect that is carried out at once when its turn comes. */

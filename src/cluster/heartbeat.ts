@@ -1,7 +1,7 @@
 /** HEARTBEAT: what this node tells all others every keepalive, and what it learns from theirs. */
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
-import { handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
 import { nextBetween } from "./protocol/random.ts";
@@ -15,16 +15,18 @@ import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
 
-/** Milliseconds between two heartbeats about changes: what changes at once is told in one. */
-export function urgentSpacing(keepalive: number): number {
-  return keepalive / 40;
+/** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
+const HOLD_SPACING = 50;
+
+/** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
+export function heartbeatSpacing({ timing: { keepalive }, urgent, restart }: ClusterState): number {
+  const spacing = urgent ? keepalive / 40 : keepalive;
+  return restart === null ? spacing : Math.min(spacing, HOLD_SPACING);
 }
 
-/** Whether a heartbeat is due: each keepalive, or at once when something changed. */
+/** Whether a heartbeat is due. */
 export function heartbeatDue(state: ClusterState): boolean {
-  const since = state.now - state.lastHeartbeat;
-  const { keepalive } = state.timing;
-  return since >= keepalive || (state.urgent && since >= urgentSpacing(keepalive));
+  return state.now - state.lastHeartbeat >= heartbeatSpacing(state);
 }
 
 /** Sends a heartbeat; the own voter grants what it asks in the same moment. */
@@ -35,6 +37,7 @@ export function sendHeartbeat(state: ClusterState): void {
     type: "HEARTBEAT",
     heard: heardFrames(state),
     asks,
+    ...askedHold(state),
     grants: statedGrants(state),
     known: knownVersions(state),
     configHash: state.config.hash,
@@ -139,7 +142,7 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
 function readDelay(state: ClusterState, register: Register): number {
   const { keepalive } = state.timing;
   const group = [...state.groups.values()].find((each) => each.register === register.name);
-  if (group && group.phase !== "idle") return 0;
+  if (group && (group.phase !== "idle" || group.left !== null)) return 0;
   const { prefer, candidates } = group?.config ?? { prefer: [], candidates: [] };
   const order = [...new Set([...prefer, ...candidates])];
   const place = order.indexOf(state.self.node);

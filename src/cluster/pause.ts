@@ -20,7 +20,7 @@ export function handlePause(state: ClusterState, gap: number): void {
   const text = `This agent did not run for ${Math.round(gap)} ms, longer than its lease: ` +
     `it serves nothing before it has asked the others`;
   note(state, "warning", "own-pause", text, known, { node: state.self.node });
-  state.acceptor.restartedUntil = state.now + deadtime;
+  state.acceptor.restartedUntil = Math.max(state.acceptor.restartedUntil, state.now + deadtime);
   forgivePause(state);
   for (const register of state.registers.values()) {
     abandonAttempt(state, register);

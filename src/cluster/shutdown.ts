@@ -21,8 +21,10 @@ export function beginShutdown(state: ClusterState): void {
 export function driveShutdown(state: ClusterState): void {
   const { shutdown, timing, now } = state;
   if (!shutdown || shutdown.done) return;
+  // An older program in its place would not know of the hold.
+  if (now < state.acceptor.hold.until) return;
   const groups = [...state.groups.values()];
-  const busy = groups.filter(({ phase }) => phase !== "idle");
+  const busy = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
   if (busy.length === 0 && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isCounted(state);

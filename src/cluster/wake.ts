@@ -4,16 +4,16 @@
  */
 import { ownerLostAt } from "./groups/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/lifecycle.ts";
-import { urgentSpacing } from "./heartbeat.ts";
-import { refusalEnds } from "./register/acceptor.ts";
+import { heartbeatSpacing } from "./heartbeat.ts";
+import { refusalEnds } from "./register/windows.ts";
 import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 
 /** The next time, of the clock of the steps, at which the core wants a tick; Infinity: never. */
 export function wakeAt(state: ClusterState): number {
-  const { timing, lastHeartbeat, urgent } = state;
-  let at = lastHeartbeat + (urgent ? urgentSpacing(timing.keepalive) : timing.keepalive);
+  const { timing, lastHeartbeat } = state;
+  let at = lastHeartbeat + heartbeatSpacing(state);
   const due = (time: number) => {
     if (time > state.now && time < at) at = time;
   };

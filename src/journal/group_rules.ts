@@ -22,6 +22,11 @@ export const DECISION_RULES = {
   "maintenance": news("The cluster is in maintenance: groups stay as they are."),
   "maintenance-over": news("Maintenance is over: the cluster decides again."),
   "take": news("The node takes the group over; the line says from whom, and why it may."),
+  "restart-in-place": news(
+    "The agent replaces its program; its groups are held for it, and go on.",
+  ),
+  "adopted": news("What an earlier run of the agent left of the group goes on under this one."),
+  "not-adopted": news("What an earlier run left of the group is ended; the line says why."),
   "first-take": news("The group runs for the first time."),
   "first-take-waits": now(
     "The group never ran, and a replica of its volumes is missing.",

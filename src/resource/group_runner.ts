@@ -8,6 +8,7 @@ import { Lacks } from "./lacking.ts";
 import { createResource } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
+  type Finished,
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
@@ -291,7 +292,7 @@ export class GroupRunner {
     index: number,
     action: Extract<RunnerEffect, { type: "run" }>["action"],
     signal: AbortSignal,
-  ): Promise<{ failure?: string; unclean?: boolean }> {
+  ): Promise<Finished> {
     const resource = this.#resources[index]!;
     const guard = runsPrograms(this.#config.resources[index]!) ? this.#context.guard : undefined;
     const excuse = () => this.#feed({ type: "lost", resources: [index] });
@@ -308,8 +309,8 @@ export class GroupRunner {
           return { unclean: !clean };
         }
         case "monitor": {
-          const { state, reason } = await resource.monitor(signal);
-          return state === "running" ? {} : { failure: reason ?? `it is ${state}` };
+          const { state, reason, hard = false } = await resource.monitor(signal);
+          return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
         }
       }
     } catch (error) {

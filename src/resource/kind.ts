@@ -35,6 +35,8 @@ export interface Health {
   readonly state: "running" | "stopped" | "failed";
   /** With `failed`: by the exit code of its status it has died and left a pid or lock file. */
   readonly dead?: boolean;
+  /** With `failed`: no restart on this node can help. */
+  readonly hard?: boolean;
   readonly reason?: string;
 }
 

@@ -10,10 +10,10 @@
  */
 
 import {
-  ABORT_GRACE,
-  type Action,
   backoff,
+  type Finished,
   type Operation,
+  type Replacement,
   type ResourceState,
   type RunnerEffect,
   type RunnerEvent,
@@ -23,7 +23,7 @@ import {
   type Start,
   stateOf,
 } from "./runner_types.ts";
-import type { Rule } from "../journal/rules.ts";
+import { Orders } from "./runner_orders.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -48,20 +48,20 @@ export class Runner {
   /** That waits for the lease, without which a mount or a volume would not stop. */
   #lost = false;
   #retryAt = 0;
-  #nextOperation = 1;
-  #effects: RunnerEffect[] = [];
+  #replacement: Replacement | null = null;
+  readonly #do: Orders;
 
   constructor(resources: readonly RunnerResource[]) {
     this.#slots = resources.map(slotOf);
+    this.#do = new Orders(this.#slots);
   }
 
   /** Takes an event; gives what is to be done, in order. */
   step(now: number, event: RunnerEvent): RunnerEffect[] {
-    this.#effects = [];
     this.#handle(now, event);
     this.#checkDeadlines(now);
     this.#advance(now);
-    return this.#effects;
+    return this.#do.take();
   }
 
   /** When the next tick is due; Infinity when only events matter. */
@@ -91,6 +91,11 @@ export class Runner {
         return this.#handleStart(event);
       case "stop":
         return this.#handleStop(now, event.forced);
+      case "adopt":
+        return this.#slots.forEach((slot) => slot.state = "left");
+      case "replace":
+        this.#replacement = event;
+        return this.#rewindTo(now, event.from, "it is replaced");
       case "suspend":
         return this.#handleSuspend();
       case "resume":
@@ -98,7 +103,7 @@ export class Runner {
       case "hold":
         return this.#handleHold(now, event.on);
       case "finished":
-        return this.#handleFinished(now, event.operation, event.failure, event.unclean);
+        return this.#handleFinished(now, event.operation, event);
       case "died":
         return this.#handleDied(now, event.resource, event.reason);
       case "lost":
@@ -112,7 +117,7 @@ export class Runner {
       return;
     }
     if (this.#goal === "up" && !this.#halted) {
-      if (this.#started) this.#effects.push({ type: "started" });
+      if (this.#started) this.#do.add({ type: "started" });
       return;
     }
     this.#goal = "up";
@@ -123,9 +128,9 @@ export class Runner {
     this.#retryAt = 0;
     // What withstood its stop is no matter of volumes that are started without it.
     const left = this.#slots.findIndex((slot, index) =>
-      slot.state !== "stopped" && this.#isWanted(index)
+      slot.state !== "stopped" && slot.state !== "left" && this.#isWanted(index)
     );
-    this.#rewind = left < 0 ? Infinity : left;
+    this.#rewind = Math.min(left < 0 ? Infinity : left, this.#replacement?.from ?? Infinity);
     for (const slot of this.#slots) {
       slot.restarts = [];
       slot.givenUp = false;
@@ -142,11 +147,11 @@ export class Runner {
     }
     this.#goal = "down";
     for (const slot of this.#slots) {
-      this.#dropMonitor(slot, "the group stops");
+      this.#do.dropMonitor(slot, "the group stops");
       const running = slot.operation;
-      if (running?.action === "start") this.#abort(now, running, "the group stops");
+      if (running?.action === "start") this.#do.abort(now, running, "the group stops");
       if (running?.action === "stop" && forced && !this.#forced) {
-        this.#abort(now, running, "the group has to stop at once");
+        this.#do.abort(now, running, "the group has to stop at once");
       }
     }
     this.#forced ||= forced;
@@ -156,11 +161,11 @@ export class Runner {
     this.#slots.forEach((slot, resource) => {
       // What failed, or hangs in its stop, may still be there.
       const there = slot.state !== "stopped" || slot.operation?.action === "start";
-      if (there && slot.config.suspends) this.#effects.push({ type: "suspend", resource });
+      if (there && slot.config.suspends) this.#do.add({ type: "suspend", resource });
     });
     if (this.#goal === "down") return;
     this.#suspended = true;
-    for (const slot of this.#slots) this.#dropMonitor(slot, "the group is frozen");
+    for (const slot of this.#slots) this.#do.dropMonitor(slot, "the group is frozen");
   }
 
   #handleResume(now: number): void {
@@ -170,7 +175,7 @@ export class Runner {
       // In maintenance what failed is left as it was, and an address was there.
       const there = slot.state === "running" || slot.operation?.action === "start" ||
         (this.#held && slot.state === "failed");
-      if (there && slot.config.suspends) this.#effects.push({ type: "resume", resource });
+      if (there && slot.config.suspends) this.#do.add({ type: "resume", resource });
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
     });
     this.#handlePending(now);
@@ -194,7 +199,7 @@ export class Runner {
     const slot = this.#slots[resource];
     if (slot?.state !== "running" || slot.operation !== null) return;
     slot.state = "failed";
-    this.#dropMonitor(slot, "it ended");
+    this.#do.dropMonitor(slot, "it ended");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
   }
@@ -203,19 +208,14 @@ export class Runner {
     if (this.#goal === "down") return;
     this.#lost = true;
     for (const slot of resources.map((resource) => this.#slots[resource]!)) {
-      if (slot.state === "running") slot.state = "failed";
+      if (slot.state === "running" || slot.state === "left") slot.state = "failed";
       slot.pending = null;
-      this.#dropMonitor(slot, "it ended");
+      this.#do.dropMonitor(slot, "it ended");
     }
     this.#rewindTo(now, Math.min(...resources), "the lease ended");
   }
 
-  #handleFinished(
-    now: number,
-    id: number,
-    failure: string | undefined,
-    unclean: boolean | undefined,
-  ): void {
+  #handleFinished(now: number, id: number, { failure, unclean, hard }: Finished): void {
     const resource = this.#slots.findIndex((slot) =>
       slot.operation?.id === id || slot.monitor?.id === id
     );
@@ -229,7 +229,7 @@ export class Runner {
       if (why === undefined) return this.#monitoredWell(slot, resource);
       if (slot.state === "failed") return;
       slot.state = "failed";
-      return this.#fail(now, resource, why);
+      return this.#fail(now, resource, why, hard);
     }
     const operation = slot.operation!;
     slot.operation = null;
@@ -252,7 +252,7 @@ export class Runner {
     if (slot.state !== "failed") return;
     slot.state = "running";
     slot.pending = null;
-    this.#note("info", "resource-back", resource, `${slot.config.id} runs again`);
+    this.#do.note("info", "resource-back", resource, `${slot.config.id} runs again`);
   }
 
   #startEnded(
@@ -264,10 +264,10 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
       slot.state = "running";
-      this.#noteEnd(now, resource, operation, "resource-start", "started");
+      this.#do.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
       if (this.#suspended && slot.config.suspends) {
-        this.#effects.push({ type: "suspend", resource });
+        this.#do.add({ type: "suspend", resource });
       }
       return;
     }
@@ -276,8 +276,8 @@ export class Runner {
     if (this.#started) return this.#fail(now, resource, `it did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
     this.#halted = true;
-    this.#note("error", "start-failed", resource, reason);
-    this.#effects.push({ type: "startFailed", reason });
+    this.#do.note("error", "start-failed", resource, reason);
+    this.#do.add({ type: "startFailed", reason });
   }
 
   #stopEnded(
@@ -289,13 +289,13 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (failure === undefined) {
       slot.state = "stopped";
-      return this.#noteEnd(now, resource, operation, "resource-stop", "stopped");
+      return this.#do.noteEnd(now, resource, operation, "resource-stop", "stopped");
     }
     slot.state = "failed";
     if (this.#forced) return;
     const why = operation.aborted ?? failure;
-    this.#note("warning", "stop-failed", resource, `${slot.config.id} did not stop: ${why}`);
-    this.#run(now, resource, "forcedStop");
+    this.#do.note("warning", "stop-failed", resource, `${slot.config.id} did not stop: ${why}`);
+    this.#do.run(now, resource, "forcedStop");
   }
 
   #forcedStopEnded(
@@ -307,53 +307,54 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (failure === undefined) {
       slot.state = "stopped";
-      return this.#noteEnd(now, resource, operation, "resource-forcedStop", "stopped by force");
+      return this.#do.noteEnd(now, resource, operation, "resource-forcedStop", "stopped by force");
     }
     slot.state = "unclean";
     slot.givenUp = true;
     this.#clean = false;
     const why = operation.aborted ?? failure;
     const reason = `${slot.config.id} withstood the forced stop, it may still run: ${why}`;
-    this.#note("error", "stop-unclean", resource, reason);
+    this.#do.note("error", "stop-unclean", resource, reason);
     if (this.#goal === "up") this.#halt(reason);
   }
 
   /** A resource that should run does not: restart it in place, or give the group up. */
-  #fail(now: number, resource: number, reason: string): void {
+  #fail(now: number, resource: number, reason: string, hard = false): void {
     const slot = this.#slots[resource]!;
     if (this.#goal === "down" || this.#halted) return;
-    const { id, restarts, restartWindow } = slot.config;
+    const { id, restartWindow } = slot.config;
+    const restarts = hard ? 0 : slot.config.restarts;
     if (this.#held) {
       slot.pending = reason;
       const text = `${id}: ${reason}; it is left as it is until maintenance ends`;
-      return this.#note("error", "failed-held", resource, text);
+      return this.#do.note("error", "failed-held", resource, text);
     }
     slot.restarts = slot.restarts.filter((at) => at > now - restartWindow);
     if (slot.restarts.length >= restarts) {
       const limit = restarts === 0
         ? "no restart is allowed"
         : `${restarts} restarts within ${restartWindow / 1000} s did not help`;
-      this.#note("error", "restarts-used-up", resource, `${id}: ${reason}; ${limit}`);
+      this.#do.note("error", "restarts-used-up", resource, `${id}: ${reason}; ${limit}`);
       return this.#halt(`${id}: ${reason}; ${limit}`);
     }
     slot.restarts.push(now);
     const nth = slot.restarts.length;
     this.#retryAt = Math.max(this.#retryAt, now + backoff(nth));
     const text = `${id}: ${reason}; restarting it in place, ${nth} of ${restarts}`;
-    this.#note("warning", "restart", resource, text);
+    this.#do.note("warning", "restart", resource, text);
     this.#rewindTo(now, resource, `${id} below it failed`);
   }
 
   #rewindTo(now: number, resource: number, reason: string): void {
     this.#rewind = Math.min(this.#rewind, resource);
     for (const { operation } of this.#slots.slice(resource)) {
-      if (operation?.action === "start") this.#abort(now, operation, reason);
+      if (operation?.action === "start") this.#do.abort(now, operation, reason);
     }
   }
 
   #halt(reason: string): void {
     this.#halted = true;
-    this.#effects.push(
+    this.#do.add(
       this.#started ? { type: "failed", reason } : { type: "startFailed", reason },
     );
   }
@@ -364,10 +365,10 @@ export class Runner {
         if (operation === null || now < operation.deadline) continue;
         if (operation.aborted === null) {
           const seconds = (now - operation.began) / 1000;
-          this.#abort(now, operation, `no end after ${seconds.toFixed(1)} s`);
+          this.#do.abort(now, operation, `no end after ${seconds.toFixed(1)} s`);
         } else {
           operation.aborted += ", and it did not let go";
-          this.#handleFinished(now, operation.id, operation.aborted, true);
+          this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });
         }
       }
     });
@@ -378,10 +379,17 @@ export class Runner {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
     if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
     const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
+    // First of all, and in maintenance too: what is to stop may wait for a volume below it.
+    const left = this.#slots.findIndex(({ state }) => state === "left");
+    if (left >= 0 && !this.#stopping) {
+      if (this.#goal === "up" && !this.#suspended) this.#do.run(now, left, "start");
+      return;
+    }
     const resource = this.#slots.findLastIndex((slot, index) =>
       index >= down && slot.state !== "stopped" && !slot.givenUp
     );
-    if (resource >= 0) return this.#run(now, resource, this.#forced ? "forcedStop" : "stop");
+    if (resource >= 0) return this.#do.run(now, resource, this.#forced ? "forcedStop" : "stop");
+    this.#replace();
     if (this.#goal === "down") return this.#finishStop(now);
     if (this.#suspended) return;
     if (!this.#held) {
@@ -392,20 +400,30 @@ export class Runner {
       const next = this.#slots.findIndex((slot, index) =>
         slot.state === "stopped" && this.#isWanted(index)
       );
-      if (next >= 0) return this.#run(now, next, "start");
+      if (next >= 0) return this.#do.run(now, next, "start");
     }
     const isUp = this.#slots.every((slot, index) =>
       slot.state === "running" || !this.#isWanted(index)
     );
     if (!this.#started && isUp) {
       this.#started = true;
-      this.#effects.push({ type: "started" });
+      this.#do.add({ type: "started" });
     }
     this.#slots.forEach((slot, index) => {
       if (slot.monitor === null && this.#mayMonitor(slot) && now >= slot.nextMonitor) {
-        this.#run(now, index, "monitor");
+        this.#do.run(now, index, "monitor");
       }
     });
+  }
+
+  /** What withstood its stop stays, as only its own configuration says how to stop it. */
+  #replace(): void {
+    if (this.#replacement === null || (this.#only !== null && this.#goal === "up")) return;
+    const { from, resources } = this.#replacement;
+    if (this.#slots.slice(from).some(({ state }) => state !== "stopped")) return;
+    this.#replacement = null;
+    this.#slots.splice(from, Infinity, ...resources.slice(from).map(slotOf));
+    this.#do.add({ type: "replaced", from });
   }
 
   #finishStop(now: number): void {
@@ -415,7 +433,7 @@ export class Runner {
     this.#started = false;
     this.#halted = false;
     this.#suspended = false;
-    this.#effects.push({ type: "stopped", clean: this.#clean });
+    this.#do.add({ type: "stopped", clean: this.#clean });
     for (const slot of this.#slots) slot.pending = null;
     const again = this.#again;
     if (again === null) return;
@@ -433,45 +451,5 @@ export class Runner {
     return slot.config.monitorInterval > 0 && watched && this.#started &&
       this.#goal === "up" && !this.#suspended && !this.#halted &&
       (this.#rewind === Infinity || this.#held);
-  }
-
-  #run(now: number, resource: number, action: Action): void {
-    const slot = this.#slots[resource]!;
-    const { startTimeout, stopTimeout, monitorTimeout } = slot.config;
-    const timeout = { start: startTimeout, monitor: monitorTimeout }[action as string] ??
-      stopTimeout;
-    const id = this.#nextOperation++;
-    const operation = { id, action, began: now, deadline: now + timeout, aborted: null };
-    if (action === "monitor") {
-      slot.monitor = operation;
-    } else {
-      this.#dropMonitor(slot, `${action} comes first`);
-      slot.operation = operation;
-    }
-    this.#effects.push({ type: "run", operation: id, resource, action });
-  }
-
-  #abort(now: number, operation: Operation, reason: string): void {
-    if (operation.aborted !== null) return;
-    operation.aborted = reason;
-    operation.deadline = now + ABORT_GRACE;
-    this.#effects.push({ type: "abort", operation: operation.id, reason });
-  }
-
-  /** Ends a monitor whose answer no longer matters. */
-  #dropMonitor(slot: Slot, reason: string): void {
-    if (slot.monitor === null) return;
-    this.#effects.push({ type: "abort", operation: slot.monitor.id, reason });
-    slot.monitor = null;
-  }
-
-  #noteEnd(now: number, resource: number, { began }: Operation, rule: Rule, what: string): void {
-    const seconds = ((now - began) / 1000).toFixed(1);
-    const { id } = this.#slots[resource]!.config;
-    this.#note("info", rule, resource, `${id} ${what} in ${seconds} s`);
-  }
-
-  #note(level: "info" | "warning" | "error", rule: Rule, resource: number, text: string): void {
-    this.#effects.push({ type: "note", level, rule, resource, text });
   }
 }

@@ -45,6 +45,10 @@ export type RunnerEvent =
   /** `only`: indices of the resources that are to be started; absent: all. */
   | { readonly type: "start"; readonly only?: readonly number[] }
   | { readonly type: "stop"; readonly forced: boolean }
+  /** An earlier run has left all running: a start takes each under its watch, a stop stops it. */
+  | { readonly type: "adopt" }
+  /** Those from this index on are stopped, and then others stand in their place; `replaced` says when. */
+  | ({ readonly type: "replace" } & Replacement)
   | { readonly type: "suspend" }
   | { readonly type: "resume" }
   /** Maintenance begins or ends: what fails meanwhile is shown and left as it is. */
@@ -58,12 +62,23 @@ export type RunnerEvent =
     readonly operation: number;
     readonly failure?: string;
     readonly unclean?: boolean;
+    /** No restart in place can help. */
+    readonly hard?: boolean;
   }
   /** A running resource ended by itself, or could not be resumed. */
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
   /** For want of a lease these have ended, or did not start. They start anew, and no failure is counted. */
   | { readonly type: "lost"; readonly resources: readonly number[] }
   | { readonly type: "tick" };
+
+/** All resources as they are to be, and the index of the first one that does not run on. */
+export interface Replacement {
+  readonly from: number;
+  readonly resources: readonly RunnerResource[];
+}
+
+/** How an operation ended. */
+export type Finished = Omit<Extract<RunnerEvent, { type: "finished" }>, "type" | "operation">;
 
 /** A group is to be up. */
 export type Start = Extract<RunnerEvent, { type: "start" }>;
@@ -93,7 +108,7 @@ export interface Operation {
 /** One resource of the group, as the machine follows it. */
 export interface Slot {
   readonly config: RunnerResource;
-  state: "stopped" | "running" | "failed" | "unclean";
+  state: "stopped" | "left" | "running" | "failed" | "unclean";
   /** Start or stop in progress. */
   operation: Operation | null;
   monitor: Operation | null;
@@ -125,6 +140,7 @@ export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
   if (slot.operation !== null) {
     return slot.operation.action === "start" ? "starting" : "stopping";
   }
+  if (slot.state === "left") return "starting";
   const suspended = isFrozen && slot.state === "running" && slot.config.suspends;
   return suspended ? "suspended" : slot.state;
 }
@@ -141,6 +157,7 @@ export type RunnerEffect =
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }
   | { readonly type: "suspend" | "resume"; readonly resource: number }
   | { readonly type: "started" }
+  | { readonly type: "replaced"; readonly from: number }
   | { readonly type: "startFailed"; readonly reason: string }
   | { readonly type: "stopped"; readonly clean: boolean }
   | { readonly type: "failed"; readonly reason: string }

@@ -27,6 +27,7 @@ const MOMENTS = new Set([
   "lease-lost",
   "admit-voter",
   "grown",
+  "restart-in-place",
 ]);
 /** What may happen then. */
 const AMBUSHES: readonly FaultName[] = [

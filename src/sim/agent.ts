@@ -5,18 +5,15 @@
 import { type ClusterState, createCluster, step, wakeAt } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
-import type {
-  ClusterEvent,
-  GroupRecord,
-  ProtocolRange,
-  VoterLogRecord,
-} from "../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../cluster/protocol/events.ts";
+import type { GroupRecord, ProtocolRange, VoterLogRecord } from "../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import type { Config } from "../config/types.ts";
 import { GroupShell } from "./group_shell.ts";
 import type { Machine } from "./machine.ts";
 import { RegisterObserver } from "./register_clients.ts";
 import { VolumeShell } from "./volume_shell.ts";
+import { withoutHolds } from "./restart.ts";
 
 /** The core is ticked so often in a keepalive. */
 const TICKS = 4;
@@ -58,6 +55,8 @@ export class Agent {
       seed: world.chance.below(2 ** 32),
       log: machine.voterLog,
       seenVotes: machine.seenVotes,
+      hold: machine.keptHold,
+      left: machine.guards.left,
       speaks,
     });
     this.#effects = new EffectQueue(this.state, {
@@ -80,6 +79,7 @@ export class Agent {
   /** The first thing that happens on the main thread. */
   begin(): void {
     for (const volume of this.volumes.values()) volume.open();
+    this.machine.guards.inherit(this);
     this.dispatch({ type: "tick" });
   }
 
@@ -213,12 +213,21 @@ export class Agent {
       case "remember":
         machine.seenVotes = effect.seen;
         return;
+      case "keepHold":
+        return this.#keepHold(effect.length);
+      case "sweep":
+        world.say(machine.name, () => `--- what is left is swept: ${effect.reason}`);
+        return machine.guards.sweep(this, effect.group);
       case "forget":
         return machine.forget();
       case "send":
         world.registers.sent(effect.frame.body);
         if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
-        return world.network.send(machine, effect.to, effect.frame);
+        return world.network.send(
+          machine,
+          effect.to,
+          machine.isReleased ? withoutHolds(effect.frame) : effect.frame,
+        );
       case "mint":
       case "disown":
         return this.volumes.get(effect.volume)?.order(effect);
@@ -234,7 +243,7 @@ export class Agent {
         for (const volume of this.groups.get(effect.group)?.volumes ?? []) {
           this.volumes.get(volume)?.lease(effect.epoch, effect.until);
         }
-        return;
+        return machine.guards.lease(effect.group, effect.until, effect.kept);
       case "suspend":
         return this.#group(effect.group).suspend();
       case "resume":
@@ -255,6 +264,16 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #keepHold(length: number): void {
+    const { machine } = this;
+    if (length === 0) return void (machine.keptHold = 0);
+    machine.world.schedule.after(machine.voteDisk.latency?.[1] ?? 5, () => {
+      if (machine.agent !== this) return;
+      machine.keptHold = length;
+      machine.onMain(() => this.dispatch({ type: "holdKept", durable: true }));
+    });
   }
 
   #record(group: string, record: GroupRecord): void {

@@ -52,6 +52,17 @@ export function drawFaults(
 
 const DRAWS: Readonly<Record<FaultName, Draw>> = {
   kill: ({ node, during }) => [{ fault: "kill", node, down: during(0, 4) }],
+  // Some new programs are broken, or hang at their start.
+  restart: ({ node, chance }) => [
+    { fault: "restart", node, down: chance.between(0, chance.pick([1000, 1000, 3000, 8000])) },
+  ],
+  crashLoop: ({ node, chance, during, later }) => {
+    const kill = () => ({ fault: "kill", node, down: during(0, 0.4) } as const);
+    for (let left = chance.pick([0, 0, 1, 6]), at = 0; left > 0; left--) {
+      later(at += during(0.3, 1.2), kill());
+    }
+    return [kill()];
+  },
   fuse: ({ node, chance, during }) => [{
     fault: "fuse",
     node,

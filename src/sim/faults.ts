@@ -17,6 +17,8 @@ export type RoutePattern = string;
 export type Fault =
   /** The agent is killed; `power`: the machine loses power. Started again after `down`. */
   | { readonly fault: "kill" | "power"; readonly node: string; readonly down: Duration }
+  /** A restart in place is asked for; the new program runs after `down`. */
+  | { readonly fault: "restart"; readonly node: string; readonly down: number }
   /** A machine's agent is started, if none runs. */
   | { readonly fault: "start"; readonly node: string }
   /** Killed between two effects, after so many of them; `power`: and the machine, where that may be. */
@@ -218,6 +220,7 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "voterRestore",
   "slowVotes",
   "narrow",
+  "restart",
 ]);
 
 /** A fault and when it happens. */

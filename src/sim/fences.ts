@@ -44,6 +44,7 @@ export class Fences {
     const machine = this.#world.machine(node);
     const { deadtime } = this.#world.options;
     if (machine.agent !== null) machine.kill(true);
+    machine.guards.clear();
     this.#world.schedule.after(deadtime * this.#chance.between(0.1, 4), () => {
       if (machine.agent === null) machine.start();
     });

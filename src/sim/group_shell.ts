@@ -13,6 +13,7 @@ import {
   startOf,
 } from "../resource/runner_types.ts";
 import type { Agent } from "./agent.ts";
+import type { Guards } from "./guards.ts";
 import { Service } from "./service.ts";
 
 /** How an operation ended. */
@@ -39,6 +40,7 @@ export class GroupShell {
   readonly #running = new Map<number, Abort>();
   readonly #queue: RunnerEvent[] = [];
   #taking = false;
+  #closed = false;
   #wake = 0;
   #startEpoch = 0;
   #stopEpoch = 0;
@@ -109,23 +111,29 @@ export class GroupShell {
   start(record: GroupRecord, part?: readonly string[]): void {
     this.#started = record;
     this.#startEpoch = record.epoch;
-    this.#feed(startOf(this.#config, part));
+    this.#guards.start(this.#config.name, record.epoch, (adopts) => {
+      if (adopts) {
+        for (const service of this.services) service.adopt();
+        this.#feed({ type: "adopt" });
+      }
+      this.#feed(startOf(this.#config, part));
+    });
   }
 
   /** Stops them in reverse. */
   stop(epoch: number, forced: boolean): void {
     this.#stopEpoch = epoch;
-    this.#feed({ type: "stop", forced });
+    this.#order({ type: "stop", forced });
   }
 
   /** The lease is lost. */
   suspend(): void {
-    this.#feed({ type: "suspend" });
+    this.#order({ type: "suspend" });
   }
 
   /** The lease is back. */
   resume(): void {
-    this.#feed({ type: "resume" });
+    this.#order({ type: "resume" });
   }
 
   /** Maintenance begins or ends. */
@@ -133,7 +141,21 @@ export class GroupShell {
     this.#feed({ type: "hold", on });
   }
 
+  /** The run is about to end: resources stay as they are, but for a lost lease. */
+  close(): void {
+    this.#closed = true;
+  }
+
+  get #guards(): Guards {
+    return this.#agent.machine.guards;
+  }
+
+  #order(event: RunnerEvent): void {
+    this.#guards.whenSwept(this.#config.name, () => this.#feed(event));
+  }
+
   #feed(event: RunnerEvent): void {
+    if (this.#closed && event.type !== "suspend") return;
     this.#queue.push(event);
     if (this.#taking) return;
     this.#taking = true;
@@ -194,6 +216,7 @@ export class GroupShell {
       case "startFailed":
         return tell({ type: "startFailed", group, epoch: this.#startEpoch, reason: effect.reason });
       case "stopped":
+        this.#guards.stopped(group);
         return tell({ type: "stopped", group, epoch: this.#stopEpoch, clean: effect.clean });
       case "failed":
         return tell({ type: "failed", group, reason: effect.reason });

@@ -196,3 +196,17 @@ export function checkVerified(machine: Machine, { verified }: VolumeReport): voi
     `a verify on ${machine.name} found ${differing} blocks to differ`,
   );
 }
+
+/** Whether all is well, and no fault lasts. */
+export function isUntroubled(world: World): boolean {
+  const { machines, network, now } = world;
+  const { survivors, config: { volumes } } = world;
+  if (volumes.some(({ name }) => survivors?.isApart(name))) return false;
+  return complaint(world) === null && network.whole &&
+    machines.every(({ disks, main, worker, fuse, voteDisk }) =>
+      fuse < 0 && voteDisk.latency === null && main.heldUntil <= now && worker.heldUntil <= now &&
+      [...disks.values()].every(({ failing, hangs, latency }) =>
+        failing === 0 && !hangs && latency[1] < 1
+      )
+    );
+}

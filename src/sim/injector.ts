@@ -13,10 +13,11 @@ import {
   type RoutePattern,
   type TimedFault,
 } from "./faults.ts";
-import { complaint } from "./health.ts";
+import { complaint, isUntroubled } from "./health.ts";
 import type { Machine } from "./machine.ts";
 import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
+import { restartInPlace } from "./restart.ts";
 import { Survivors } from "./survivors.ts";
 import type { World } from "./world.ts";
 
@@ -156,8 +157,7 @@ export class Injector {
   }
 
   #do(fault: Fault): void {
-    const { deadtime } = this.#world.options;
-    const machine = this.#machineOf(fault);
+    const [{ deadtime }, machine] = [this.#world.options, this.#machineOf(fault)];
     switch (fault.fault) {
       case "start":
         return machine.start();
@@ -169,6 +169,8 @@ export class Injector {
       case "voterLoss":
       case "voterRestore":
         return this.#restart(machine, fault);
+      case "restart":
+        return restartInPlace(machine.agent!, () => this.#start(machine, fault.down));
       case "cut":
       case "narrow":
       case "weather":
@@ -193,7 +195,6 @@ export class Injector {
         machine.voteDisk.latency = fault.latency;
         return this.#undo(fault.for, () => machine.voteDisk.latency = null);
       case "command":
-        if (fault.command.type === "promote") this.#forced(fault.command.group);
         return this.#ask(machine, fault.command);
       case "file":
         return machine.replaceFile(fault.variant);
@@ -286,7 +287,7 @@ export class Injector {
 
   /** What is to be survived alone begins only when all is well. */
   #beginSingle(): boolean {
-    if (!this.#allIsWell()) return false;
+    if (!isUntroubled(this.#world)) return false;
     this.#single = true;
     return true;
   }
@@ -296,22 +297,9 @@ export class Injector {
     const { power } = this.#world.options;
     if (power === "none") return false;
     if (power === "many") return true;
-    if (!this.#allIsWell()) return false;
+    if (!isUntroubled(this.#world)) return false;
     this.#single = true;
     return true;
-  }
-
-  #allIsWell(): boolean {
-    const { machines, network, now } = this.#world;
-    const { survivors, config: { volumes } } = this.#world;
-    if (volumes.some(({ name }) => survivors?.isApart(name))) return false;
-    return complaint(this.#world) === null && network.whole &&
-      machines.every(({ disks, main, worker, fuse, voteDisk }) =>
-        fuse < 0 && voteDisk.latency === null && main.heldUntil <= now && worker.heldUntil <= now &&
-        [...disks.values()].every(({ failing, hangs, latency }) =>
-          failing === 0 && !hangs && latency[1] < 1
-        )
-      );
   }
 
   /** Not any more once everything is mended, which starts all machines by itself. */
@@ -408,6 +396,8 @@ export class Injector {
   #ask(machine: Machine, command: OperatorCommand): void {
     const { agent } = machine;
     if (agent === null) return;
+    if (command.type === "promote") this.#forced(command.group);
+    if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
     machine.onMain(() =>
       agent.command(command, (error) => {
         this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);

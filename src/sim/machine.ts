@@ -11,7 +11,6 @@ import type {
 } from "../cluster/protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { Config } from "../config/types.ts";
-import { appendRecord, readLog, writeLog } from "../wire/voter_log.ts";
 import { Agent } from "./agent.ts";
 import { Chance } from "./chance.ts";
 import { names } from "./configuration.ts";
@@ -19,6 +18,9 @@ import type { Disk } from "./disk.ts";
 import type { Ailment } from "./service.ts";
 import { Violation } from "./violation.ts";
 import type { World } from "./world.ts";
+import { earlier, rotted } from "./damaged_logs.ts";
+import { Guards } from "./guards.ts";
+import { receiveAsReleased } from "./restart.ts";
 
 /** What wall clocks show when a world begins, milliseconds. */
 const WALL = 1.8e12;
@@ -59,6 +61,9 @@ export class Machine {
   readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: Chance };
   /** What its agents have seen of the other voters. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
+  /** Durable: milliseconds for which the next run's voter refuses. */
+  keptHold = 0;
+  readonly guards: Guards = new Guards(this);
   /** Its voter is of the past, and has not been told. */
   restored = false;
   #voters = 0;
@@ -174,7 +179,8 @@ export class Machine {
     this.worker.waiting = [];
     agent?.crashed(power);
     for (const disk of this.disks.values()) disk.crash(power);
-    if (power) this.#boots++;
+    this.guards.orphan(false);
+    if (power) this.rebooted();
   }
 
   /** The voter's state goes with its disk, or (`rot`) one bit of its log turns over. */
@@ -214,6 +220,7 @@ export class Machine {
   /** The agent ended in order. */
   ended(): void {
     this.world.say(this.name, () => "--- agent ended");
+    this.guards.orphan(true);
     this.agent = null;
     this.main.waiting = [];
     this.worker.waiting = [];
@@ -248,6 +255,7 @@ export class Machine {
 
   /** The machine was started again in order. */
   rebooted(): void {
+    this.guards.clear();
     this.#boots++;
   }
 
@@ -352,7 +360,14 @@ export class Machine {
   /** A datagram comes in. */
   receive(link: number, frame: Frame): void {
     const { agent } = this;
-    if (agent !== null) this.onMain(() => agent.dispatch({ type: "frame", link, frame }));
+    if (agent === null) return;
+    if (this.isReleased) this.onMain(() => receiveAsReleased(agent, link, frame));
+    else this.onMain(() => agent.dispatch({ type: "frame", link, frame }));
+  }
+
+  /** Whether its voter is that of the first release. */
+  get isReleased(): boolean {
+    return this.witness && this.world.options.releasedWitnesses;
   }
 
   /** Whether all of a group is up here. */
@@ -369,30 +384,4 @@ export class Machine {
     return agent !== null && world.now >= main.heldUntil && agent.steppedAt >= main.heldUntil &&
       agent.holdsAddress(group);
   }
-}
-
-/** What a backup of a voter's log holds that was made after this share of its records. */
-export function earlier(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
-  return records.slice(0, Math.ceil(share * records.length));
-}
-
-/** What is read back of a voter's log, all of it answered for, after damage at this share of it. */
-function rotted(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
-  const { bytes: header, state: begun } = writeLog(1, []);
-  const parts = [header];
-  let state = begun;
-  for (const record of records) {
-    const appended = appendRecord(state, record);
-    parts.push(appended.bytes);
-    state = appended.state;
-  }
-  const log = new Uint8Array(state.length);
-  let at = 0;
-  for (const part of parts) {
-    log.set(part, at);
-    at += part.length;
-  }
-  log[Math.floor(share * log.length)]! ^= 0x10;
-  const { verdict, records: read } = readLog(log, { generation: 1, length: log.length });
-  return verdict === "lost" ? [] : [...read];
 }

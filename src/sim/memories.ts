@@ -4,7 +4,8 @@ import { createAcceptor } from "../cluster/register/acceptor.ts";
 import { votesOf } from "../cluster/voters/seen_votes.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import type { Fault } from "./faults.ts";
-import { earlier, type Machine } from "./machine.ts";
+import { earlier } from "./damaged_logs.ts";
+import { type Machine } from "./machine.ts";
 import type { World } from "./world.ts";
 
 /** Whether this voter is the only one that may have nothing to say: one may be lost at a time. */

@@ -52,6 +52,8 @@ export const FAULTS = [
   "slowVotes",
   "narrow",
   "diskRestore",
+  "restart",
+  "crashLoop",
 ] as const;
 
 /** One of {@linkcode FAULTS}. */
@@ -69,6 +71,8 @@ export const LATER_FAULTS: readonly FaultName[] = [
   "slowVotes",
   "narrow",
   "diskRestore",
+  "restart",
+  "crashLoop",
 ];
 
 /** A world, as its seed draws it. Durations in milliseconds. */
@@ -131,6 +135,10 @@ export interface Options {
   readonly writes: number;
   /** Messages pass through the codecs of the wire. */
   readonly codecs: boolean;
+  /** What a run started outlives it, and may be adopted. */
+  readonly guards: boolean;
+  /** Witnesses vote as the first release does. */
+  readonly releasedWitnesses: boolean;
 }
 
 /** A world in which nothing goes wrong: what a saved world leaves out is as here. */
@@ -172,10 +180,35 @@ export const PLAIN: Options = {
   hotBlocks: 4,
   writes: 0.5,
   codecs: false,
+  guards: false,
+  releasedWitnesses: false,
 };
 
 /** Draws a world. */
 export function drawOptions(seed: number, duration: number): Options {
+  return withGuards(drawWithoutGuards(seed, duration));
+}
+
+/** Where agents come back in place. A hold matters only beyond deadtime, so half of these worlds run quicker. */
+function withGuards(options: Options): Options {
+  const { seed, weights } = options;
+  if (weights.restart + weights.crashLoop === 0) return options;
+  const chance = Chance.named(seed, "guards");
+  const scale = chance.is(0.5) ? 250 / options.keepalive : 1;
+  return {
+    ...options,
+    guards: true,
+    releasedWitnesses: chance.is(0.25),
+    weights: { ...weights, restart: 3 * weights.restart, crashLoop: 2 * weights.crashLoop },
+    duration: scale * options.duration,
+    keepalive: scale * options.keepalive,
+    deadtime: scale * options.deadtime,
+    faultInterval: scale * options.faultInterval,
+    think: scale * options.think,
+  };
+}
+
+function drawWithoutGuards(seed: number, duration: number): Options {
   const chance = Chance.named(seed, "options");
   const keepalive = chance.pick([1000, 2000, 2000]);
   const deadtime = keepalive * chance.pick([4, 5, 5, 8]);
@@ -203,10 +236,7 @@ export function drawOptions(seed: number, duration: number): Options {
   const volumes = chance.is(0.15) ? 2 : 1;
   const large = chance.is(0.03);
   return ofMode(seed, {
-    mode: "majority",
-    fenceTrouble: 0,
-    operator: 0,
-    promotes: 0,
+    ...PLAIN,
     seed,
     duration,
     keepalive,

@@ -35,6 +35,11 @@ export class Service implements Part {
     return this.#up && !this.#suspended;
   }
 
+  /** An earlier run has left it running. */
+  adopt(): void {
+    this.#up = true;
+  }
+
   /** The lease is lost. */
   suspend(): void {
     this.#suspended = true;

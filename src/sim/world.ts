@@ -49,6 +49,10 @@ export class World {
   diskFailed = false;
   /** How often a group was started somewhere. */
   starts = 0;
+  /** How often that was with what an earlier run had left. */
+  adoptions = 0;
+  /** By group, in worlds with guards. */
+  readonly newestStarts = new Map<string, { readonly node: string; readonly epoch: number }>();
   /** Told of every PREPARE that a machine sends. */
   onPrepare: (who: string) => void = () => {};
   /** Told of every note of a machine's core or volume. */
@@ -127,7 +131,8 @@ export class World {
       let first: Machine | null = null;
       let double = false;
       for (const machine of this.machines) {
-        if (!machine.holdsAddress(name) || machine.stale) continue;
+        const answers = machine.holdsAddress(name) || machine.guards.runsOn(name);
+        if (!answers || machine.stale) continue;
         if (first !== null && this.survivors !== null) {
           double = true;
           this.survivors.double(name);

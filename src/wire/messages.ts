@@ -103,7 +103,10 @@ function proposalOf(register: RegisterName): Shape<Proposal> {
 
 const heard = object({ incarnation: count, seq: count }, "drop");
 const grant = shapeOf<Grant>()(
-  object({ node: name, incarnation: count, epoch: count, seq: count }, "drop"),
+  object(
+    { node: name, incarnation: count, epoch: count, seq: count, window: optional(count) },
+    "drop",
+  ),
 );
 const replicaHealth = shapeOf<ReplicaHealth>()(object({
   replicaId: id,
@@ -127,6 +130,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
   asks: map(name, count),
+  hold: optional(count),
   grants: map(name, grant),
   known: map(registerName, object({ version: count, ballot }, "drop")),
   voteTime: optional(count),

@@ -2,11 +2,8 @@
 import assert from "node:assert/strict";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import { EffectQueue } from "../../src/cluster/effect_queue.ts";
-import type {
-  ClusterEffect,
-  GroupRecord,
-  VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
+import type { GroupRecord, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 
 const vote = (n = 1): ClusterEffect => ({
@@ -15,7 +12,7 @@ const vote = (n = 1): ClusterEffect => ({
 });
 const SUSPEND: ClusterEffect = { type: "suspend", group: "web" };
 const RESUME: ClusterEffect = { type: "resume", group: "web" };
-const LEASE: ClusterEffect = { type: "lease", group: "web", epoch: 1, until: 0 };
+const LEASE: ClusterEffect = { type: "lease", group: "web", epoch: 1, until: 0, kept: 0 };
 const stop = (forced: boolean): ClusterEffect => ({ type: "stop", group: "web", epoch: 1, forced });
 
 /** A queue whose disk is as slow as the test wants. */

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
+import type { ClusterEffect, ClusterEvent } from "../../src/cluster/protocol/events.ts";
 import type {
   Ballot,
-  ClusterEffect,
-  ClusterEvent,
   GroupRecord,
   Message,
   Proposal,

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
+import { HOLD } from "../../src/cluster/register/windows.ts";
 
 function settled(shape: Shape = {}, seed = 1): World {
   const world = new World({ config: makeConfig(shape), seed });
@@ -145,7 +146,7 @@ Deno.test("a new voter holds what the registers hold within a few round trips", 
     world.crash("w");
     world.run(60);
     world.crash("a");
-    world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
+    world.until("b serves", () => world.owner() === "b", HOLD + DEADTIME);
   }
 });
 

@@ -1,9 +1,9 @@
 /** One voter, and the messages that tests make up for it. */
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
+import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
 import type {
   Ballot,
-  ClusterEffect,
   Frame,
   GroupRecord,
   Heartbeat,

@@ -4,6 +4,7 @@ import type { Mutation } from "./mutation.ts";
 import { GRANTED_AFTER_THE_PROMISE, growInDoubt } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
+const WINDOWS = "src/cluster/register/windows.ts";
 const LEASE = "src/cluster/groups/lease.ts";
 
 /** In order of their numbers. */
@@ -43,11 +44,11 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     seeds: 300,
     // The taker asks as early as its own vote would have kept it from asking.
     patches: [{
-      file: ACCEPTOR,
+      file: WINDOWS,
       before: "  if (taker === takes.node) return null;\n",
       after: "  if (taker === takes.node || taker === state.self.node) return null;\n",
     }, {
-      file: ACCEPTOR,
+      file: WINDOWS,
       before: "  return takes.node === state.self.node ? 0 : refusalLasts(state, group, takes);",
       after: "  return takes.node !== undefined ? 0 : refusalLasts(state, group, takes);",
     }, {
@@ -70,7 +71,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       ],
     },
     patches: [{
-      file: ACCEPTOR,
+      file: WINDOWS,
       before: `  if (now < acceptor.restartedUntil) return "restarted";\n`,
       after: "",
     }, {
@@ -87,9 +88,9 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: LEASE,
       before:
-        "    if (sent !== null) addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0);",
+        "    addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0, given.window);",
       after:
-        "    if (sent !== null) addVote(state, group, peer.node, state.now, heartbeat.votersVersion ?? 0);",
+        "    addVote(state, group, peer.node, state.now, heartbeat.votersVersion ?? 0, given.window);",
     }],
   },
   {
@@ -107,7 +108,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "release-while-running",
     seeds: 50,
     patches: [{
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/ending.ts",
       before: `  group.phase = "stopping";
   group.forced = false;
   group.afterStop`,
@@ -131,7 +132,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "refusal-by-own-record",
     seeds: 300,
     patches: [{
-      file: ACCEPTOR,
+      file: WINDOWS,
       before:
         `  return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;`,
       after:
@@ -148,13 +149,11 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ACCEPTOR,
       before: `  for (const [group, epoch] of Object.entries(heartbeat.asks)) {
-    grant(state, group, owner, epoch, seq);
-  }`,
+    grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));`,
       after: `  for (const group of state.groups.keys()) {
     const value = state.acceptor.accepted.get(groupRegister(group))?.proposal.value;
     if (value === undefined || isClusterRecord(value)) continue;
-    if (value.owner?.node === owner.node) grant(state, group, value.owner, value.epoch, seq);
-  }`,
+    if (value.owner?.node === owner.node) grant(state, group, value.owner, value.epoch, seq, state.timing.deadtime);`,
     }],
   },
   {

@@ -263,7 +263,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
     world: RELEASE_UNANSWERED,
     patches: [{
-      file: GROUP,
+      file: "src/cluster/groups/ending.ts",
       before: `  group.phase = "releasing";
   dropLease(state, group);
 }`,

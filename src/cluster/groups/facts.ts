@@ -11,7 +11,7 @@ import { decidesAlone } from "../register/pair_quorum.ts";
 import { hasQuorum } from "../register/quorum.ts";
 import { slowestVote } from "../register/retry.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
+import { type Group, isAdoptable, isServing } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, reachOf } from "./calm.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
@@ -167,6 +167,7 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
     quorumFor: quorumFor(state),
     maintenance: cluster?.maintenance ?? false,
     serving: isServing(group),
+    adopts: group.phase === "idle" && isAdoptable(group),
     part: group.part,
     sole: isSole(state, group),
     freeFor: freeSince === null ? null : now - freeSince,

@@ -3,24 +3,24 @@
  * twice as long each time it fails again before the count has aged out: what cannot run here is not
  * tried for ever, and what could be mended by time is tried again without an operator.
  */
-import type { PastFailure } from "../protocol/messages.ts";
+import type { PastFailure } from "../protocol/events.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 
 /** The longest bar, in multiples of `failure_timeout`. */
 const MOST = 16;
 
-/** Bars the group from this node. `forGood`: something of it may still run here, so only a human ends it. */
+/** Bars the group from this node. `length`, milliseconds: Infinity where something of it may still run here. */
 export function markFailed(
   state: ClusterState,
   group: Group,
   reason: string,
-  forGood = false,
+  length?: number,
 ): void {
   const { name, failureTimeout } = group.config;
   group.failures += 1;
-  const bar = Math.min(failureTimeout * 2 ** (group.failures - 1), failureTimeout * MOST);
-  const until = forGood ? Infinity : state.now + bar;
+  const bar = length ?? Math.min(failureTimeout * 2 ** (group.failures - 1), failureTimeout * MOST);
+  const until = state.now + bar;
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
   group.failed = { reason, cleanups, at: state.now, until };
   state.urgent = true;

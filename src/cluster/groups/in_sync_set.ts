@@ -5,7 +5,8 @@
  * or when it was not heard of for `shrinkAfter`: otherwise an idle pair would freeze at the witness's
  * next reboot. A change is settled by a record of a higher version and by nothing else.
  */
-import type { ClusterEvent, GroupRecord, Heartbeat } from "../protocol/messages.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isServing, type MemberRequest } from "../state/group_state.ts";

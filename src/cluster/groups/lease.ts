@@ -4,6 +4,8 @@
  * It lasts 0.8 × deadtime from the **sending** of the newest own heartbeat that a majority of voters
  * granted, the own vote included. An ACCEPTED TAKE is a grant, dated at the ACCEPT's sending. A group
  * whose every volume bears the `sole` mark of the epoch needs none: nobody else could take over.
+ *
+ * A vote that states its window lasts 0.8 × that. Only such votes **keep** what this run started beyond its end.
  */
 import { sameRun } from "../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat, Voter } from "../protocol/messages.ts";
@@ -22,6 +24,7 @@ import {
 } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
+import { HOLD, windowFor } from "../register/windows.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
 export function leaseAsks(state: ClusterState): Record<string, number> {
@@ -32,12 +35,18 @@ export function leaseAsks(state: ClusterState): Record<string, number> {
   return asks;
 }
 
+/** What the next heartbeat asks for beyond the lease. */
+export function askedHold({ restart }: ClusterState): Pick<Heartbeat, "hold"> {
+  return restart === null ? {} : { hold: HOLD };
+}
+
 /** The own vote for what the own heartbeat asks; it passes the own voter as any other's does. */
 export function voteForOwn(state: ClusterState, asks: Heartbeat["asks"], seq: number): void {
   const version = ownVotersVersion(state);
   for (const [name, epoch] of Object.entries(asks)) {
-    if (!grant(state, name, state.self, epoch, seq)) continue;
-    addVote(state, state.groups.get(name)!, state.self.node, state.now, version);
+    const window = windowFor(state, askedHold(state).hold);
+    if (!grant(state, name, state.self, epoch, seq, window)) continue;
+    addVote(state, state.groups.get(name)!, state.self.node, state.now, version, window);
   }
 }
 
@@ -56,7 +65,8 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
     }
     if (!sameRun(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
     const sent = sendingTime(state, seq);
-    if (sent !== null) addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0);
+    if (sent === null) continue;
+    addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0, given.window);
   }
 }
 
@@ -70,9 +80,13 @@ export function addVote(
   voter: string,
   sent: number,
   votersVersion: number,
+  window?: number,
 ): void {
   if (countsForLease(state, votersVersion)) {
     group.votes.set(voter, Math.max(group.votes.get(voter) ?? -Infinity, sent));
+    if (window === undefined) return;
+    const until = sent + window * state.timing.lease / state.timing.deadtime;
+    group.keeps.set(voter, Math.max(group.keeps.get(voter) ?? 0, until));
   } else group.earlyVotes.set(voter, { sent, votersVersion });
 }
 
@@ -88,6 +102,7 @@ function countEarlyVotes(state: ClusterState, group: Group): void {
 /** No grant so far counts any more. */
 export function clearVotes(group: Group): void {
   group.votes.clear();
+  group.keeps.clear();
   group.earlyVotes.clear();
 }
 
@@ -133,7 +148,21 @@ function heldUntil(state: ClusterState, group: Group): number {
   const base = leasesAlone(state, group)
     ? group.votes.get(state.self.node) ?? null
     : majorityTime(voters, (node) => group.votes.get(node));
-  return base === null ? 0 : Math.max(0, base + state.timing.lease);
+  return base === null ? 0 : Math.max(base + state.timing.lease, keptByVotes(state, group));
+}
+
+/** Until when a majority has stated that nobody takes the group from this node; 0: none has. */
+export function keptByVotes(state: ClusterState, group: Group): number {
+  return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.keeps.get(node)) ?? 0;
+}
+
+/** How much of a lease outlives this run. A survivor's own word does not: its peer may have said the same. */
+function keptOf(state: ClusterState, group: Group, until: number): number {
+  if (until === 0) return 0;
+  const needsNobody = until === Infinity || leasesAlone(state, group);
+  return needsNobody && state.config.cluster.quorum !== "survivor"
+    ? until
+    : keptByVotes(state, group);
 }
 
 /** Whether the lease holds now. */
@@ -145,7 +174,8 @@ export function holdsLease(state: ClusterState, group: Group): boolean {
 export function updateLease(state: ClusterState, group: Group): void {
   if (group.earlyVotes.size > 0) countEarlyVotes(state, group);
   const until = heldUntil(state, group);
-  if (until !== group.leaseUntil) sayLease(state, group, until);
+  const kept = keptOf(state, group, until);
+  if (until !== group.leaseUntil || kept !== group.keptUntil) sayLease(state, group, until, kept);
   if (!isServing(group)) {
     group.frozenSince = null;
     return;
@@ -171,9 +201,10 @@ export function updateLease(state: ClusterState, group: Group): void {
   }
 }
 
-function sayLease(state: ClusterState, group: Group, until: number): void {
+function sayLease(state: ClusterState, group: Group, until: number, kept: number): void {
   group.leaseUntil = until;
-  emit(state, { type: "lease", group: group.config.name, epoch: group.epoch, until });
+  group.keptUntil = kept;
+  emit(state, { type: "lease", group: group.config.name, epoch: group.epoch, until, kept });
 }
 
 /** Milliseconds since the newest granted heartbeat, by voter; -1: none. */
@@ -190,7 +221,7 @@ function voteAges(state: ClusterState, group: Group): Record<string, number> {
 export function dropLease(state: ClusterState, group: Group): void {
   clearVotes(group);
   group.frozenSince = null;
-  if (group.leaseUntil !== 0) sayLease(state, group, 0);
+  if (group.leaseUntil !== 0) sayLease(state, group, 0, 0);
 }
 
 /**

@@ -3,33 +3,43 @@
  * and requests only say when to look.
  */
 import { decide, decideByStanding } from "../ownership/decide.ts";
-import { formatRun, sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../protocol/ballot.ts";
 import type { Decision } from "../protocol/decision.ts";
-import type { ClusterEvent, GroupRecord } from "../protocol/messages.ts";
-import { refusalEnds } from "../register/acceptor.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import { refusalEnds } from "../register/windows.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isForgotten } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { abandonGathering, goOn, isFree, needsRead, startChange } from "../register/proposer.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
-import { type Group, isServing, markedRecord } from "../state/group_state.ts";
+import { type Group, isAdoptable, isServing, markedRecord } from "../state/group_state.ts";
 import type { Change, Outcome, Register } from "../state/register_state.ts";
 import { watchNodes } from "./calm.ts";
 import { disownCopies } from "./disown_copies.ts";
 import { gatherStanding, withNodes } from "./facts.ts";
 import { clearFailure, markFailed } from "./failures.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
-import { addVote, clearVotes, dropLease, holdsLease, updateLease } from "./lease.ts";
+import { addVote, clearVotes, holdsLease, updateLease } from "./lease.ts";
 import { holdFailure } from "./maintenance.ts";
 import { recallTake } from "./recall_take.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
-import type { Rule } from "../../journal/rules.ts";
+import { reviewLeft, sweepLeft } from "./adoption.ts";
+import {
+  beginStop,
+  depose,
+  endByForce,
+  endLife,
+  handleStopped,
+  stopForShutdown,
+} from "./ending.ts";
 
 /** Brings a group forward as far as what is known allows. */
 export function driveGroup(state: ClusterState, group: Group): void {
   recallTake(state, group);
   disownCopies(state, group);
+  reviewLeft(state, group);
   followRecord(state, group);
   clearFailure(state, group);
   warmUpAhead(state, group);
@@ -77,6 +87,7 @@ function warmUpAhead(state: ClusterState, group: Group): void {
 function decideNow(state: ClusterState, group: Group): Decision {
   // Until the stop has come to its end the group's way is settled.
   if (group.phase === "stopping" || group.phase === "releasing") return group.decision;
+  if (state.restart === "parked") return group.decision;
   const standing = gatherStanding(state, group);
   const decision = decideByStanding(standing) ?? decide(withNodes(state, group, standing));
   group.decision = decision;
@@ -156,6 +167,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   }
   const retake = group.underMark && (phase === "running" || phase === "starting");
   if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
+  if (state.restart !== null) return null;
   // A person who promotes by force wants something else.
   if (decision.leaves && isPromoted(state, group)) return null;
   const change = takeChange(state, group, record, { leaves: decision.leaves });
@@ -178,7 +190,7 @@ function followRecord(state: ClusterState, group: Group): void {
     if (fresh) emit(state, { type: "record", group: group.config.name, record });
     if (group.phase === "idle") beginLife(state, group, record);
     else if (group.underMark && group.phase !== "stopping" && !state.shutdown) {
-      adopt(state, group, record);
+      moveOn(state, group, record);
     }
     return;
   }
@@ -205,7 +217,7 @@ function beginLife(state: ClusterState, group: Group, record: GroupRecord): void
   group.requests.length = 0;
   group.phase = "taken";
   state.urgent = true;
-  if (state.shutdown) group.phase = "releasing";
+  if (state.shutdown) beginStop(state, group, "the agent shuts down");
 }
 
 function isPromoted(state: ClusterState, { config: { name } }: Group): boolean {
@@ -223,12 +235,12 @@ function partOf(state: ClusterState, group: Group, record: GroupRecord): readonl
   });
   // Who may not run the group took it to bring its data to another node, unless a person wanted it here.
   const isBarred = group.failed !== null || knownCluster(state)?.standby.includes(state.self.node);
-  if (isBarred && !isPromoted(state, group) && part.length > 0) return part;
+  if (isBarred && !isAdoptable(group) && !isPromoted(state, group) && part.length > 0) return part;
   return part.length === 0 || part.length === group.volumes.length ? null : part;
 }
 
 /** The take under a standing mark is chosen: the group goes on, in the new epoch. */
-function adopt(state: ClusterState, group: Group, record: GroupRecord): void {
+function moveOn(state: ClusterState, group: Group, record: GroupRecord): void {
   clearVotes(group);
   beginLife(state, group, record);
   // It runs already: without a lease it is suspended, not held back.
@@ -244,6 +256,8 @@ function beginStart(state: ClusterState, group: Group): void {
   note(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
     group: group.config.name,
   });
+  if (part !== null) sweepLeft(state, group, "it is here for a resync only");
+  if (isAdoptable(group)) group.left = null;
   const start = { type: "start", group: group.config.name, record } as const;
   emit(state, part === null ? start : { ...start, part });
 }
@@ -260,7 +274,9 @@ function startUnderMark(state: ClusterState, group: Group): boolean {
   // Without a quorum what the own voter accepted last says best whether somebody works here.
   const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
   const barred = state.unfit !== null || group.failed !== null;
-  if (state.shutdown || maintenance || barred || now - startedAt < timing.deadtime) return false;
+  const adopts = group.left === epoch;
+  const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
+  if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;
   const register = state.registers.get(group.register)!;
   const record = knownGroup(state, group);
   if (register.doubt || register.attempt || hasQuorum(state)) return false;
@@ -272,6 +288,8 @@ function startUnderMark(state: ClusterState, group: Group): boolean {
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
   if (!marked) return false;
+  if (adopts) group.left = null;
+  else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
   group.epoch = epoch;
   group.since = now;
   group.underMark = true;
@@ -291,67 +309,6 @@ function startUnderMark(state: ClusterState, group: Group): boolean {
   return true;
 }
 
-/** Stops the group in order; the release follows when it stopped clean. */
-function beginStop(state: ClusterState, group: Group, reason: string): void {
-  const { name } = group.config;
-  if (group.phase === "taken") {
-    group.phase = "releasing";
-    return dropLease(state, group);
-  }
-  group.gathered = false;
-  group.phase = "stopping";
-  group.forced = false;
-  group.afterStop = group.underMark ? "idle" : "releasing";
-  state.urgent = true;
-  note(state, "info", "stop", `${name} stops here: ${reason}`, { epoch: group.epoch }, {
-    group: name,
-  });
-  emit(state, { type: "stop", group: name, epoch: group.epoch, forced: false });
-}
-
-function stopForShutdown(state: ClusterState, group: Group): void {
-  if (group.phase === "taken" || group.phase === "starting" || group.phase === "running") {
-    beginStop(state, group, "the agent shuts down");
-  }
-}
-
-/** A newer epoch is known chosen, or the own one ended: nothing of it may go on. */
-function depose(state: ClusterState, group: Group, record: GroupRecord): void {
-  if (group.forced) return;
-  const { name } = group.config;
-  const text = `${formatRun(record.owner)} owns ${name} in epoch ${record.epoch}: it ends here`;
-  const known = { epoch: record.epoch, own: group.epoch, version: record.version };
-  note(state, "warning", "deposed", text, known, { group: name });
-  endByForce(state, group);
-}
-
-/** Nothing of this life of the group may go on: what it started is stopped without asking anybody. */
-export function endByForce(state: ClusterState, group: Group): void {
-  if (group.forced || group.phase === "idle") return;
-  const { name } = group.config;
-  const started = group.phase !== "taken" && group.phase !== "releasing";
-  // Stopping takes its time; the addresses are another node's already.
-  if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
-  group.forced = true;
-  dropLease(state, group);
-  group.requests.length = 0;
-  if (!started) return endLife(state, group, "deposed-idle", `${name} was not running here`);
-  group.phase = "stopping";
-  emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
-}
-
-function endLife(state: ClusterState, group: Group, rule: Rule, text: string): void {
-  group.phase = "idle";
-  group.underMark = false;
-  group.part = null;
-  group.forced = false;
-  group.heldFailure = null;
-  group.requests.length = 0;
-  state.urgent = true;
-  dropLease(state, group);
-  note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
-}
-
 /** A frozen owner reads now and then: the newer epoch it waits for may never be told to it. */
 function readAgain(state: ClusterState, group: Group): boolean {
   if (group.awaitingRead) return true;
@@ -363,6 +320,7 @@ function readAgain(state: ClusterState, group: Group): boolean {
 
 /** The group failed here beyond mending: it is stopped, and others may take it. */
 function failHere(state: ClusterState, group: Group, reason: string): void {
+  if (state.restart === "parked") return;
   if (state.maintenance) return holdFailure(state, group, reason);
   markFailed(state, group, reason);
   beginStop(state, group, reason);
@@ -396,23 +354,8 @@ export function runnerAnswered(
       if (group.phase !== "starting" && group.phase !== "running") return;
       return failHere(state, group, event.reason);
     case "stopped":
-      return stopped(state, group, event.clean);
+      return handleStopped(state, group, event.clean);
   }
-}
-
-function stopped(state: ClusterState, group: Group, clean: boolean): void {
-  if (group.phase !== "stopping") return;
-  const { name } = group.config;
-  if (group.forced) return endLife(state, group, "ended", `${name} has ended here`);
-  if (!clean) {
-    // Not released: the others take it when the lease has run out, as from a dead owner. Without a
-    // lease a volume cannot be drained; that says nothing against this node.
-    if (group.frozenSince === null) markFailed(state, group, "it did not stop in order", true);
-    return endLife(state, group, "ended", `${name} was stopped by force and is not released`);
-  }
-  if (group.afterStop === "idle") return endLife(state, group, "ended", `${name} has stopped`);
-  group.phase = "releasing";
-  dropLease(state, group);
 }
 
 /** An operation in the group's register has ended. */

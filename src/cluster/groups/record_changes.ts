@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../protocol/messages.ts";
 import { emptyVersion } from "../register/era.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
-import type { Group } from "../state/group_state.ts";
+import { type Group, isAdoptable } from "../state/group_state.ts";
 import type { Change, Draft } from "../state/register_state.ts";
 
 /**
@@ -84,6 +84,9 @@ export function takeChange(
   const keeps = base !== null && base.owner === null && forced === undefined;
   const lineage = forced ?? base?.lineage;
   const baseVersion = base?.version ?? emptyVersion(state);
+  // What is adopted can be stopped in order, and then goes where it was moved meanwhile.
+  const keepsWish = base?.wanted !== undefined &&
+    (base.wanted === state.self.node || isAdoptable(group));
   const draft = (): Draft => {
     const volumes: Record<string, VolumeRecord> = {};
     const mints: Mint[] = [];
@@ -116,7 +119,7 @@ export function takeChange(
       epoch,
       owner: { ...state.self },
       volumes,
-      ...(base?.wanted === state.self.node ? { wanted: base.wanted } : {}),
+      ...(keepsWish ? { wanted: base.wanted } : {}),
       ...(base?.cleanups === undefined ? {} : { cleanups: base.cleanups }),
       ...(lineage === undefined ? {} : { lineage }),
     };

@@ -16,6 +16,7 @@ import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
 import { confirmOff, promote } from "./forced.ts";
+import { hold } from "./hold.ts";
 import { isCurrent } from "./progress.ts";
 
 /** A file that was copied just before a push is seen within this time, in milliseconds. */
@@ -132,6 +133,8 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
       return push(state, pending, command.hash);
     case "cleanup":
       return withGroup(state, command.group, (group) => cleanup(state, pending, group));
+    case "hold":
+      return hold(state, pending);
     case "confirmOff":
       return confirmOff(state, command.node);
     case "promote":

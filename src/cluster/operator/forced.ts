@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
 import { isSole } from "../groups/lease.ts";
-import { endByForce } from "../groups/lifecycle.ts";
+import { endByForce } from "../groups/ending.ts";
 import { takeChange } from "../groups/record_changes.ts";
 import { sameRun } from "../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";

@@ -6,12 +6,24 @@
 import { sameRun } from "../protocol/ballot.ts";
 import type { Decision, Reason } from "../protocol/decision.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
-import { byReach, noCandidate, rankCandidates, type Ranked } from "./candidates.ts";
+import {
+  byReach,
+  factsOf,
+  noCandidate,
+  objection,
+  rankCandidates,
+  type Ranked,
+} from "./candidates.ts";
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
 import type { NodeFacts, OwnershipInput, Standing } from "./input.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
+
+const IN_MAINTENANCE = none(
+  "maintenance",
+  "The cluster is in maintenance: groups stay where they are",
+);
 
 /** Decides for this node. */
 export function decide(input: OwnershipInput): Decision {
@@ -34,9 +46,7 @@ export function decideByStanding(input: Standing): Decision | null {
   if (!input.quorum) {
     return wait("no-quorum", "No majority of voters is heard: nothing is taken or moved");
   }
-  if (input.maintenance) {
-    return none("maintenance", "The cluster is in maintenance: groups stay where they are");
-  }
+  if (input.maintenance && !input.adopts) return IN_MAINTENANCE;
   if (isOwner(input) || input.freeFor !== null) return null;
   const owner = input.record?.owner?.node ?? "nobody";
   return none("owned", `${owner} owns the group and may hold its lease`, { owner });
@@ -136,7 +146,7 @@ function awaitedFirst(input: OwnershipInput, { owner, volumes }: GroupRecord): s
 }
 
 function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision {
-  const { self, freeFor } = input;
+  const { self } = input;
   const awaited = input.quorumFor < input.delayPerRank ? awaitedFirst(input, record) : null;
   if (awaited !== null) {
     const text = `A majority is heard again just now: ${awaited} may be heard in a moment too`;
@@ -145,6 +155,24 @@ function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision
       forMs: input.quorumFor,
     });
   }
+  if (input.adopts && canAdopt(input)) {
+    const text = `${self.node} takes the group: an earlier run of this node has left it running`;
+    return {
+      action: "take",
+      to: self.node,
+      why: { rule: "take", text, known: { epoch: record.epoch } },
+    };
+  }
+  return input.maintenance ? IN_MAINTENANCE : decideByRank(input, record);
+}
+
+/** Also in standby: only what is adopted can be stopped in order. */
+function canAdopt(input: OwnershipInput): boolean {
+  return objection(input, { ...factsOf(input, input.self.node)!, standby: false }) === null;
+}
+
+function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
+  const { self, freeFor } = input;
   const ranked = byReach(input, againFirst(rankCandidates(input), record));
   // An owner that lives but lost its lease cannot serve: somebody else has to.
   const others = ranked.filter(({ node }) =>

@@ -57,6 +57,8 @@ export interface Standing {
   readonly maintenance: boolean;
   /** The recorded owner is this run and it has not begun to stop. */
   readonly serving: boolean;
+  /** The recorded owner is an earlier run of this node, which has left the group running. */
+  readonly adopts?: boolean;
   /** The volumes that it took the group for; null: all. See `resync_first.ts`. */
   readonly part: readonly string[] | null;
   /** Only replicas here are up to date, durably so: nobody else can take the group. */

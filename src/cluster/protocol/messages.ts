@@ -1,15 +1,11 @@
 /**
- * Words of the cluster protocol: records, messages, events and effects of the pure core.
+ * Words of the cluster protocol: records and messages.
  *
- * The agent feeds {@linkcode ClusterEvent}s to `step` and carries out the {@linkcode ClusterEffect}s
- * **in order**: whatever stands after a `persist` may only happen once that `persist` is durable.
  * Times are milliseconds of one monotonic clock; the wall clock decides nothing.
  *
  * @module
  */
-import type { Config } from "../../config/types.ts";
 import type { ConfigHints } from "./config_hints.ts";
-import type { OperatorCommand } from "./operator_command.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
@@ -113,6 +109,8 @@ export interface Grant extends NodeRun {
   readonly epoch: number;
   /** Sequence number of the owner's heartbeat that is granted. */
   readonly seq: number;
+  /** Milliseconds for which it refuses, whichever run of that node is named. The first release states none. */
+  readonly window?: number;
 }
 
 /** Disk states in the field's words. */
@@ -167,6 +165,8 @@ export interface Heartbeat extends ConfigHints {
   readonly heard: Readonly<Record<string, { readonly incarnation: number; readonly seq: number }>>;
   /** Own groups, by epoch, for which the lease is asked. */
   readonly asks: Readonly<Record<string, number>>;
+  /** The window that is asked for them, in milliseconds, before a restart in place. */
+  readonly hold?: number;
   /** By group. */
   readonly grants: Readonly<Record<string, Grant>>;
   /** Newest known-chosen version of every register; whoever sees a higher one reads. */
@@ -286,154 +286,6 @@ export interface ReplicaReport extends ReplicaHealth {
   /** Pending generation in the superblock, kept beside the present one until it is known chosen. */
   readonly pending: string | null;
 }
-
-/** Everything that can happen to the core. */
-export type ClusterEvent =
-  /** Time passed. Several times a keepalive; what is due is done at the next one. */
-  | { readonly type: "tick" }
-  | { readonly type: "frame"; readonly link: number; readonly frame: Frame }
-  | { readonly type: "replica"; readonly volume: string; readonly report: ReplicaReport }
-  /** The pending generation is durable in the superblock: the answer to a `mint` effect. */
-  | {
-    readonly type: "minted";
-    readonly volume: string;
-    readonly generation: string;
-    /** It is not: the replica has become a mixture and can be taken no more. */
-    readonly unfit?: true;
-  }
-  /**
-   * The Primary's volume asks: a member missed a write or FLUSH, or a joined target may be added.
-   *
-   * `version`: of the newest record the volume knows (default: the core's own at receipt). Both are
-   * settled by a `record` effect of a **higher** version and by nothing else; until then a target that
-   * may be grown counts for acknowledgement. A `grow` is proposed on exactly that version or dropped.
-   */
-  | {
-    readonly type: "shrink" | "grow";
-    readonly volume: string;
-    readonly epoch: number;
-    readonly replicaId: string;
-    readonly reason: string;
-    readonly version?: number;
-  }
-  /** The runner's answers to `start` and `stop`. */
-  | { readonly type: "started"; readonly group: string; readonly epoch: number }
-  | {
-    readonly type: "startFailed";
-    readonly group: string;
-    readonly epoch: number;
-    readonly reason: string;
-  }
-  /** `clean`: stopped in order, drained, flushed on all members, Secondary. Only then is it released. */
-  | {
-    readonly type: "stopped";
-    readonly group: string;
-    readonly epoch: number;
-    readonly clean: boolean;
-  }
-  /** A running resource failed beyond its restarts. */
-  | { readonly type: "failed"; readonly group: string; readonly reason: string }
-  /** What the group failed for was not there, and is now. */
-  | { readonly type: "mended"; readonly group: string }
-  /**
-   * How a `fence` ended. `confirmed`: the node was certainly off, or reset by power, at some moment
-   * since it was asked for.
-   */
-  | {
-    readonly type: "fenced";
-    readonly node: string;
-    readonly attempt: number;
-    readonly confirmed: boolean;
-    /** What the methods said. */
-    readonly detail: string;
-  }
-  | { readonly type: "command"; readonly id: number; readonly command: OperatorCommand }
-  /** The group failed here before this run, and may not run here for as long as after so many failures. */
-  | { readonly type: "failedBefore" } & PastFailure
-  /** The own votes were made durable, which took so many milliseconds. */
-  | { readonly type: "voted"; readonly took: number }
-  /** This node may run no group, for this reason; null: it may. */
-  | { readonly type: "unfit"; readonly reason: string | null }
-  /** By group: what this machine lacks to start it. */
-  | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
-  /** Which ping targets answer this node; those that were not measured yet are left out. */
-  | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
-  /**
-   * The configuration file holds another, good configuration; null: the one that runs, or none that
-   * is good. `live`: it can be run without a restart of the agent.
-   */
-  | {
-    readonly type: "file";
-    readonly found: { readonly config: Config; readonly live: boolean } | null;
-  }
-  /** SIGTERM: stop and release everything, announce the stop, then `shutdownDone`. */
-  | { readonly type: "shutdown" };
-
-/** A failure of a group that an earlier run remembers. */
-export interface PastFailure {
-  readonly group: string;
-  readonly reason: string;
-  readonly failures: number;
-  /** Of the group's record then: a later cleanup forgets the failure. */
-  readonly cleanups: number;
-}
-
-/** Everything the core can ask for. Carried out in order. */
-export type ClusterEffect =
-  /** Append to the voter's log and fsync before anything that follows. */
-  | { readonly type: "persist"; readonly record: VoterLogRecord }
-  /** How far the other voters are, to be durable by and by. */
-  | { readonly type: "remember"; readonly seen: Readonly<Record<string, SeenVotes>> }
-  /** The own voter's state is of the past: it is moved away, and this run ends. */
-  | { readonly type: "forget"; readonly reason: string }
-  /** To one node, or to all, over every link. */
-  | { readonly type: "send"; readonly to: string | "*"; readonly frame: Frame }
-  /**
-   * Write the pending generation into the superblock, then answer `minted`. `epoch`: of the take that it
-   * is for. A Primary of an earlier one is served no more.
-   */
-  | ({ readonly type: "mint" } & Mint)
-  /** The disk of this replica is a copy of another node's, `node`; empty: nothing tells which is. */
-  | { readonly type: "disown"; readonly volume: string; readonly node: string }
-  /** The group's known-chosen record, for its volumes (upToDate, epoch, generation). */
-  | { readonly type: "record"; readonly group: string; readonly record: GroupRecord }
-  /** A take was proposed and may end in a start: what changes nothing may begin ahead of it. */
-  | { readonly type: "warmUp"; readonly group: string }
-  /** TAKE is known chosen: start the group's resources in order; `part`: only these volumes. */
-  | {
-    readonly type: "start";
-    readonly group: string;
-    readonly record: GroupRecord;
-    readonly part?: readonly string[];
-  }
-  /** Stop in reverse order. `forced`: deposed by a newer epoch, no time to ask; else drain and flush. */
-  | {
-    readonly type: "stop";
-    readonly group: string;
-    readonly epoch: number;
-    readonly forced: boolean;
-  }
-  /** The lease of the group lasts until this time (0: none, Infinity: sole). */
-  | {
-    readonly type: "lease";
-    readonly group: string;
-    readonly epoch: number;
-    readonly until: number;
-  }
-  /** Lease lost: addresses go at once, processes stay, I/O freezes by itself. */
-  | { readonly type: "suspend"; readonly group: string }
-  /** Lease of the own epoch is back and nobody took over. */
-  | { readonly type: "resume"; readonly group: string }
-  /** Switch a node off or reset it by power; answered by `fenced` with the same attempt. */
-  | { readonly type: "fence"; readonly node: string; readonly attempt: number }
-  | { readonly type: "commandDone"; readonly id: number; readonly error?: string }
-  /** Maintenance begins or ends: while it lasts no resource is started or stopped for what it does. */
-  | { readonly type: "maintenance"; readonly on: boolean }
-  /** Another configuration runs from now on; it differs in nothing that needs a restart. */
-  | { readonly type: "config"; readonly config: Config }
-  | { readonly type: "shutdownDone" }
-  /** One decision or observation, with what was known. One line in the log, one entry in the journal. */
-  | { readonly type: "note"; readonly note: Note };
 
 /** A decision that explains itself. */
 export interface Note {

@@ -10,6 +10,8 @@ export type OperatorCommand =
   | { readonly type: "maintenance"; readonly on: boolean }
   /** Put the configuration with this hash, which every heard node must have, into the record. */
   | { readonly type: "push"; readonly hash: string }
+  /** The voters hold this node's groups for a restart in place. Once that is done, this run has to end. */
+  | { readonly type: "hold" }
   /** A person states that this node is off. */
   | { readonly type: "confirmOff"; readonly node: string }
   /** The group's data become those of the replica on the node that is asked, whatever is lost by it. */

@@ -34,12 +34,14 @@ import {
 import { forgetEra, isPast, ownEra } from "./era.ts";
 import { noteAccepted } from "./learner.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
+import { openWindow, refusalLasts, refuseAsNewcomer, refusesTakes, windowFor } from "./windows.ts";
 
 /** The voter as its log left it. An empty log makes a new voter with the given id. */
 export function createAcceptor(
   log: readonly VoterLogRecord[],
   freshId: string,
   restartedUntil: number,
+  hadHold = false,
 ): Acceptor {
   let voterId: string | null = null;
   const promised: Acceptor["promised"] = new Map();
@@ -84,6 +86,7 @@ export function createAcceptor(
     accepted,
     identityPending,
     restartedUntil,
+    hold: hadHold ? { file: "durable", until: restartedUntil } : { file: "absent", until: 0 },
     granted: new Map(),
     windows: new Map(),
   };
@@ -201,14 +204,8 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
     const wasListed = isListed(state);
     if (!overtaken) acceptor.promised.set(register, ballot);
     acceptor.accepted.set(register, { ballot, proposal });
-    // In the place of another voter it does not know whom that one granted what.
     const isNews = isClusterRecord(value) && value.votersVersion > 1;
-    if (isNews && !wasListed && isListed(state)) {
-      acceptor.restartedUntil = Math.max(
-        acceptor.restartedUntil,
-        state.now + state.timing.deadtime,
-      );
-    }
+    if (isNews && !wasListed && isListed(state)) refuseAsNewcomer(state);
     if (!isClusterRecord(value)) afterAccept(state, register, ballot, value);
     else if (value.era !== era) forgetEra(state);
   }
@@ -243,48 +240,8 @@ function afterAccept(
   if (owner && sameRun(ballot, owner)) {
     const same = grant && sameRun(grant, owner) && grant.epoch === epoch;
     granted.set(group, { grant: same ? grant : { ...owner, epoch, seq: 0 }, at: state.now });
-    openWindow(state, group, owner);
+    openWindow(state, group, owner, state.timing.deadtime);
   }
-}
-
-/** Nobody else takes the group from this node for deadtime. A window is never shortened. */
-function openWindow(state: ClusterState, group: string, owner: NodeRun): void {
-  const { acceptor: { windows }, now, timing } = state;
-  if (!windows.has(group)) windows.set(group, new Map());
-  const end = Math.max(windowEnd(state, group, owner), now + timing.deadtime);
-  windows.get(group)!.set(owner.node, end);
-}
-
-/** The window is the node's, whichever run is named: what an earlier one started runs until its lease ends. */
-function windowEnd(state: ClusterState, group: string, { node }: NodeRun): number {
-  return state.acceptor.windows.get(group)?.get(node) ?? -Infinity;
-}
-
-/**
- * Why this voter may not let anybody take a group from that node now; null if it may. `taker` may be
- * the same node: a newer run of a node proves that the older one ended.
- */
-export function refusesTakes(
-  state: ClusterState,
-  register: RegisterName,
-  takes: Takes,
-  taker: string,
-): "granted" | "restarted" | null {
-  if (taker === takes.node) return null;
-  const { acceptor, now } = state;
-  if (now < acceptor.restartedUntil) return "restarted";
-  return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;
-}
-
-/** Milliseconds until this voter lets this node take the group, if nothing is granted meanwhile. */
-export function refusalEnds(state: ClusterState, group: string, takes: Takes): number {
-  return takes.node === state.self.node ? 0 : refusalLasts(state, group, takes);
-}
-
-/** Milliseconds until this voter lets anybody but the last owner take the group. */
-function refusalLasts(state: ClusterState, group: string, takes: Takes): number {
-  const end = Math.max(windowEnd(state, group, takes), state.acceptor.restartedUntil);
-  return Math.max(0, end - state.now);
 }
 
 function refuser(
@@ -326,7 +283,9 @@ export function grantAsked(
   const sent = echo?.incarnation === state.self.incarnation ? sendingTime(state, echo.seq) : null;
   if (sent === null || state.now - sent > state.timing.warntime) return;
   for (const [group, epoch] of Object.entries(heartbeat.asks)) {
-    grant(state, group, owner, epoch, seq);
+    grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));
+    // A hold counts from the sending, and the restart needs nearly all of it.
+    if (heartbeat.hold !== undefined && state.restart === null) state.urgent = true;
   }
 }
 
@@ -337,6 +296,7 @@ export function grant(
   owner: NodeRun,
   epoch: number,
   seq: number,
+  window: number,
 ): boolean {
   const { acceptor, now } = state;
   const value = acceptor.accepted.get(groupRegister(group))?.proposal.value;
@@ -346,8 +306,8 @@ export function grant(
   // An owner that had none for so long waits for this one with its addresses down.
   const before = acceptor.granted.get(group);
   if (!before || now - before.at >= state.timing.warntime) state.urgent = true;
-  acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq }, at: now });
-  openWindow(state, group, owner);
+  acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq, window }, at: now });
+  openWindow(state, group, owner, window);
   return true;
 }
 

@@ -66,6 +66,7 @@ export function forgetEra(state: ClusterState): void {
   }
   for (const group of state.groups.values()) {
     group.votes.clear();
+    group.keeps.clear();
     group.earlyVotes.clear();
     group.outdated = group.phase !== "idle";
   }

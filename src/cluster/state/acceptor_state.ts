@@ -10,6 +10,8 @@ export interface Acceptor {
   identityPending: boolean;
   /** Until then it does not know whom it granted what, and takes nothing from anybody. */
   restartedUntil: number;
+  /** Whether the next run would know that a hold was given, and until when one may be open. */
+  readonly hold: { file: "absent" | "asked" | "durable"; until: number };
   readonly granted: Map<string, Granted>;
   /** By group and node: until when no other node may take the group from that one. */
   readonly windows: Map<string, Map<string, number>>;

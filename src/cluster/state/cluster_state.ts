@@ -1,7 +1,7 @@
 /** State of the core as one tree of plain objects, and the few ways every part may act on it. */
+import type { ClusterEffect } from "../protocol/events.ts";
 import type {
   AgentPhase,
-  ClusterEffect,
   ClusterRecord,
   Frame,
   GroupRecord,
@@ -46,6 +46,10 @@ export interface ClusterInit {
   readonly seenVotes?: Readonly<Record<string, SeenVotes>>;
   /** `lastPush.seen` of an earlier run with the same configuration. */
   readonly seenPush?: string | null;
+  /** Milliseconds of the last `keepHold`. */
+  readonly hold?: number;
+  /** By group: the epoch in which an earlier run started what it has left running. */
+  readonly left?: Readonly<Record<string, number>>;
   /** Versions of the cluster protocol; default: what this program speaks. */
   readonly speaks?: ProtocolRange;
 }
@@ -107,6 +111,8 @@ export interface ClusterState {
     idleAt: number | null;
     done: boolean;
   } | null;
+  /** A restart in place: the hold is asked for; then it is there, and nothing new is begun. */
+  restart: "asking" | "parked" | null;
   /** Memory of the rules about voters, see `voters/voters.ts`. */
   readonly voters: {
     /**

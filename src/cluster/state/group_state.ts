@@ -62,10 +62,15 @@ export interface Group {
   outdated: boolean;
   /** By voter: sending time of the newest own frame that it granted in this epoch. */
   readonly votes: Map<string, number>;
+  /** By voter: until when its votes last that state their window. */
+  readonly keeps: Map<string, number>;
   /** Votes of voters that hold newer voters than are known here: they count once those are. */
   readonly earlyVotes: Map<string, { readonly sent: number; readonly votersVersion: number }>;
   /** As last said in a `lease` effect. */
   leaseUntil: number;
+  keptUntil: number;
+  /** What an earlier run left: the epoch of its start while it may be adopted, see `groups/adoption.ts`. */
+  left: number | "sweeping" | null;
   /** Asks and votes for no lease until then, so that a half-made take can be completed. */
   yieldUntil: number;
   /** What keeps it off this node now. */
@@ -129,8 +134,11 @@ export function createGroup(
     awaitingRead: false,
     outdated: false,
     votes: new Map(),
+    keeps: new Map(),
     earlyVotes: new Map(),
     leaseUntil: 0,
+    keptUntil: 0,
+    left: null,
     yieldUntil: 0,
     failed: null,
     failures: 0,
@@ -169,6 +177,11 @@ export function volumesOf(
     if (resource.kind === "volume") names.add(resource.volume);
   }
   return volumes.filter((volume) => names.has(volume.name));
+}
+
+/** Whether an earlier run has left it running, and it may go on. */
+export function isAdoptable({ left }: Group): boolean {
+  return typeof left === "number";
 }
 
 /** Whether it is this node's and does not run yet. */

@@ -13,7 +13,8 @@
 import { gatherFacts } from "../groups/facts.ts";
 import { endRun } from "../liveness.ts";
 import { decide } from "../ownership/decide.ts";
-import type { ClusterEvent, ClusterRecord } from "../protocol/messages.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { ClusterRecord } from "../protocol/messages.ts";
 import { isLent } from "../register/electorate.ts";
 import { isPast } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";

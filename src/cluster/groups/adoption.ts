@@ -1,0 +1,56 @@
+/**
+ * What an earlier run of this agent left running goes on only if this run takes the group from the very epoch in
+ * which that was started. After any other, another node may have written: a mounted file system is of the past.
+ */
+import { formatRun, sameRun } from "../protocol/ballot.ts";
+import { HOLD } from "../register/windows.ts";
+import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
+import { type Group, isAdoptable } from "../state/group_state.ts";
+import { markFailed } from "./failures.ts";
+import { highestEpoch } from "./record_changes.ts";
+
+/** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
+export function reviewLeft(state: ClusterState, group: Group): void {
+  const reason = isAdoptable(group) ? againstAdoption(state, group) : null;
+  if (reason !== null) sweepLeft(state, group, reason);
+}
+
+function againstAdoption(state: ClusterState, group: Group): string | null {
+  if (state.shutdown) return "the agent shuts down";
+  if (group.failed !== null) return group.failed.reason;
+  if (state.registers.get(group.register)!.known === null) return null;
+  const record = knownGroup(state, group);
+  if (record === null) return "the group has no record";
+  if (sameRun(record.owner, state.self)) return null;
+  const epoch = highestEpoch(state, group, record);
+  if (record.owner?.node === state.self.node && epoch === group.left) return null;
+  return `it is of epoch ${group.left}; now it is ${epoch}, and the owner ${
+    formatRun(record.owner)
+  }`;
+}
+
+/** Gives up what is left, if something is. */
+export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
+  if (!isAdoptable(group)) return;
+  group.left = "sweeping";
+  emit(state, { type: "sweep", group: group.config.name, reason });
+}
+
+/** Whoever ordered the sweep, it is over. */
+export function handleSwept(state: ClusterState, name: string): void {
+  const group = state.groups.get(name);
+  if (group !== undefined) group.left = null;
+}
+
+/**
+ * Each take opens the window anew, so an agent that keeps dying would hold the others off for ever. It stands back
+ * just long enough for them to take the group: they may be unable to.
+ */
+export function handleCrashLoop(state: ClusterState, name: string, deaths: number): void {
+  const group = state.groups.get(name);
+  if (group === undefined) return;
+  const bar = HOLD + 3 * state.timing.deadtime;
+  markFailed(state, group, `its agent has died ${deaths} times in a row`, bar);
+  // The record is not known yet, and the cleanups that it counts are from before.
+  group.failed = { ...group.failed!, cleanups: Infinity };
+}

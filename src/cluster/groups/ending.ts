@@ -1,0 +1,90 @@
+/** How a life of a group ends on this node: in order and with a release, or by force. */
+import { formatRun } from "../protocol/ballot.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import { type ClusterState, emit, note } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { markFailed } from "./failures.ts";
+import { dropLease } from "./lease.ts";
+import type { Rule } from "../../journal/rules.ts";
+import { sweepLeft } from "./adoption.ts";
+
+/** Stops the group in order; the release follows when it stopped clean. */
+export function beginStop(state: ClusterState, group: Group, reason: string): void {
+  const { name } = group.config;
+  sweepLeft(state, group, reason);
+  // What an earlier run left has to be gone before the release: a stop waits for that.
+  if (group.phase === "taken" && group.left === null) {
+    group.phase = "releasing";
+    return dropLease(state, group);
+  }
+  group.gathered = false;
+  group.phase = "stopping";
+  group.forced = false;
+  group.afterStop = group.underMark ? "idle" : "releasing";
+  state.urgent = true;
+  note(state, "info", "stop", `${name} stops here: ${reason}`, { epoch: group.epoch }, {
+    group: name,
+  });
+  emit(state, { type: "stop", group: name, epoch: group.epoch, forced: false });
+}
+
+/** The agent was told to stop. */
+export function stopForShutdown(state: ClusterState, group: Group): void {
+  if (group.phase === "taken" || group.phase === "starting" || group.phase === "running") {
+    beginStop(state, group, "the agent shuts down");
+  }
+}
+
+/** A newer epoch is known chosen, or the own one ended: nothing of it may go on. */
+export function depose(state: ClusterState, group: Group, record: GroupRecord): void {
+  if (group.forced) return;
+  const { name } = group.config;
+  const text = `${formatRun(record.owner)} owns ${name} in epoch ${record.epoch}: it ends here`;
+  const known = { epoch: record.epoch, own: group.epoch, version: record.version };
+  note(state, "warning", "deposed", text, known, { group: name });
+  endByForce(state, group);
+}
+
+/** Nothing of this life of the group may go on: what it started is stopped without asking anybody. */
+export function endByForce(state: ClusterState, group: Group): void {
+  if (group.forced || group.phase === "idle") return;
+  const { name } = group.config;
+  const started = group.phase !== "taken" && group.phase !== "releasing";
+  // Stopping takes its time; the addresses are another node's already.
+  if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
+  group.forced = true;
+  dropLease(state, group);
+  group.requests.length = 0;
+  if (!started) return endLife(state, group, "deposed-idle", `${name} was not running here`);
+  group.phase = "stopping";
+  emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
+}
+
+/** Nothing of the group runs here any more. */
+export function endLife(state: ClusterState, group: Group, rule: Rule, text: string): void {
+  group.phase = "idle";
+  group.underMark = false;
+  group.part = null;
+  group.forced = false;
+  group.heldFailure = null;
+  group.requests.length = 0;
+  state.urgent = true;
+  dropLease(state, group);
+  note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
+}
+
+/** The runner has stopped the group. */
+export function handleStopped(state: ClusterState, group: Group, clean: boolean): void {
+  if (group.phase !== "stopping") return;
+  const { name } = group.config;
+  if (group.forced) return endLife(state, group, "ended", `${name} has ended here`);
+  if (!clean) {
+    // Not released: the others take it when the lease has run out, as from a dead owner. Without a
+    // lease a volume cannot be drained; that says nothing against this node.
+    if (group.frozenSince === null) markFailed(state, group, "it did not stop in order", Infinity);
+    return endLife(state, group, "ended", `${name} was stopped by force and is not released`);
+  }
+  if (group.afterStop === "idle") return endLife(state, group, "ended", `${name} has stopped`);
+  group.phase = "releasing";
+  dropLease(state, group);
+}
