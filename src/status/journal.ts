@@ -1,8 +1,9 @@
 /**
  * The decision journal: every note of an agent as one line of JSON, kept across restarts and bounded
- * in size. A line torn by a crash is dropped; a disk that refuses does not stop the agent.
+ * in size. A line torn by a crash is dropped; a disk that refuses or hangs does not stop the agent.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
+import { JournalFile } from "./journal_file.ts";
 
 /** One entry. Ids grow by one and are never used twice in one state directory. */
 export interface JournalEntry {
@@ -44,30 +45,25 @@ export const PAGE = 1_000;
 export class Journal {
   readonly #dir: string;
   readonly #node: string;
-  readonly #maxBytes: number;
-  readonly #onFailure: (text: string) => void;
-  #file: Deno.FsFile;
-  #size: number;
+  readonly #file: JournalFile;
   #recent: JournalEntry[] = [];
   #nextId: number;
-  #failed = false;
-  /** The sync under way; entries that came since are covered by the next one. */
-  #syncing: Promise<void> | null = null;
-  #dirty = false;
 
   private constructor(
     dir: string,
     options: JournalOptions,
-    file: Deno.FsFile,
     size: number,
     entries: readonly JournalEntry[],
   ) {
     this.#dir = dir;
     this.#node = options.node;
-    this.#maxBytes = options.maxBytes ?? MAX_BYTES;
-    this.#onFailure = options.onFailure ?? (() => {});
-    this.#file = file;
-    this.#size = size;
+    this.#file = new JournalFile({
+      path: `${dir}/${FILE}`,
+      oldPath: `${dir}/${OLD_FILE}`,
+      maxBytes: options.maxBytes ?? MAX_BYTES,
+      onFailure: (why) =>
+        options.onFailure?.(`the journal in ${dir} cannot be written: ${why}; free space there`),
+    }, size);
     this.#recent = entries.slice(-RECENT);
     this.#nextId = (entries.at(-1)?.id ?? 0) + 1;
   }
@@ -76,7 +72,7 @@ export class Journal {
   static open(dir: string, options: JournalOptions): Journal {
     Deno.mkdirSync(dir, { recursive: true, mode: 0o700 });
     const path = `${dir}/${FILE}`;
-    const file = Deno.openSync(path, { create: true, read: true, append: true, mode: 0o600 });
+    using file = Deno.openSync(path, { create: true, read: true, append: true, mode: 0o600 });
     const bytes = Deno.readFileSync(path);
     // What follows the last line feed was torn by a crash.
     const size = bytes.lastIndexOf(0x0a) + 1;
@@ -85,7 +81,7 @@ export class Journal {
       ...readEntries(`${dir}/${OLD_FILE}`),
       ...parseJournal(bytes.subarray(0, size)),
     ];
-    return new Journal(dir, options, file, size, entries);
+    return new Journal(dir, options, size, entries);
   }
 
   /** Adds a note. Debug and fleeting ones are only for the log: they are not kept, and give undefined. */
@@ -104,7 +100,7 @@ export class Journal {
     };
     this.#recent.push(entry);
     if (this.#recent.length > 2 * RECENT) this.#recent = this.#recent.slice(-RECENT);
-    this.#write(entry);
+    this.#file.append(JSON.stringify(entry));
     return entry;
   }
 
@@ -114,10 +110,11 @@ export class Journal {
     const most = Math.min(limit, PAGE);
     if (after + 1 >= first) return this.#recent.filter(({ id }) => id > after).slice(0, most);
     for (;;) {
-      const file = this.#file;
+      await this.written();
+      const { rotations } = this.#file;
       const page = await readPage(this.#dir, after, most);
       // A rotation between the two files would leave a gap.
-      if (file === this.#file) return page;
+      if (rotations === this.#file.rotations) return page;
     }
   }
 
@@ -133,63 +130,17 @@ export class Journal {
 
   /** Makes what was added durable before it returns, as far as the disk lets it. */
   flush(): void {
-    try {
-      this.#file.syncDataSync();
-    } catch (error) {
-      this.#fail(error);
-    }
+    this.#file.flush();
+  }
+
+  /** Resolves when the files have what was added. */
+  written(): Promise<void> {
+    return this.#file.written();
   }
 
   /** Makes all of it durable and closes the file. */
-  async close(): Promise<void> {
-    while (this.#syncing !== null) await this.#syncing;
-    this.#file.close();
-  }
-
-  #write(entry: JournalEntry): void {
-    try {
-      // After a failed write a torn line may be left: this one starts on a line of its own.
-      const line = (this.#failed ? "\n" : "") + JSON.stringify(entry) + "\n";
-      const bytes = new TextEncoder().encode(line);
-      if (this.#size > 0 && this.#size + bytes.length > this.#maxBytes) this.#rotate();
-      for (let at = 0; at < bytes.length;) at += this.#file.writeSync(bytes.subarray(at));
-      this.#size += bytes.length;
-      this.#failed = false;
-      this.#dirty = true;
-      this.#syncing ??= this.#sync();
-    } catch (error) {
-      this.#fail(error);
-    }
-  }
-
-  #rotate(): void {
-    const path = `${this.#dir}/${FILE}`;
-    Deno.renameSync(path, `${this.#dir}/${OLD_FILE}`);
-    const file = Deno.openSync(path, { create: true, read: true, append: true, mode: 0o600 });
-    this.#file.close();
-    this.#file = file;
-    this.#size = 0;
-  }
-
-  async #sync(): Promise<void> {
-    try {
-      while (this.#dirty) {
-        this.#dirty = false;
-        await this.#file.syncData();
-      }
-    } catch (error) {
-      // A rotation closes the file under a sync; what was in it is in the page cache.
-      if (!(error instanceof Deno.errors.BadResource)) this.#fail(error);
-    } finally {
-      this.#syncing = null;
-    }
-  }
-
-  #fail(error: unknown): void {
-    if (this.#failed) return;
-    this.#failed = true;
-    const why = error instanceof Error ? error.message : String(error);
-    this.#onFailure(`the journal in ${this.#dir} cannot be written: ${why}; free space there`);
+  close(): Promise<void> {
+    return this.#file.close();
   }
 }
 

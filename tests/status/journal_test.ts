@@ -87,6 +87,7 @@ withDirectory("damaged lines are passed over", async (dir) => {
 withDirectory("the journal is bounded, and followers find what is still there", async (dir) => {
   const journal = Journal.open(dir, { ...OPTIONS, maxBytes: 400_000 });
   for (let n = 1; n <= 8000; n++) journal.append(note(`note ${n}`));
+  await journal.written();
   const sizes = ["journal.jsonl", "journal.1.jsonl"].map((name) =>
     Deno.statSync(`${dir}/${name}`).size
   );
@@ -113,6 +114,7 @@ withDirectory("a disk that refuses is told once and stops nobody", async (dir) =
   Deno.removeSync(`${dir}/state`, { recursive: true });
   journal.append(note("two"));
   journal.append(note("three"));
+  await journal.written();
   assert.equal(told.length, 1);
   assert.match(told[0]!, /cannot be written: .*; free space there/);
   assert.deepEqual(await texts(journal), ["1 one", "2 two", "3 three"]);

@@ -1,0 +1,153 @@
+/** The journal's way to the disk, for which the agent does not wait. */
+import { Buffer } from "node:buffer";
+import fs from "node:fs";
+import { promisify } from "node:util";
+import { errnoText } from "../os/errno.ts";
+import { WriteAside } from "../os/write_aside.ts";
+
+/** Bytes that are kept for a disk that stands still. */
+const MOST = 4 * 1024 * 1024;
+/** How often it is asked again, in milliseconds. */
+const RETRY = 5;
+/** How long the last words wait for it, in milliseconds. */
+const LAST_WAIT = 2_000;
+
+/** Where the lines go. */
+export interface JournalPlace {
+  readonly path: string;
+  /** What the file is renamed to before it has more than `maxBytes`. */
+  readonly oldPath: string;
+  readonly maxBytes: number;
+  /** Told once when writing begins to fail. */
+  readonly onFailure: (why: string) => void;
+}
+
+/** Appends lines in order, and makes them durable soon. */
+export class JournalFile {
+  /** Grows when a rotation begins, and when it ends. */
+  rotations = 0;
+  readonly #place: JournalPlace;
+  #fd: number;
+  #size: number;
+  readonly #waiting: Uint8Array[] = [];
+  #waitingBytes = 0;
+  #write: { readonly bytes: Uint8Array; readonly aside: WriteAside } | null = null;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #rotating: Promise<void> | null = null;
+  /** The sync under way; lines that came since are covered by the next one. */
+  #syncing: Promise<void> | null = null;
+  #dirty = false;
+  #failed = false;
+  #closed = false;
+
+  /** `size`: of the file, which is there. */
+  constructor(place: JournalPlace, size: number) {
+    this.#place = place;
+    this.#fd = fs.openSync(place.path, "a");
+    this.#size = size;
+  }
+
+  /** Takes a line without its line feed. */
+  append(line: string): void {
+    if (this.#closed) return;
+    if (this.#waitingBytes > MOST) return this.#fail("its disk stands still");
+    const bytes = new TextEncoder().encode(`${line}\n`);
+    this.#waiting.push(bytes);
+    this.#waitingBytes += bytes.length;
+    this.#advance();
+  }
+
+  /** Makes what was added durable before it returns, as far as the disk lets it. */
+  flush(): void {
+    this.#advance(performance.now() + LAST_WAIT);
+    try {
+      if (this.#write === null) fs.fdatasyncSync(this.#fd);
+    } catch (error) {
+      this.#fail((error as Error).message);
+    }
+  }
+
+  /** Resolves when nothing waits to be written. */
+  async written(): Promise<void> {
+    while (this.#write !== null || this.#rotating !== null) {
+      await new Promise((resolve) => setTimeout(resolve, RETRY));
+    }
+  }
+
+  /** Makes all of it durable and closes the file. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    await this.written();
+    await this.#syncing;
+    fs.closeSync(this.#fd);
+  }
+
+  /** `end`: until when the disk is waited for. Who waits has no time for a rotation. */
+  #advance(end?: number): void {
+    clearTimeout(this.#timer);
+    while (this.#write !== null || this.#begin(end !== undefined)) {
+      const { bytes, aside } = this.#write!;
+      const count = aside.result((end ?? 0) - performance.now());
+      if (count === null) return void (this.#timer = setTimeout(() => this.#advance(), RETRY));
+      this.#write = null;
+      this.#size += Math.max(0, count);
+      if (count === bytes.length) this.#failed = false;
+      else this.#fail(count < 0 ? errnoText(count) : "its disk is full");
+      this.#dirty = true;
+      this.#syncing ??= this.#sync();
+    }
+  }
+
+  /** Gives whether a write has begun. */
+  #begin(isLast: boolean): boolean {
+    if (this.#waiting.length === 0 || this.#rotating !== null && !isLast) return false;
+    let room = isLast ? Infinity : this.#place.maxBytes - this.#size;
+    const beyond = this.#waiting.findIndex(({ length }) => (room -= length) < 0);
+    if (beyond === 0 && this.#size > 0) {
+      this.#rotating = this.#rotate();
+      return false;
+    }
+    const lines = this.#waiting.splice(0, beyond < 0 ? Infinity : Math.max(1, beyond));
+    for (const { length } of lines) this.#waitingBytes -= length;
+    // After a failed write a torn line may be left: these start on a line of their own.
+    const bytes = Buffer.concat(this.#failed ? [Buffer.from("\n"), ...lines] : lines);
+    this.#write = { bytes, aside: new WriteAside(this.#fd, bytes) };
+    return true;
+  }
+
+  async #rotate(): Promise<void> {
+    const { path, oldPath } = this.#place;
+    await this.#syncing;
+    this.rotations++;
+    try {
+      await Deno.rename(path, oldPath).catch((error) => {
+        if (!(error instanceof Deno.errors.NotFound)) throw error;
+      });
+      const former = this.#fd;
+      this.#fd = await promisify(fs.open)(path, "a", 0o600);
+      this.#size = 0;
+      fs.closeSync(former);
+    } catch (error) {
+      this.#waiting.length = this.#waitingBytes = 0;
+      this.#fail((error as Error).message);
+    }
+    this.rotations++;
+    this.#rotating = null;
+    this.#advance();
+  }
+
+  async #sync(): Promise<void> {
+    while (this.#dirty) {
+      this.#dirty = false;
+      await promisify(fs.fdatasync)(this.#fd).catch((error) => this.#fail(error.message));
+    }
+    this.#syncing = null;
+  }
+
+  #fail(why: string): void {
+    if (this.#failed) return;
+    this.#failed = true;
+    this.#place.onFailure(why);
+  }
+}
