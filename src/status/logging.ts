@@ -1,7 +1,7 @@
 /** The agent's log: one line a note on standard error, for a terminal or for the system's journal. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
 import type { Note } from "../cluster/protocol/messages.ts";
-import { LogOutput } from "../os/log_output.ts";
+import { hasLostReader, LogOutput } from "../os/log_output.ts";
 
 /** Levels, the least first. */
 export type LogLevel = Note["level"];
@@ -18,6 +18,7 @@ export interface LoggingOptions {
 
 const CATEGORY = "bascule";
 const RULE_WIDTH = 16;
+const STDOUT = 1;
 const STDERR = 2;
 
 /** Where the log goes, if that is standard error. */
@@ -44,6 +45,11 @@ export function endLogging(): void {
   resetSync();
   output?.close();
   output = undefined;
+}
+
+/** Whether somebody may still read the standard output: who follows a log ends with its reader. */
+export function isOutputRead(): boolean {
+  return !hasLostReader(STDOUT);
 }
 
 /** One line for a note. */
@@ -85,12 +91,18 @@ export function formatLine({ time, level, node, rule }: LineHead, text: string):
     level.padEnd("warning".length),
     node,
     rule.padEnd(RULE_WIDTH),
-    // deno-lint-ignore no-control-regex -- a line stays one line, and a terminal is not steered
-    text.replace(/[\x00-\x1f\x7f-\x9f]+/g, " "),
+    harmless(text),
   ].join(" ");
 }
 
-function formatTime(time: Date): string {
+/** A text that stays one line, and steers no terminal. */
+export function harmless(text: string): string {
+  // deno-lint-ignore no-control-regex
+  return text.replace(/[\x00-\x1f\x7f-\x9f]+/g, " ");
+}
+
+/** `2026-11-24 00:04:13.123`, in local time. */
+export function formatTime(time: Date): string {
   const two = (value: number) => String(value).padStart(2, "0");
   const day = `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())}`;
   const clock = `${two(time.getHours())}:${two(time.getMinutes())}:${two(time.getSeconds())}`;

@@ -1,0 +1,36 @@
+/** Writes all kinds of log to the file system in `Deno.args[0]` while it is frozen, and then thaws it. */
+import assert from "node:assert/strict";
+import { openSync } from "node:fs";
+import { LogOutput } from "../../src/os/log_output.ts";
+import { pause } from "../../src/resource/process_group.ts";
+import { Journal, readJournal } from "../../src/status/journal.ts";
+import { LogReader } from "../../src/status/log_reader.ts";
+import { ResourceLogs } from "../../src/status/resource_logs.ts";
+import { eventually } from "../resource/fixtures.ts";
+import { sh } from "../shell.ts";
+import { note } from "./fixtures.ts";
+
+if (import.meta.main) {
+  const dir = Deno.args[0]!;
+  const journal = Journal.open(dir, { node: "a", maxBytes: 5000 });
+  const output = new LogOutput(openSync(`${dir}/stderr`, "w"));
+  const logs = new ResourceLogs(dir, () => {});
+  const texts = Array.from({ length: 50 }, (_, index) => `line ${index}`);
+  await sh(dir, "fsfreeze -f .");
+  for (const text of texts) {
+    journal.append(note(text));
+    output.write(`${text}\n`);
+    logs.handle({ ...note(text), known: { resource: "one" } });
+    await pause(5);
+  }
+  assert.equal((await journal.after(0)).length, texts.length);
+  // Fails if somebody else had to.
+  await sh(dir, "fsfreeze -u .");
+  await Promise.all([journal.close(), logs.flush(60_000)]);
+  await eventually(
+    "the log",
+    () => Deno.readTextFileSync(`${dir}/stderr`) === `${texts.join("\n")}\n`,
+  );
+  assert.deepEqual(readJournal(dir).map(({ text }) => text), texts);
+  assert.deepEqual(new LogReader(dir, "web", "one").read().map(({ text }) => text), texts);
+}

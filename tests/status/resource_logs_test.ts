@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import type { Note } from "../../src/cluster/protocol/messages.ts";
+import { LogReader } from "../../src/status/log_reader.ts";
+import { logFilesOf, ResourceLogs } from "../../src/status/resource_logs.ts";
+import { note, withDirectory } from "./fixtures.ts";
+
+const ID = "process:web";
+const PATIENCE = 60_000;
+
+function printed(text: string, resource = ID): Note {
+  return { ...note(`${resource}: ${text}`), rule: "output", known: { resource } };
+}
+
+function textsOf(dir: string, id = ID): string[] {
+  const reader = new LogReader(dir, "web", id);
+  const lines = reader.read();
+  reader.close();
+  return lines.map(({ text }) => text);
+}
+
+withDirectory("a log is bounded, and who follows gets each line once", async (dir) => {
+  const logs = new ResourceLogs(dir, () => {}, 400);
+  const reader = new LogReader(dir, "web", ID);
+  const all = Array.from({ length: 70 }, (_, index) => `é ${index}`);
+  const seen: string[] = [];
+  for (const [index, text] of all.entries()) {
+    logs.handle(printed(text));
+    await logs.flush(PATIENCE);
+    if (index % 7 === 6) seen.push(...reader.read().map(({ text }) => text));
+  }
+  reader.close();
+  assert.deepEqual(seen, all);
+  for (const path of Object.values(logFilesOf(dir, "web", ID))) {
+    const { size, mode } = Deno.statSync(path);
+    assert.ok(size <= 400 && (mode! & 0o777) === 0o600);
+  }
+  assert.deepEqual(textsOf(dir), all.slice(49));
+});
+
+withDirectory("a flood is counted, and costs others no line", async (dir) => {
+  const told: string[] = [];
+  const logs = new ResourceLogs(dir, (_, text) => told.push(text), 4000);
+  const shown = Array.from({ length: 1000 }).filter(() => logs.handle(printed("GET /")));
+  const other = `heartbeat:X::/../${"é".repeat(200)}`;
+  assert.ok(logs.handle(printed("quiet", other)));
+  assert.ok(logs.handle({ ...printed("stopped"), rule: "resource-stop" }));
+  await logs.flush(PATIENCE);
+  assert.equal(shown.length, 100);
+  assert.deepEqual(told, [`web: ${ID} prints more than is shown here: bascule logs web`]);
+  assert.match(textsOf(dir).join(), /^(GET \/,){32}\(969 lines are missing/);
+  assert.deepEqual(textsOf(dir, other), ["quiet"]);
+});
+
+withDirectory("a log that cannot be written is told once, and goes on later", async (dir) => {
+  const told: string[] = [];
+  const logs = new ResourceLogs(dir, (_, text) => told.push(text));
+  Deno.writeTextFileSync(`${dir}/logs`, "");
+  for (const text of ["one", "two", "three"]) {
+    if (text === "three") Deno.removeSync(`${dir}/logs`);
+    logs.handle(printed(text));
+    await logs.flush(PATIENCE);
+  }
+  assert.equal(told.length, 1);
+  assert.match(textsOf(dir).join(), /^three,\(2 lines are missing/);
+});
