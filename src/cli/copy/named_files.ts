@@ -1,52 +1,24 @@
-/** Which files a configuration names, and which node needs each. */
-import { basename, dirname, isAbsolute, resolve } from "node:path";
+/** Which files are copied, and what they hold. */
+import { dirname, resolve } from "node:path";
 import { readAt } from "../../agent/disk/disk_content.ts";
-import type { Config, ResourceConfig } from "../../config/types.ts";
-import { findHeartbeatScript } from "../../resource/heartbeat.ts";
-import { isWithin } from "../../resource/mount_table.ts";
-import { agentPath } from "../../resource/ocf.ts";
+import type { Config } from "../../config/types.ts";
+import {
+  comesByItself,
+  furtherFiles,
+  MAX_BYTES,
+  type NamedFile,
+} from "../../resource/named_files.ts";
 import { CommandError } from "../exit.ts";
 import { reasonOf, statIfThere } from "../new_file.ts";
 import type { Parcel } from "./orders.ts";
 
-/** A file, and the nodes that need it. */
-export interface NamedFile {
-  readonly path: string;
-  readonly kind: Parcel["kind"];
-  readonly nodes: readonly string[];
-}
-
-const MAX_BYTES = 4 << 20;
-const INTERPRETER = /^((ba|da|k|z)?sh|perl|python|ruby|php|node)[\d.]*$/;
-/** The distribution's. Agents of one's own stand between those of packages. */
-const OF_SYSTEM = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
-
 /** Each once, the configuration last: an agent that finds it finds all that it names. */
 export function namedFiles(config: Config): NamedFile[] {
-  const { cluster, groups, volumes } = config;
-  const all = config.nodes.map(({ name }) => name);
-  const mounts = groups.flatMap(({ resources }) => resources).filter((each) =>
-    each.kind === "mount"
-  );
-  const bounded = [cluster.alert ?? [], ...config.nodes.map(({ fence }) => fence)].flat();
-  const files = (kind: Parcel["kind"], nodes: readonly string[], paths: readonly string[]) =>
-    paths.map((path) => ({ path: resolve(path), kind, nodes }));
-  const further = [
-    ...files("script", all, bounded.flatMap(({ command }) => scriptsIn(command))),
-    ...groups.flatMap((group) =>
-      files("script", group.candidates, group.resources.flatMap(scriptsOf))
-    ),
-    ...volumes.flatMap(({ replicas, export: { tcp } }) =>
-      files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))
-    ),
-  ];
+  const nodes = config.nodes.map(({ name }) => name);
   return [
-    ...[...Map.groupBy(further, ({ path }) => path)]
-      // What is on a volume comes with its group.
-      .filter(([path]) => !mounts.some((mount) => isWithin(path, mount.path)) && !isOfPackage(path))
-      .map(([, same]) => ({ ...same[0]!, nodes: same.flatMap(({ nodes }) => nodes) })),
-    ...files("key", all, [cluster.keyFile]),
-    ...files("configuration", all, [config.file]),
+    ...furtherFiles(config).filter(({ path }) => !isOfPackage(path, config)),
+    { path: resolve(config.cluster.keyFile), kind: "key", nodes },
+    { path: resolve(config.file), kind: "configuration", nodes },
   ];
 }
 
@@ -76,44 +48,9 @@ export function parcelOf({ path, kind }: NamedFile): Parcel | string {
   }
 }
 
-function scriptsOf(resource: ResourceConfig): string[] {
-  switch (resource.kind) {
-    case "process":
-      return [resource.command, resource.health].flatMap((each) =>
-        scriptsIn(each, resource.directory)
-      );
-    case "command":
-      return [resource.start, resource.stop, resource.status].flatMap((each) => scriptsIn(each));
-    case "lsb":
-      return [resource.script];
-    case "ocf":
-      return [agentPath(resource)];
-    case "heartbeat":
-      try {
-        return [findHeartbeatScript(resource)];
-      } catch {
-        // A node that lacks it, too, says so.
-        return [];
-      }
-    default:
-      return [];
-  }
-}
-
-/** The program, or what an interpreter runs. Other arguments may be a node's own data. */
-function scriptsIn(
-  [program = "", first = "-"]: readonly string[] = [],
-  directory?: string,
-): string[] {
-  const isInterpreted = INTERPRETER.test(basename(program));
-  if (isInterpreted ? first.startsWith("-") : !program.includes("/")) return [];
-  const path = isInterpreted ? first : program;
-  return isAbsolute(path) || directory !== undefined ? [resolve(directory ?? "/", path)] : [];
-}
-
-function isOfPackage(named: string): boolean {
+function isOfPackage(named: string, config: Config): boolean {
   const path = statIfThere(named) === undefined ? named : Deno.realPathSync(named);
-  return OF_SYSTEM.test(path) ||
+  return comesByItself(path, config) ||
     (answerOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
         answerOf("rpm", "-qf", path)) !== undefined;
 }
