@@ -143,19 +143,14 @@ export function createKeyFile(path: string): void {
  * there in part.
  */
 export function addKey(path: string): number {
-  const { keys } = loadKeys(path);
-  const id = Math.max(...keys.keys()) + 1;
-  if (id > MAX_KEY_ID) throw new Error(`${path}: no key id is left above ${MAX_KEY_ID}`);
+  const { id, beside } = keyFileTexts(path);
   const place = Deno.realPathSync(path);
-  const lines = Deno.readTextFileSync(place).split(LINE_END);
-  const first = lines.findIndex((line) => /^\s*\d/.test(line));
-  lines.splice(first, 0, `${id} ${newKey()}`);
   const { uid, gid } = Deno.statSync(place);
   const temporary = `${place}.new`;
   const file = Deno.openSync(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
   try {
     if (uid !== Deno.uid()) Deno.chownSync(temporary, uid, gid);
-    writeAll(file, new TextEncoder().encode(lines.join("\n")));
+    writeAll(file, new TextEncoder().encode(beside));
     file.syncSync();
     Deno.renameSync(temporary, place);
   } catch (error) {
@@ -165,6 +160,25 @@ export function addKey(path: string): number {
     file.close();
   }
   return id;
+}
+
+/**
+ * A key file, which must be good, with a new random key: above the former ones, and without them.
+ *
+ * @param taken ids that stand for other keys elsewhere
+ */
+export function keyFileTexts(
+  path: string,
+  taken: readonly number[] = [],
+): { id: number; beside: string; alone: string } {
+  const id = Math.max(...loadKeys(path).keys.keys(), ...taken) + 1;
+  if (id > MAX_KEY_ID) throw new Error(`${path}: no key id is left above ${MAX_KEY_ID}`);
+  const isKey = (line: string) => /^\s*\d/.test(line);
+  const lines = Deno.readTextFileSync(path).split(LINE_END);
+  const first = lines.findIndex(isKey);
+  lines.splice(first, 0, `${id} ${newKey()}`);
+  const alone = lines.filter((line, index) => index === first || !isKey(line));
+  return { id, beside: lines.join("\n"), alone: alone.join("\n") };
 }
 
 function newKey(): string {

@@ -58,6 +58,12 @@ export class KeyRing {
     return { active, keys: this.#all };
   }
 
+  /** By node: ids of the keys that it holds, as it has last said. `self`: the name of this one. */
+  holders(self: string): Record<string, number[]> {
+    const others = [...this.#held].map(([node, ids]) => [node, [...new Set(ids)]]);
+    return { ...Object.fromEntries(others), [self]: [...this.#all.keys()] };
+  }
+
   /** The datagram of a frame for any node. Those whose key is the same share one. */
   sealer(frame: Frame): (node: string) => Uint8Array {
     const { body } = frame;

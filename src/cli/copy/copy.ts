@@ -38,7 +38,14 @@ export async function copyToNodes(config: Config, options: CopyOptions): Promise
   try {
     await onAll(
       nodes,
-      async (node) => remotes.push(await RemoteNode.reach(node, options)),
+      async (node) =>
+        remotes.push(
+          await RemoteNode.reach(
+            node,
+            options,
+            `, or, if the node is down, say --without ${node.name}`,
+          ),
+        ),
       untouched,
     );
     remotes.sort((a, b) => a.name < b.name ? -1 : 1);
@@ -80,7 +87,7 @@ async function reportLacks(remote: RemoteNode): Promise<void> {
 }
 
 /** Takes a step on all nodes at once. If some fail, throws why, and what `outcome` makes of it. */
-async function onAll<Node extends { readonly name: string }, T>(
+export async function onAll<Node extends { readonly name: string }, T>(
   nodes: readonly Node[],
   step: (node: Node) => Promise<T>,
   outcome: () => string | Promise<string>,

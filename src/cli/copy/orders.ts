@@ -20,7 +20,10 @@ export type Order =
   /** Nothing secret goes to a machine before it has said that it is this node. */
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
   | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly Parcel[] }
-  | { readonly type: "replace" | "keep" | "inspect" };
+  | { readonly type: "replace" | "keep" | "inspect" }
+  /** After the greeting, in place of the rest, and as often as it takes. `replaceKey` is final. */
+  | { readonly type: "stageKey"; readonly parcel: Parcel }
+  | { readonly type: "replaceKey" };
 
 /** What there is to tell of an order that was carried out, or why it was not. */
 export type Reply = { readonly lines: readonly string[] } | { readonly refused: string };

@@ -1,6 +1,6 @@
 /** `bascule config receive`: the other end of a copy, which ssh starts. It is in no help. */
 import { command, constant } from "@optique/core/primitives";
-import { checkKeyFile, parseKeys } from "../../config/key_file.ts";
+import { checkKeyFile, loadKeys, parseKeys } from "../../config/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/problem.ts";
@@ -66,6 +66,13 @@ class Receiver {
       case "keep":
         this.#files.keep();
         return [];
+      case "stageKey":
+        this.#stageKey(order.parcel);
+        return [];
+      case "replaceKey":
+        this.#files.replace();
+        this.#files.keepOnlyNew();
+        return [];
       case "inspect":
         return await hostFindings(
           this.#config!,
@@ -77,6 +84,16 @@ class Receiver {
   close(): void {
     this.#files.undo();
     this.#lock?.close();
+  }
+
+  #stageKey(parcel: Parcel): void {
+    if (checkKeyFile(parcel.path).state === "absent") {
+      throw new CommandError(`${parcel.path} is not there; bascule config push --copy brings it`);
+    }
+    loadKeys(parcel.path);
+    this.#lock ??= lockFolderOf(parcel.path);
+    checkKeys(parcel);
+    this.#files.stage(parcel);
   }
 
   /** Gives the paths at which this node has something else. */

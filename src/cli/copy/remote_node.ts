@@ -27,7 +27,7 @@ export class RemoteNode {
   }
 
   /** Logs in by the node's name, else by its addresses, one after the other. */
-  static async reach(node: NodeConfig, options: SshOptions): Promise<RemoteNode> {
+  static async reach(node: NodeConfig, options: SshOptions, otherMend = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const reasons: string[] = [];
     for (const host of [node.name, ...addresses]) {
@@ -42,10 +42,8 @@ export class RemoteNode {
       }
     }
     throw new CommandError(
-      `ssh does not get in; give it a key with ssh-copy-id ${
-        addresses[0] ?? node.name
-      }, or, if the ` +
-        `node is down, say --without ${node.name}${reasons.join("")}`,
+      `ssh does not get in; give it a key with ssh-copy-id ${addresses[0] ?? node.name}` +
+        otherMend + reasons.join(""),
     );
   }
 
@@ -56,6 +54,9 @@ export class RemoteNode {
     const reply = await nextWithin(PATIENCE.reply, this.#replies);
     if (reply === undefined) throw await this.#whySilent();
     if ("refused" in reply) throw new CommandError(reply.refused);
+    if (reply.lines === undefined) {
+      throw new CommandError("its bascule is too old for that; upgrade it");
+    }
     return reply.lines;
   }
 

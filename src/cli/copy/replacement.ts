@@ -91,6 +91,13 @@ export class Replacement {
     }
   }
 
+  /** Makes it final, and leaves no former file, also none of an earlier copy. */
+  keepOnlyNew(): void {
+    const replaced = this.#entries.filter(({ existed }) => existed);
+    this.keep();
+    for (const { place } of replaced) Deno.removeSync(beside(place, "old"));
+  }
+
   /** Leaves all as it was, unless it is final. */
   undo(): void {
     for (const { place, existed, isReplaced } of this.#entries.splice(0).reverse()) {

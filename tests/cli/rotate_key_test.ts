@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { untilAll, whyNoRotation } from "../../src/cli/config_rotate_key.ts";
+import { keyFileTexts, parseKeys } from "../../src/config/key_file.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
+import { DOCUMENT, withDirectory } from "../status/fixtures.ts";
+
+function statusWith(
+  keys: Record<string, number[]>,
+  state: "online" | "offline" = "online",
+): StatusDocument {
+  const node = { role: "data", links: [] };
+  return {
+    ...DOCUMENT,
+    keys,
+    nodes: [{ ...node, name: "a", state: "online" }, { ...node, name: "b", state }],
+  };
+}
+
+Deno.test("no key is changed while some node would be locked out", () => {
+  assert.equal(whyNoRotation(statusWith({}), ["b", "a"]), null);
+  assert.match(whyNoRotation(statusWith({}, "offline"), ["a", "b"])!, /^b is offline/);
+  assert.match(whyNoRotation(statusWith({}), ["a"])!, /config push first/);
+  assert.match(whyNoRotation(DOCUMENT, [])!, /too old/);
+});
+
+Deno.test("an agent that does not take the new key is named, and the former one stays", async () => {
+  // Breaks when an agent of commit 4ba41b5, which reads its keys once, is left alone with the old one.
+  for (const keys of [{ a: [2, 1], b: [1] }, { a: [2, 1] }]) {
+    const waiting = untilAll(
+      () => Promise.resolve(statusWith(keys)),
+      0,
+      (held) => held.includes(2),
+      "lacks it",
+    );
+    await assert.rejects(waiting, { message: /^b: its agent lacks it\n.*former key still opens/ });
+  }
+});
+
+withDirectory("the new key has an id that no agent knows, and comments stay", async (dir) => {
+  const text = `# ours\r\n2 ${"ab".repeat(32)}\r\n 1 ${"cd".repeat(32)} # old\r\n`;
+  await Deno.writeTextFile(`${dir}/key`, text, { mode: 0o600 });
+  const { beside, alone } = keyFileTexts(`${dir}/key`, [1, 3]);
+  assert.deepEqual([...parseKeys(beside).keys!.keys.keys()], [4, 2, 1]);
+  assert.match(alone, /^# ours\n4 \w{64}\n$/);
+  assert.ok(beside.startsWith(alone));
+});
