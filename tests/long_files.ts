@@ -3,13 +3,13 @@
  * has become about two things, and is parted.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/agent/agent.ts": 480,
+  "src/agent/agent.ts": 471,
   "src/agent/dataplane/clients/export_server.ts": 460,
   "src/agent/dataplane/clients/nbd_connection.ts": 510,
   "src/agent/dataplane/data_plane.ts": 480,
   "src/agent/dataplane/peers/replica_link.ts": 490,
   "src/agent/dataplane/peers/replication.ts": 415,
-  "src/agent/volumes/volumes.ts": 430,
+  "src/agent/volumes/volumes.ts": 424,
   "src/cluster/register/proposer.ts": 422,
   "src/import/pacemaker.ts": 420,
   "src/nbd/session.ts": 420,

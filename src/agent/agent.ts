@@ -12,21 +12,20 @@
 import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
 import type { Frame, GroupRecord, Note } from "../cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/cluster.ts";
 import type { ClusterKeys } from "../config/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
-import { ApiError, serveApi, type StatusApi, type VolumeCommand } from "../status/api.ts";
+import type { StatusApi } from "../status/api.ts";
 import type { Journal } from "../status/journal.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
-import { AgentError, inDirectory } from "./agent_error.ts";
+import { AgentError } from "./agent_error.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
-import { ConfigFile, type FileState } from "./config_file.ts";
+import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
 import { FenceRunner } from "./fence_runner.ts";
-import { Groups } from "./groups.ts";
+import { Groups, type GroupsPorts } from "./groups.ts";
 import { KeyRing } from "./links/key_ring.ts";
 import { Links } from "./links/links.ts";
 import { Pinger } from "./pinger.ts";
@@ -38,11 +37,15 @@ import { SeenVotesFile } from "./seen_votes_file.ts";
 import { SelfFences } from "./self_fences.ts";
 import { StateWatch } from "./state_watch.ts";
 import { statusDocument } from "./status_document.ts";
-import { type VolumeEvents, Volumes } from "./volumes/volumes.ts";
+import { type VolumeEvents } from "./volumes/volume_ports.ts";
+import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore, VoterStoreOpening } from "./voter_store.ts";
 import { WatchdogKeeper } from "./watchdog.ts";
 import { WatchdogMark } from "./watchdog_mark.ts";
 import type { Rule } from "../journal/rules.ts";
+import { Requests, serveRequests } from "./requests.ts";
+import { HoldFile } from "./restart/hold_file.ts";
+import type { Program } from "./restart/program.ts";
 
 /** What an agent needs. */
 export interface AgentInit {
@@ -52,6 +55,7 @@ export interface AgentInit {
   /** The opened voter's log; closed with the agent. */
   readonly voter: VoterStoreOpening;
   readonly journal: Journal;
+  readonly program: Program;
   /** Log and journal. */
   readonly note: (note: Note) => void;
   /** Tells people of what is noted; follows the configuration. */
@@ -85,12 +89,11 @@ export class Agent {
   readonly #fences: FenceRunner;
   readonly #api: StatusApi;
   readonly #port: StatusPort;
-  readonly #ended = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<"stopped" | "parked">();
   /** Resolves when a majority has told the cluster's record, or does not answer. */
   readonly #known = Promise.withResolvers<void>();
   readonly #began = boottimeMs();
-  readonly #commands = new Map<number, (error: string | null) => void>();
-  #nextCommand = 1;
+  readonly #requests: Requests;
   readonly #reception: Reception;
   readonly #pushes: PushWatch;
   #readiness: Readiness | undefined;
@@ -102,13 +105,14 @@ export class Agent {
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
     this.#stateWatch = new StateWatch(config.paths.state, (...said) => this.#note(...said));
-    this.#pushes = new PushWatch(config.paths.state, (it) => this.#volumes.followPeers(it, false));
+    this.#pushes = new PushWatch(
+      config.paths.state,
+      (it) => this.#requests.pushWaits(it, this.#file.state.differences.restart),
+    );
     let serving: StatusApi | null = null;
     try {
       // First of all: it finds an agent that runs already, and nothing of that one is to be touched.
       this.#api = serving = api(this);
-      const state = recoverState(init, this.#seenVotes);
-      this.#shell = new ClusterShell(state, this.#ports(), boottimeMs);
       this.#fences = new FenceRunner(config, node.name, {
         event: (event) => this.#dispatch(event),
         note: init.note,
@@ -119,17 +123,9 @@ export class Agent {
         unfit: (reason) => this.#dispatch({ type: "unfit", reason }),
         note: (level, rule, text) => this.#note(level, rule, text),
       }, new WatchdogMark(config.paths.runtime));
-      this.#groups = new Groups(config, node.name, {
-        promote: (volume, record) => this.#promote(volume, record),
-        demote: (volume, forced) => this.#volumes.demote(volume, forced),
-        health: (volume) => this.#volumes.health(volume),
-        device: (volume) => this.#volumes.device(volume),
-        sweepDevices: () => this.#volumes.sweepDevices(),
-        vacate: (address) => this.#volumes.vacate(address),
-        selfFence: (group, left) => this.#selfFence(group, left),
-        event: (event) => this.#dispatch(event),
-        note: init.note,
-      }, this.#watchdog.inherited);
+      this.#groups = new Groups(config, node.name, this.#groupsPorts(), this.#watchdog.inherited);
+      const state = recoverState(init, this.#seenVotes, this.#groups.left);
+      this.#shell = new ClusterShell(state, this.#ports(), boottimeMs);
       this.#keys = new KeyRing(config.cluster, keys, {
         changed: () => this.#volumes.rekey(),
         note: (level, rule, text) => this.#note(level, rule, text),
@@ -154,6 +150,13 @@ export class Agent {
       });
       this.#port.follow(config);
       this.#file = new ConfigFile(config, node.name, (file) => this.#fileChanged(file));
+      this.#requests = new Requests({
+        ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
+        file: () => this.readFile(),
+        parked: () => this.#ended.resolve("parked"),
+        event: (event) => this.#dispatch(event),
+        note: (...said) => this.#note(...said),
+      });
       this.#dispatch({ type: "tick" });
     } catch (error) {
       this.#store.close();
@@ -193,31 +196,19 @@ export class Agent {
   }
 
   #serve(): StatusApi {
-    const { config: { paths }, journal } = this.#init;
-    const provider = {
+    return serveRequests(this.#init.config.paths.runtime, {
       status: () => this.status(),
       config: () => {
         this.readFile();
         return this.status().config!;
       },
-      command: (command: OperatorCommand | VolumeCommand) => this.command(command),
-      journal,
-    };
-    try {
-      return inDirectory(
-        paths.runtime,
-        "the agent's socket",
-        "--runtime-dir",
-        () => serveApi(paths.runtime, provider),
-      );
-    } catch (error) {
-      if (error instanceof ApiError) throw new AgentError(error.message, { cause: error });
-      throw error;
-    }
+      command: (command) => this.#requests.command(command),
+      journal: this.#init.journal,
+    });
   }
 
-  /** Resolves when the agent is over: after `stop`, or rejects with what it could not survive. */
-  get ended(): Promise<void> {
+  /** Resolves when the agent is over: after `stop`, or for a restart in place. Rejects with what it could not survive. */
+  get ended(): Promise<"stopped" | "parked"> {
     return this.#ended.promise;
   }
 
@@ -231,9 +222,15 @@ export class Agent {
     return !this.#shell.stalls;
   }
 
-  /** SIGTERM: stop and release everything, then end. */
+  /** SIGTERM: stop and release everything, then end. Only what is adopted first can be stopped in order. */
   stop(): void {
-    this.#dispatch({ type: "shutdown" });
+    if (this.#groups.adopts) setTimeout(() => this.stop(), TICK_LEAST);
+    else if (this.#shell.state.restart !== "parked") this.#dispatch({ type: "shutdown" });
+  }
+
+  /** The last thing before a restart in place. */
+  leave(): void {
+    for (const { runner } of this.#groups.running) runner.leave();
   }
 
   /** The status document of the contract. */
@@ -264,21 +261,18 @@ export class Agent {
     return this.#file.read();
   }
 
-  /** Carries out an operator's command; resolves to an error text or null. */
-  command(command: OperatorCommand | VolumeCommand): Promise<string | null> {
-    if (command.type === "volume") return this.#volumes.operate(command.volume, command.what);
-    if (command.type === "push") {
-      const { found, problem, differences: { refused } } = this.readFile();
-      if (problem !== null) return Promise.resolve(problem);
-      if (found?.hash === command.hash && refused.length > 0) {
-        return Promise.resolve(`nothing is pushed: ${refused.join("\n")}`);
-      }
-    }
-    const id = this.#nextCommand++;
-    return new Promise((resolve) => {
-      this.#commands.set(id, resolve);
-      this.#dispatch({ type: "command", id, command });
-    });
+  #groupsPorts(): GroupsPorts {
+    return {
+      promote: (volume, record) => this.#promote(volume, record),
+      demote: (volume, forced) => this.#volumes.demote(volume, forced),
+      health: (volume) => this.#volumes.health(volume),
+      device: (volume) => this.#volumes.device(volume),
+      sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
+      vacate: (address) => this.#volumes.vacate(address),
+      selfFence: (group, left) => this.#selfFence(group, left),
+      event: (event) => this.#dispatch(event),
+      note: this.#init.note,
+    };
   }
 
   #volumeEvents(): VolumeEvents {
@@ -294,13 +288,19 @@ export class Agent {
   }
 
   #ports(): ClusterPorts {
-    const { node } = this.#init;
+    const { node, config: { paths } } = this.#init;
+    const hold = new HoldFile(
+      paths.state,
+      (durable) => this.#dispatch({ type: "holdKept", durable }),
+    );
     return {
+      keepHold: (length) => hold.keep(length),
+      sweep: (group, reason) => this.#groups.giveUp(group, reason),
       persist: (records) => this.#store.append(...records),
       failed: (error) => this.#fail(error),
       remember: (seen) => this.#seenVotes.keep(seen),
       forget: (reason) => this.#store.forget(reason),
-      send: (to, frame) => this.#links.send(to, this.#keys.sealer(frame)),
+      send: (to, frame) => this.#links.send(to, this.#reception.sealer(frame)),
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
       disown: (volume, node) => this.#volumes.order(volume, { type: "disown", node }),
       record: (group, record) => {
@@ -316,38 +316,40 @@ export class Agent {
       start: (group, record, part) => {
         const reason = this.#watchdog.arm(boottimeMs());
         if (reason === null) return this.#groups.start(group, record, part);
+        this.#groups.giveUp(group, reason);
         this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
       },
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
-      lease: (group, epoch, until) => {
+      lease: (group, epoch, until, kept) => {
         for (const volume of this.#groups.volumesOf(group)) {
           this.#volumes.lease(volume, epoch, until);
         }
-        this.#groups.lease(group, until);
+        this.#groups.lease(group, until, kept);
       },
       suspend: (group) => this.#groups.suspend(group),
       resume: (group) => this.#groups.resume(group),
       fence: (node, attempt) => this.#fences.fence(node, attempt),
-      commandDone: (id, error) => {
-        this.#commands.get(id)?.(error);
-        this.#commands.delete(id);
-      },
+      commandDone: (id, error) => this.#requests.done(id, error),
       maintenance: (on) => {
         this.#groups.hold(on);
         this.#watchdog.recheck();
       },
-      config: (config) => {
-        this.#links.follow(config.nodes);
-        this.#keys.follow(config.nodes);
-        this.#pinger.follow(config);
-        this.#volumes.follow(config);
-        this.#init.alerts.follow(config);
-        this.#port.follow(config);
-        this.#file.runs(this.#shell.state.pushed);
-      },
+      config: (config) => this.#follow(config),
       shutdownDone: () => void this.#close(),
       note: (note) => this.#init.note(note),
     };
+  }
+
+  #follow(config: Config): void {
+    this.#links.follow(config.nodes);
+    this.#keys.follow(config.nodes);
+    this.#pinger.follow(config);
+    this.#volumes.follow(config);
+    this.#init.alerts.follow(config);
+    this.#port.follow(config);
+    this.#file.runs(this.#shell.state.pushed);
+    this.#groups.follow(config);
+    this.#readiness?.follow(config);
   }
 
   #dispatch(event: Parameters<ClusterShell["dispatch"]>[0]): void {
@@ -416,16 +418,8 @@ export class Agent {
   }
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
-    const { file } = this.#init.config;
-    if (problem !== null) {
-      const text = `the configuration file is not good any more: ${problem}`;
-      this.#note("warning", "config-file", text);
-    } else if (found !== null) {
-      const text =
-        `${file} holds another configuration (${found.hash.slice(0, 12)}) than the one ` +
-        `that runs; "bascule config push" brings it into force`;
-      this.#note("info", "config-file", text);
-    }
+    const news = newsOf(this.#init.config.file, { found, problem });
+    if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
     const live = restart.length === 0 && refused.length === 0;
     this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });
   }
@@ -469,6 +463,6 @@ export class Agent {
     this.#links.close();
     this.#store.close();
     this.#note("info", "agent-ended", `agent of ${this.#init.node.name} ended`);
-    this.#ended.resolve();
+    this.#ended.resolve("stopped");
   }
 }

@@ -27,6 +27,10 @@ export interface ClusterPorts {
   failed(error: unknown): void;
   /** Durable by and by. */
   remember(seen: Readonly<Record<string, SeenVotes>>): void;
+  /** Durable, then answered by `holdKept`; 0: it may go. */
+  keepHold(length: number): void;
+  /** Ends what an earlier run left of a group; answered by `swept`. */
+  sweep(group: string, reason: string): void;
   /** Moves the voter's state away, and throws: the next run has another id. */
   forget(reason: string): void;
   /** To one node or to all (`*`), over every link. */
@@ -44,7 +48,7 @@ export interface ClusterPorts {
   /** Stops them in reverse; answered by `stopped`. */
   stop(group: string, epoch: number, forced: boolean): void;
   /** The lease of a group, in milliseconds of the core's clock; Infinity: sole. */
-  lease(group: string, epoch: number, until: number): void;
+  lease(group: string, epoch: number, until: number, kept: number): void;
   /** The lease is lost: addresses go before this returns. */
   suspend(group: string): void;
   /** The lease of the own epoch is back. */
@@ -159,6 +163,10 @@ export class ClusterShell {
     switch (effect.type) {
       case "remember":
         return ports.remember(effect.seen);
+      case "keepHold":
+        return ports.keepHold(effect.length);
+      case "sweep":
+        return ports.sweep(effect.group, effect.reason);
       case "forget":
         return ports.forget(effect.reason);
       case "send":
@@ -176,7 +184,7 @@ export class ClusterShell {
       case "stop":
         return ports.stop(effect.group, effect.epoch, effect.forced);
       case "lease":
-        return ports.lease(effect.group, effect.epoch, effect.until);
+        return ports.lease(effect.group, effect.epoch, effect.until, effect.kept);
       case "suspend":
         return ports.suspend(effect.group);
       case "resume":

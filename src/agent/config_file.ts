@@ -84,3 +84,13 @@ export class ConfigFile {
     if (stampOf(this.#running.file) !== this.#stamp) this.read();
   }
 }
+
+/** What a person is told when the file has changed; null: it holds what runs. */
+export function newsOf(
+  file: string,
+  { found, problem }: Omit<FileState, "differences">,
+): string | null {
+  if (problem !== null) return `the configuration file is not good any more: ${problem}`;
+  return found && `${file} holds another configuration (${found.hash.slice(0, 12)}) than the one ` +
+      `that runs; "bascule config push" brings it into force`;
+}

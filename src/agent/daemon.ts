@@ -12,10 +12,17 @@ import { beEndedLast, lockProgramText } from "../os/resident.ts";
 import { runInRealTime } from "../os/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
+import { ResourceLogs } from "../status/resource_logs.ts";
 import { Agent } from "./agent.ts";
 import { inDirectory } from "./agent_error.ts";
 import { Alerts, type End } from "./alerts.ts";
 import { VoterStore } from "./voter_store.ts";
+import { reapInherited } from "../os/process_end.ts";
+import { pause } from "../resource/process_group.ts";
+import { Program } from "./restart/program.ts";
+
+/** So long, in milliseconds, a restart in place waits for journal and alerts. */
+const HASTE = 300;
 
 /** What a run of the agent needs. */
 export interface DaemonOptions {
@@ -33,8 +40,52 @@ export interface DaemonOptions {
  */
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
+  const program = new Program();
+  reapInherited();
   const manager = takeServiceManager();
   setUpLogging({ level: options.logLevel, node: node.name });
+  const { voter, journal, alerts, note, close } = openState(options);
+  const scheduling = urgentIf(config.cluster.realtime, node.name, note);
+  stayResidentIfDisk(config, node.name, note);
+  let agent: Agent | null = null;
+  let watchdog: ReturnType<typeof setInterval> | undefined;
+  let stops = false;
+  const stop = () => {
+    stops = true;
+    tell(manager, "STOPPING=1");
+    agent?.stop();
+  };
+  const reread = () => void agent?.readFile();
+  const signals = ["SIGTERM", "SIGINT"] as const;
+  let end: End = "failed";
+  try {
+    agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
+    for (const signal of signals) Deno.addSignalListener(signal, stop);
+    Deno.addSignalListener("SIGHUP", reread);
+    tell(manager, "READY=1");
+    const { watchdogInterval: interval } = manager;
+    if (interval !== undefined) {
+      watchdog = setInterval(() => {
+        if (agent?.getsOn !== false) tell(manager, "WATCHDOG=1");
+      }, interval / 3);
+    }
+    if (program.stops) stop();
+    if (await agent.ended === "parked") {
+      // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
+      await Promise.race([close("left"), pause(HASTE)]);
+      agent.leave();
+      program.become(stops);
+    }
+    end = agent.leavesSomething ? "left" : "in order";
+  } finally {
+    clearInterval(watchdog);
+    for (const signal of signals) Deno.removeSignalListener(signal, stop);
+    Deno.removeSignalListener("SIGHUP", reread);
+    await close(end);
+  }
+}
+
+function openState({ config, node }: DaemonOptions) {
   // First of all: it holds the lock that keeps a second agent off this state directory.
   const { state } = config.paths;
   const { voter, journal } = inDirectory(state, "the agent's state", "--state-dir", () => ({
@@ -46,44 +97,20 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
       onFailure: (text) => logText("error", text),
     }),
   }));
+  const logs = new ResourceLogs(state, logText);
   const note = (entry: Note) => {
+    if (!logs.handle(entry)) return;
     logNote(entry);
     journal.append(entry);
     alerts.handle(entry);
   };
   const alerts = new Alerts(config, node.name, note);
-  const scheduling = urgentIf(config.cluster.realtime, node.name, note);
-  stayResidentIfDisk(config, node.name, note);
-  let agent: Agent | null = null;
-  let watchdog: ReturnType<typeof setInterval> | undefined;
-  const stop = () => {
-    tell(manager, "STOPPING=1");
-    agent?.stop();
-  };
-  const reread = () => void agent?.readFile();
-  const signals = ["SIGTERM", "SIGINT"] as const;
-  let end: End = "failed";
-  try {
-    agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling });
-    for (const signal of signals) Deno.addSignalListener(signal, stop);
-    Deno.addSignalListener("SIGHUP", reread);
-    tell(manager, "READY=1");
-    const { watchdogInterval: interval } = manager;
-    if (interval !== undefined) {
-      watchdog = setInterval(() => {
-        if (agent?.getsOn !== false) tell(manager, "WATCHDOG=1");
-      }, interval / 3);
-    }
-    await agent.ended;
-    end = agent.leavesSomething ? "left" : "in order";
-  } finally {
-    clearInterval(watchdog);
-    for (const signal of signals) Deno.removeSignalListener(signal, stop);
-    Deno.removeSignalListener("SIGHUP", reread);
+  const close = async (end: End) => {
     await alerts.close(end);
-    await journal.close();
+    await Promise.all([journal.close(), logs.flush()]);
     endLogging();
-  }
+  };
+  return { voter, journal, alerts, note, close };
 }
 
 /** Its socket may be full, gone or refused: that is no reason to leave the cluster. */

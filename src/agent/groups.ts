@@ -16,7 +16,10 @@ import type { GuardNote } from "../resource/guard/report.ts";
 import { instanceOf } from "../resource/marked.ts";
 import type { ResourceStatus } from "../resource/runner_types.ts";
 import { ServedAddresses } from "./served_addresses.ts";
-import type { Rule } from "../journal/rules.ts";
+import { keepsVolumes } from "../config/resource_changes.ts";
+import type { GroupContext } from "../resource/group_ports.ts";
+import { RunningResources } from "../resource/running_resources.ts";
+import { Leftovers } from "./leftovers.ts";
 
 /** What groups need of the agent. */
 export interface GroupsPorts {
@@ -28,8 +31,8 @@ export interface GroupsPorts {
   health(volume: string): Health;
   /** Its device of the kernel, if it is to have one. */
   device?(volume: string): VolumeDevice | null;
-  /** Disconnects kernel devices of an earlier run. */
-  sweepDevices(): Promise<void>;
+  /** Disconnects kernel devices of an earlier run, but those of these volumes. */
+  sweepDevices(spared: readonly string[]): Promise<void>;
   /** See `ResourceContext.vacate`. */
   vacate(address: string): Promise<() => void>;
   /** Has this machine reset, for what did not stop; resolves only if that does not happen. */
@@ -40,10 +43,15 @@ export interface GroupsPorts {
   note(note: Note): void;
 }
 
-interface Managed {
-  readonly config: GroupConfig;
+/** A group with what drives it here. */
+export interface RunningGroup {
+  config: GroupConfig;
   readonly runner: GroupRunner;
   readonly guard: GroupGuard | undefined;
+}
+
+interface Managed extends RunningGroup {
+  readonly leftovers: Leftovers;
   /** The record under which the group was started last. */
   started: GroupRecord | null;
   /**
@@ -54,14 +62,9 @@ interface Managed {
   tookOver: boolean;
   /** Of CLOCK_BOOTTIME, milliseconds. */
   leaseUntil: number;
-  /** What an earlier run left, and could not be stopped, may run. */
-  left: boolean;
   /** To be told when it has stopped, beside the core. */
   stopped?: () => void;
 }
-
-/** Pause before what an earlier run left is looked at again, in milliseconds; doubles each time. */
-const RETRY = { first: 60_000, most: 3_600_000 } as const;
 
 /** Every group of which this node is a candidate. */
 export class Groups {
@@ -72,12 +75,8 @@ export class Groups {
   readonly #managed = new Map<string, Managed>();
   /** The cluster is in maintenance. */
   #held = false;
-  /** What an earlier run left is still there. */
-  #unswept = false;
-  /** What an earlier run started may run: nobody has looked yet. */
-  #unseen: boolean;
-  #retryTimer: ReturnType<typeof setTimeout> | undefined;
-  #retryPause: number = RETRY.first;
+  readonly #runtimeDir: string;
+  readonly #addresses: ServedAddresses;
 
   /**
    * Nothing is started before the core says so.
@@ -85,7 +84,6 @@ export class Groups {
    * @param died an earlier run died while something ran
    */
   constructor(config: Config, node: string, ports: GroupsPorts, died = false) {
-    this.#unseen = died;
     this.#ports = ports;
     this.#node = node;
     this.#deadtime = config.cluster.deadtime;
@@ -93,43 +91,38 @@ export class Groups {
     const configured = config.groups.flatMap(({ resources }) =>
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
     );
-    const addresses = new ServedAddresses(config.paths.state, configured);
+    this.#addresses = new ServedAddresses(config.paths.state, configured);
+    this.#runtimeDir = config.paths.runtime;
     for (const group of config.groups) {
-      if (!group.candidates.includes(node)) continue;
-      const guard = this.#guardOf(group, config.paths.runtime);
-      const runner = new GroupRunner(group, {
-        guard,
-        node,
-        instance: this.#instance,
-        runtimeDir: config.paths.runtime,
-        addressLifetime: Math.ceil(config.cluster.deadtime / 1000),
-        addresses,
-        leaseHolds: () => (this.#managed.get(group.name)?.leaseUntil ?? 0) > boottimeMs(),
-        log: (level, text) =>
-          ports.note({ level, rule: "resource", group: group.name, node, text, known: {} }),
-        output: (text) =>
-          ports.note({
-            level: "info",
-            rule: "output",
-            group: group.name,
-            node,
-            text,
-            known: {},
-            fleeting: true,
-          }),
-        volumes: (volume) => this.#control(group.name, volume),
-        vacate: (address) => ports.vacate(address),
-      }, this.#callbacks(group.name));
-      this.#managed.set(group.name, {
-        config: group,
-        runner,
-        guard,
-        started: null,
-        known: null,
-        tookOver: false,
-        leaseUntil: 0,
-        left: false,
-      });
+      if (group.candidates.includes(node)) this.#manage(group, died);
+    }
+  }
+
+  /** By group: the epoch of what an earlier run has left, and waits for its adoption. */
+  get left(): Record<string, number> {
+    const all = [...this.#managed].map(([name, { leftovers }]) => [name, leftovers.epoch]);
+    return Object.fromEntries(all.filter(([, epoch]) => epoch !== null));
+  }
+
+  /** Whether something that is left is not yet under this run's watch. */
+  get adopts(): boolean {
+    return [...this.#managed.values()].some(({ leftovers, runner }) =>
+      leftovers.epoch !== null || runner.adopts
+    );
+  }
+
+  /** The groups of which something runs here. */
+  get running(): readonly RunningGroup[] {
+    return [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
+  }
+
+  /** Another configuration runs. */
+  follow({ groups }: Config): void {
+    for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
+      const managed = this.#managed.get(group.name);
+      if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
+      else managed.config = group;
+      if (managed?.leftovers.epoch === null) managed.runner.follow(group);
     }
   }
 
@@ -137,7 +130,9 @@ export class Groups {
   start(group: string, record: GroupRecord, part?: readonly string[]): void {
     const managed = this.#expect(group);
     managed.started = record;
-    managed.runner.start(record, { probeDuplicates: managed.tookOver, part });
+    const adopts = managed.leftovers.adopt();
+    managed.runner.start(record, { probeDuplicates: managed.tookOver, part, adopts });
+    if (adopts) managed.runner.follow(managed.config);
   }
 
   /** The group is about to be taken, perhaps from an owner that does not let go. */
@@ -159,35 +154,25 @@ export class Groups {
     managed.known = record;
     if ((record.cleanups ?? 0) <= cleanups) return;
     managed.runner.retryStop();
-    void this.#sweepAgain(managed);
+    void managed.leftovers.sweepAgain();
   }
 
-  /** The group's lease, in milliseconds of CLOCK_BOOTTIME. */
-  lease(group: string, until: number): void {
+  /** The group's lease, in milliseconds of CLOCK_BOOTTIME; `kept`: what outlives this run. */
+  lease(group: string, until: number, kept = until): void {
     const managed = this.#managed.get(group);
     if (managed) managed.leaseUntil = until;
-    managed?.guard?.lease(until);
+    managed?.guard?.lease(until, kept);
   }
 
-  /**
-   * Takes away what an earlier run of this agent, or the boot, left running, devices first, so that nothing
-   * waits for them. Before any group is started; groups wait for it. In maintenance it may be an operator's
-   * work, and is left until that ends.
-   *
-   * @param known resolves when it is known whether the cluster is in maintenance
-   */
+  /** Looks after what an earlier run left, see `Leftovers.begin`. Before any group is started. */
   async sweep(known = Promise.resolve()): Promise<void> {
-    this.#unswept = false;
-    const begins = known.then(() => {
-      this.#unswept = this.#held;
-      return !this.#held;
-    });
-    const devices = begins.then((begins) => begins ? this.#ports.sweepDevices() : undefined);
-    await Promise.all(
-      [...this.#managed.values()].map((managed) => this.#sweep(managed, devices, begins)),
-    );
-    this.#unseen &&= this.#unswept;
-    this.#sweepLater();
+    if (this.#managed.size === 0) await this.#ports.sweepDevices([]);
+    await Promise.all([...this.#managed.values()].map(({ leftovers }) => leftovers.begin(known)));
+  }
+
+  /** What is left of a group is not adopted; answered by a `swept` event. */
+  giveUp(group: string, reason: string): void {
+    this.#expect(group).leftovers.giveUp(reason);
   }
 
   /** Stop in reverse; answered by a `stopped` event. */
@@ -226,15 +211,16 @@ export class Groups {
   /** Maintenance begins or ends: what runs stays as it is. */
   hold(on: boolean): void {
     this.#held = on;
-    if (!on && this.#unswept) void this.sweep();
+    if (!on) this.#managed.forEach(({ leftovers }) => leftovers.release());
     for (const { runner } of this.#managed.values()) runner.hold(on);
   }
 
   /** Whether something runs here, or may, that another node could start as well. */
   get active(): boolean {
-    if (this.#held || this.#managed.size === 0) return false;
-    return this.#unseen ||
-      [...this.#managed.values()].some(({ left, runner }) => left || !isStopped(runner));
+    return !this.#held &&
+      [...this.#managed.values()].some(({ leftovers, runner }) =>
+        leftovers.mayRun || !isStopped(runner)
+      );
   }
 
   /** Names of the volumes of a group. */
@@ -255,7 +241,7 @@ export class Groups {
 
   /** Ends timers. Resources stay as they are. */
   close(): void {
-    clearTimeout(this.#retryTimer);
+    for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
   }
 
@@ -273,31 +259,54 @@ export class Groups {
     return undefined;
   }
 
-  async #sweep(
-    managed: Managed,
-    devices?: Promise<void>,
-    begins?: Promise<boolean>,
-  ): Promise<void> {
-    const { removed, failed } = await managed.runner.sweep(this.#instance, devices, begins);
-    managed.left = failed.length > 0;
-    for (const text of removed) this.#note("info", "leftover-swept", text);
-    for (const text of failed) this.#note("error", "leftover-stays", text);
+  /** What is left runs by the resources that it was started with, until it is adopted or swept. */
+  #manage(config: GroupConfig, died: boolean): Managed {
+    const { name: group } = config;
+    const guard = this.#guardOf(config, this.#runtimeDir);
+    const list = new RunningResources(this.#runtimeDir, group);
+    const found = guard?.inheritance ?? null;
+    const ran = found && list.read();
+    const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
+    const first = inheritance === null ? config : { ...config, resources: ran! };
+    const runner = new GroupRunner(first, { ...this.#contextOf(group), guard }, {
+      ...this.#callbacks(group),
+      steady: (epoch, resources) => guard?.bequeath(epoch > 0 && list.write(resources) ? epoch : 0),
+    });
+    if (this.#held) runner.hold(true);
+    const others = () => [...this.#managed.keys()].filter((name) => name !== group);
+    const leftovers = new Leftovers({
+      ...{ group, runner, guard, inheritance, died },
+      instance: this.#instance,
+      isHeld: () => this.#held,
+      sweepDevices: () =>
+        this.#ports.sweepDevices(others().flatMap((name) => this.volumesOf(name))),
+      givenUp: () => runner.follow(managed.config),
+      event: this.#ports.event,
+      note: (level, rule, text) =>
+        this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
+    });
+    const unknown = { started: null, known: null, tookOver: false, leaseUntil: 0 };
+    const managed: Managed = { config, runner, guard, leftovers, ...unknown };
+    this.#managed.set(group, managed);
+    return managed;
   }
 
-  /** Not while the group runs here, or an operator works: then it is looked at later. */
-  async #sweepAgain(managed: Managed): Promise<void> {
-    if (managed.left && !this.#held && managed.runner.isIdle) await this.#sweep(managed);
-  }
-
-  #sweepLater(): void {
-    clearTimeout(this.#retryTimer);
-    const left = [...this.#managed.values()].filter(({ left }) => left);
-    if (left.length === 0) return void (this.#retryPause = RETRY.first);
-    this.#retryTimer = setTimeout(async () => {
-      await Promise.all(left.map((managed) => this.#sweepAgain(managed)));
-      this.#sweepLater();
-    }, this.#retryPause);
-    this.#retryPause = Math.min(2 * this.#retryPause, RETRY.most);
+  #contextOf(group: string): GroupContext {
+    const [node, { note, vacate }] = [this.#node, this.#ports];
+    const about = (resource?: string) => ({ group, node, known: resource ? { resource } : {} });
+    return {
+      node,
+      instance: this.#instance,
+      runtimeDir: this.#runtimeDir,
+      addressLifetime: Math.ceil(this.#deadtime / 1000),
+      addresses: this.#addresses,
+      leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
+      log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
+      output: (text, id) =>
+        note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
+      volumes: (volume) => this.#control(group, volume),
+      vacate,
+    };
   }
 
   #control(group: string, volume: string): VolumeControl {
@@ -321,7 +330,7 @@ export class Groups {
         event({ type: "startFailed", group, epoch, reason }),
       stopped: (epoch: number, clean: boolean) => {
         // Whatever was left has been stopped with the rest, or shows now.
-        void this.#sweepAgain(this.#expect(group));
+        void this.#expect(group).leftovers.sweepAgain();
         const tell = () => {
           event({ type: "stopped", group, epoch, clean });
           this.#expect(group).stopped?.();
@@ -344,10 +353,6 @@ export class Groups {
     if (config.onStopFailure !== "self-fence" || this.#held) return "";
     return runner.resources().filter(({ state }) => state === "unclean").map(({ id }) => id)
       .join(", ");
-  }
-
-  #note(level: Note["level"], rule: Rule, text: string): void {
-    this.#ports.note({ level, rule, node: this.#node, text, known: {} });
   }
 
   #expect(group: string): Managed {

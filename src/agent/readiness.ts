@@ -21,7 +21,7 @@ export interface ReadinessPorts {
 
 /** The looks of one agent; the first one is at once. */
 export class Readiness {
-  readonly #groups: readonly GroupConfig[];
+  #groups: readonly GroupConfig[];
   readonly #volumes: Config["volumes"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
@@ -34,6 +34,12 @@ export class Readiness {
     this.#volumes = volumes;
     this.#node = node;
     this.#ports = ports;
+    void this.#look();
+  }
+
+  /** Another configuration runs. */
+  follow({ groups }: Config): void {
+    this.#groups = groups.filter(({ candidates }) => candidates.includes(this.#node));
     void this.#look();
   }
 
@@ -52,6 +58,7 @@ export class Readiness {
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }
     const pause = this.#lacks.size === 0 ? PAUSES.ready : PAUSES.unready;
+    clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#look(), pause);
   }
 

@@ -4,6 +4,7 @@ import type { Frame, Note } from "../cluster/protocol/messages.ts";
 import { boottimeMs } from "../os/clock.ts";
 import type { StatusDocument } from "../status/types.ts";
 import type { Reply } from "./links/carrier.ts";
+import { FileDigests } from "./links/file_digests.ts";
 import type { KeyRing } from "./links/key_ring.ts";
 import { Outsiders } from "./links/outsiders.ts";
 import { RefusedFrames } from "./refused_frames.ts";
@@ -14,11 +15,18 @@ export class Reception {
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
   readonly #outsiders: Outsiders;
+  readonly #files: FileDigests;
 
   constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
     this.#keys = keys;
     this.#note = (said) => note({ node: state.self.node, ...said });
     this.#outsiders = new Outsiders(state, note);
+    this.#files = new FileDigests(state.self.node, () => state.config);
+  }
+
+  /** The datagram of a frame for any node, with what the reception there wants to know. */
+  sealer(frame: Frame): (node: string) => Uint8Array {
+    return this.#keys.sealer(this.#files.told(frame));
   }
 
   /** The frame in a datagram; null: there is none for the core. */
@@ -26,6 +34,7 @@ export class Reception {
     const opened = this.#keys.open(datagram);
     if (opened.error === undefined) {
       const { frame } = opened;
+      this.#files.hear(frame);
       const answer = (own: Frame) => reply?.(this.#keys.sealer(own)(frame.node));
       return this.#outsiders.handle(frame, boottimeMs(), answer) ? frame : null;
     }
@@ -44,6 +53,8 @@ export class Reception {
     const unknownTo = this.#outsiders.unknownTo(boottimeMs());
     return {
       ...document,
+      keys: this.#keys.holders(document.node),
+      files: this.#files.status(document.nodes),
       frames: { ...document.frames, ...this.#refused.counts },
       ...(this.#refused.hasOtherKey(boottimeMs()) && { otherKey: true as const }),
       ...(unknownTo.length > 0 && { unknownTo }),

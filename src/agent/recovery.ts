@@ -12,6 +12,7 @@ import { boottimeMs } from "../os/clock.ts";
 import { inDirectory } from "./agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
 import { readSeenPush } from "./push_watch.ts";
+import { readHold } from "./restart/hold_file.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
 
@@ -31,6 +32,7 @@ export interface RecoveryInit {
 export function recoverState(
   { config, node: { name: node }, voter: { store, records, lost, torn }, note }: RecoveryInit,
   seenVotes: SeenVotesFile,
+  left: Readonly<Record<string, number>> = {},
 ): ClusterState {
   if (lost) {
     const text = `${lost.reason}; this node votes again when the others have listed its new id ` +
@@ -54,6 +56,8 @@ export function recoverState(
     seed: crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
     log: votedLog(records),
     seenVotes: seenVotes.read(),
+    hold: readHold(state),
+    left,
     seenPush: readSeenPush(config),
   });
 }

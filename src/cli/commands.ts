@@ -26,6 +26,7 @@ import {
   unstandbyCommand,
 } from "./operator.ts";
 import { reportCommand } from "./report.ts";
+import { restartCommand } from "./restart.ts";
 import { runCommand } from "./run.ts";
 import { simulateCommand } from "./simulate.ts";
 import { statusCommand } from "./status.ts";
@@ -44,6 +45,7 @@ import { volumeResizeCommand } from "./volume_resize.ts";
 export const commands: readonly Command[] = [
   initCommand,
   runCommand,
+  restartCommand,
   checkCommand,
   statusCommand,
   explainCommand,

@@ -18,7 +18,9 @@ import type { Config } from "../config/types.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "./options.ts";
-import { printError } from "./output.ts";
+import { printError, printLine } from "./output.ts";
+import { fitLine } from "../agent/restart/program.ts";
+import { SPOKEN } from "../cluster/protocol/versions.ts";
 
 /** The command `run`. */
 export const runCommand = defineCommand(
@@ -28,6 +30,10 @@ export const runCommand = defineCommand(
     logLevel: optional(option("--log-level", choice(["debug", "info", "warning", "error"]), {
       description: message`Least level that is logged; default: info.`,
     })),
+    dryRun: option("--dry-run", {
+      description:
+        message`Read configuration and key, say "fit" if the agent would start with them, and change nothing.`,
+    }),
   }),
   runRun,
 );
@@ -35,6 +41,7 @@ export const runCommand = defineCommand(
 /** Options of `run`. */
 export interface RunOptions extends GlobalOptions {
   readonly logLevel?: "debug" | "info" | "warning" | "error" | undefined;
+  readonly dryRun?: boolean;
 }
 
 /** Exit code 0 after SIGTERM or SIGINT, 1 when the agent could not start or go on. */
@@ -61,6 +68,10 @@ export async function runRun(options: RunOptions): Promise<number> {
       );
   }
   checkTrust(config);
+  if (options.dryRun) {
+    printLine(fitLine(SPOKEN));
+    return EXIT.done;
+  }
   try {
     await runAgent({ config, node, keys: key.keys, logLevel: options.logLevel ?? "info" });
   } catch (error) {

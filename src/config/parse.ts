@@ -24,6 +24,7 @@ import { readStatus } from "./status.ts";
 import { readToml, type TomlTable } from "./toml.ts";
 import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./types.ts";
 import { readVolumes, type VolumeSet } from "./volumes.ts";
+import { canonical } from "./canonical.ts";
 
 /** The configuration if it has no errors, and in any case what there is to say about it. */
 export interface ParsedConfig {
@@ -130,12 +131,4 @@ function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeS
     })),
   };
   return createHash("sha256").update(canonical(shared)).digest("hex");
-}
-
-/** JSON with sorted keys and without spaces. */
-function canonical(value: unknown): string {
-  return JSON.stringify(value, (_, part: unknown) => {
-    if (part === null || typeof part !== "object" || Array.isArray(part)) return part;
-    return Object.fromEntries(Object.entries(part).toSorted(([a], [b]) => a < b ? -1 : 1));
-  });
 }

@@ -56,7 +56,7 @@ export function connectAttributes(connect: NbdConnect): Attribute[] {
     [ATTRIBUTE.SIZE_BYTES, u64(connect.size)],
     [ATTRIBUTE.BLOCK_SIZE_BYTES, u64(connect.blockSize)],
     // None: the volume answers each request in time, with an error if need be. What got lost with a broken
-    // connection the kernel sends again within 30 seconds.
+    // connection the kernel sends again after the io_timeout of its queue.
     [ATTRIBUTE.TIMEOUT, u64(0)],
     [ATTRIBUTE.DEAD_CONN_TIMEOUT, u64(connect.reconnect)],
     [ATTRIBUTE.SERVER_FLAGS, u64(connect.flags)],

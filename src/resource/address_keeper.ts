@@ -14,6 +14,7 @@ import {
   type Before,
   type KeptAddress,
   putAddress,
+  RESTART_LIFETIME,
   takeAddress,
 } from "./service_address.ts";
 
@@ -67,6 +68,12 @@ export class AddressKeeper {
     this.#put();
     this.#announce(0);
     this.#renewLater(this.#interval);
+  }
+
+  /** Renews it for the last time, for as long as a restart in place may take. Throws an OsError. */
+  leave(): void {
+    this.#clearTimers();
+    if (this.#mayServe()) putAddress(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
   }
 
   /** Takes the address away; it is gone when this returns. Throws an OsError. */

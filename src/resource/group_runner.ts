@@ -1,58 +1,32 @@
 /** Runs the resources of one group on this node: the pure runner with real resources and timers. */
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { GroupConfig } from "../config/types.ts";
-import type { GroupGuard } from "./guard/group_guard.ts";
-import { runsPrograms, startGuarded } from "./guard/guarded_start.ts";
+import { runsPrograms } from "./guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "./kind.ts";
 import { Lacks } from "./lacking.ts";
 import { createResource } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
-  type Finished,
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
+  type RunnerResource,
   startOf,
 } from "./runner_types.ts";
-import { stopStrays, sweepLeftovers, type Swept } from "./sweep.ts";
+import { allSwept, stopStrays, sweepLeftovers, type Swept } from "./sweep.ts";
 import type { Rule } from "../journal/rules.ts";
+import { firstChanged } from "../config/resource_changes.ts";
+import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
+import { readOn } from "./output/outlet.ts";
+import { perform } from "./perform.ts";
 
 /** Pause before what withstood a forced stop is stopped again, in milliseconds; doubles each time. */
 const RETRY_FIRST = 60_000;
 /** Longest such pause. */
 const RETRY_MOST = 3_600_000;
 
-/** What the agent is told. The epoch is that of the start or stop that is answered. */
-export interface GroupCallbacks {
-  /** Everything runs. */
-  started(epoch: number): void;
-  /** Something did not start; what did start is still up, and a stop is expected. */
-  startFailed(epoch: number, reason: string): void;
-  /** All is stopped. `clean`: in order, and nothing can be lost by the way it ended. */
-  stopped(epoch: number, clean: boolean): void;
-  /** A resource failed beyond its restarts. */
-  failed(reason: string): void;
-  /** What a start lacked is there now: the failure that came of it says nothing any more. */
-  mended(): void;
-  /** For the log and the journal. */
-  note(note: Note): void;
-}
-
-/** What a group is given; the rest of a resource's context is the runner's own. */
-export type GroupContext =
-  & Omit<
-    ResourceContext,
-    "group" | "mounts" | "probeDuplicates" | "died" | "epoch" | "guard"
-  >
-  & { readonly guard?: GroupGuard | undefined };
-
-/** How a group is started. */
-export interface StartOptions {
-  /** Nobody knows whether the old owner still has the addresses. */
-  readonly probeDuplicates?: boolean;
-  /** Names of the only volumes that are started; undefined: everything is. */
-  readonly part?: readonly string[] | undefined;
-}
+/** States in which a resource was started, and nothing is under way. */
+const UP = ["running", "suspended", "failed"];
 
 interface Running {
   readonly resource: number;
@@ -61,10 +35,16 @@ interface Running {
 
 /** Drives one group. Every call returns at once; callbacks may come before it does. */
 export class GroupRunner {
-  readonly #config: GroupConfig;
+  #config: GroupConfig;
   readonly #context: GroupContext;
   readonly #callbacks: GroupCallbacks;
-  readonly #resources: readonly ResourceKind[];
+  readonly #create: typeof createResource;
+  #resources: readonly ResourceKind[];
+  /** What stands in their place once those that change have stopped. */
+  #next: { readonly config: GroupConfig; readonly resources: readonly ResourceKind[] } | null =
+    null;
+  /** What an earlier run left is being taken under this one's watch. */
+  #adopts = false;
   readonly #runner: Runner;
   readonly #running = new Map<number, Running>();
   readonly #lacks = new Lacks();
@@ -98,13 +78,9 @@ export class GroupRunner {
     this.#config = config;
     this.#context = context;
     this.#callbacks = callbacks;
-    this.#resources = config.resources.map((resource, index) =>
-      create(resource, this.#contextOf(index))
-    );
-    this.#runner = new Runner(config.resources.map((resource, index) => ({
-      ...resource,
-      suspends: this.#resources[index]!.suspend !== undefined,
-    })));
+    this.#create = create;
+    this.#resources = this.#createFrom(config, 0);
+    this.#runner = new Runner(forRunner(config, this.#resources));
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
   }
 
@@ -117,7 +93,34 @@ export class GroupRunner {
     this.#lacks.forget();
     this.#startEpoch = record.epoch;
     this.#probeDuplicates = options.probeDuplicates ?? false;
+    this.#adopts = options.adopts ?? false;
+    if (this.#adopts) {
+      this.#resources.forEach((_, index) => this.#pass("inherit", index));
+      this.#feed({ type: "adopt" });
+    }
     this.#feed(startOf(this.#config, options.part));
+  }
+
+  /** Other resources: those that differ, and all behind them, are stopped; where the group runs, the new ones start. */
+  follow(config: GroupConfig): void {
+    const changed = firstChanged(this.#config.resources, config.resources);
+    if (changed === null && this.#next === null) return;
+    const from = changed ?? config.resources.length;
+    const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
+    this.#next = { config, resources };
+    this.#feed({ type: "replace", from, resources: forRunner(config, resources) });
+  }
+
+  /** Stops the resources from this one on, and starts them again. No failure is counted. */
+  restartFrom(from: number): void {
+    this.#next = { config: this.#config, resources: this.#resources };
+    this.#feed({ type: "replace", from, resources: forRunner(this.#config, this.#resources) });
+  }
+
+  /** The last thing before a restart in place. */
+  leave(): void {
+    this.#resources.forEach((_, index) => this.#pass("leave", index));
+    this.#context.guard?.leave();
   }
 
   /** A takeover from a node that did not let go is under way. Changes nothing. */
@@ -146,6 +149,7 @@ export class GroupRunner {
         devices.then(() => stopStrays(all, instance)),
       ]);
     const { guard } = this.#context;
+    guard?.disinherit();
     const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
     this.#feed({ type: "hold", on: true });
     this.#sweeping = sweeps.then((swept) => {
@@ -153,11 +157,7 @@ export class GroupRunner {
       this.#feed({ type: "hold", on: this.#held });
       return swept.every(({ failed }) => failed.length === 0);
     });
-    const swept = await sweeps;
-    return {
-      removed: swept.flatMap(({ removed }) => removed),
-      failed: swept.flatMap(({ failed }) => failed),
-    };
+    return allSwept(await sweeps);
   }
 
   /** Stops them in reverse, whatever they are doing; always answered by `stopped`. */
@@ -167,7 +167,11 @@ export class GroupRunner {
     this.#wanted = false;
     this.#retrying = false;
     this.#retryPause = RETRY_FIRST;
-    if (options.forced) this.#resources.forEach((resource) => resource.fail?.());
+    // What is left waits for devices that nobody has connected yet.
+    const isCutOff = this.#adopts &&
+      this.resources().some(({ kind, state }) => kind === "volume" && state !== "running");
+    this.#adopts = false;
+    if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
     this.#feed({ type: "stop", forced: options.forced });
   }
 
@@ -210,6 +214,12 @@ export class GroupRunner {
     }));
   }
 
+  /** Whether what is left waits for volumes that are not served yet. */
+  get adopts(): boolean {
+    return this.#adopts &&
+      this.resources().some(({ kind, state }) => kind === "volume" && state === "starting");
+  }
+
   /** Nothing of the group runs, starts or stops here, as far as this run knows. */
   get isIdle(): boolean {
     return !this.#wanted && this.#sweeping === null &&
@@ -226,6 +236,9 @@ export class GroupRunner {
   }
 
   #feed(event: RunnerEvent): void {
+    if (this.#closed && event.type === "suspend") {
+      this.#resources.forEach((_, index) => this.#pass("suspend", index));
+    }
     if (this.#closed) return;
     // Before the deaths that come of it, which are no failures.
     if (event.type !== "stop" && event.type !== "suspend" && this.#context.guard?.takeFired()) {
@@ -243,6 +256,9 @@ export class GroupRunner {
       this.#taking = false;
     }
     this.#setTimer();
+    const isUp = this.#runner.states().every((state) => UP.includes(state));
+    const isSteady = this.#wanted && (isUp || (this.#adopts && this.#next === null));
+    this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
   }
 
   #setTimer(): void {
@@ -263,7 +279,13 @@ export class GroupRunner {
       case "suspend":
       case "resume":
         return this.#pass(effect.type, effect.resource);
+      case "replaced":
+        ({ config: this.#config, resources: this.#resources } = this.#next!);
+        // A new address may be anybody's.
+        [this.#next, this.#adopts, this.#probeDuplicates] = [null, false, true];
+        return;
       case "started":
+        this.#adopts = false;
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
         return this.#callbacks.startFailed(this.#startEpoch, this.#awaitMend(effect.reason));
@@ -282,41 +304,17 @@ export class GroupRunner {
     const { operation, resource, action } = effect;
     const controller = new AbortController();
     this.#running.set(operation, { resource, controller });
-    const result = await this.#perform(resource, action, controller.signal);
+    const config = this.#config.resources[resource]!;
+    const performer = {
+      resource: this.#resources[resource]!,
+      guard: runsPrograms(config) ? this.#context.guard : undefined,
+      lacks: this.#lacks,
+      onlyAdopts: this.#held && config.kind !== "volume",
+      excuse: () => this.#feed({ type: "lost", resources: [resource] }),
+    };
+    const result = await perform(performer, action, controller.signal);
     this.#running.delete(operation);
     this.#feed({ type: "finished", operation, ...result });
-  }
-
-  /** What an operation came to, in the runner's words. Never rejects. */
-  async #perform(
-    index: number,
-    action: Extract<RunnerEffect, { type: "run" }>["action"],
-    signal: AbortSignal,
-  ): Promise<Finished> {
-    const resource = this.#resources[index]!;
-    const guard = runsPrograms(this.#config.resources[index]!) ? this.#context.guard : undefined;
-    const excuse = () => this.#feed({ type: "lost", resources: [index] });
-    try {
-      switch (action) {
-        case "start":
-          await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
-          this.#lacks.started(resource, null);
-          return {};
-        case "stop":
-        case "forcedStop": {
-          if (guard) await guard.settled(signal, action === "forcedStop");
-          const { clean } = await resource.stop(signal, action === "forcedStop");
-          return { unclean: !clean };
-        }
-        case "monitor": {
-          const { state, reason, hard = false } = await resource.monitor(signal);
-          return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
-        }
-      }
-    } catch (error) {
-      if (action === "start") this.#lacks.started(resource, error);
-      return { failure: error instanceof Error ? error.message : String(error) };
-    }
   }
 
   /** Why the group failed; what may mend itself is watched. */
@@ -344,26 +342,37 @@ export class GroupRunner {
     this.#retryPause = Math.min(2 * this.#retryPause, RETRY_MOST);
   }
 
-  #pass(what: "suspend" | "resume", index: number): void {
+  #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {
     try {
       this.#resources[index]![what]?.();
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       const { id } = this.#config.resources[index]!;
-      this.#note("error", `${what}-failed`, `${id}: ${what} failed: ${reason}`, index);
+      const rule = what === "suspend" ? "suspend-failed" : "resume-failed";
+      this.#note("error", rule, `${id}: ${what} failed: ${reason}`, index);
       if (what === "resume") this.#queue.push({ type: "died", resource: index, reason });
     }
   }
 
-  #contextOf(index: number): ResourceContext {
+  #createFrom(config: GroupConfig, from: number): ResourceKind[] {
+    return config.resources.slice(from).map((resource, nth) => {
+      const context = this.#contextOf(config, from + nth);
+      readOn(context, resource.id);
+      return this.#create(resource, context);
+    });
+  }
+
+  #contextOf({ resources }: GroupConfig, index: number): ResourceContext {
+    const { id } = resources[index]!;
     const probeDuplicates = () => this.#probeDuplicates;
     return {
       ...this.#context,
       group: this.#config.name,
-      mounts: this.#config.resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
+      mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
       get probeDuplicates() {
         return probeDuplicates();
       },
+      log: (level, text) => this.#context.log(level, text, id),
       epoch: () => this.#startEpoch,
       died: (reason) => this.#feed({ type: "died", resource: index, reason }),
     };
@@ -379,4 +388,11 @@ export class GroupRunner {
       known: { resource: this.#config.resources[index]!.id },
     });
   }
+}
+
+function forRunner({ resources }: GroupConfig, kinds: readonly ResourceKind[]): RunnerResource[] {
+  return resources.map((each, index) => ({
+    ...each,
+    suspends: kinds[index]!.suspend !== undefined,
+  }));
 }

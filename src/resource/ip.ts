@@ -42,6 +42,7 @@ export class IpKind implements ResourceKind {
   #interface: NetworkInterface | null = null;
   #keeper: AddressKeeper | null = null;
   #suspended = false;
+  #inherited = false;
   /** Begun when a start became likely: who has the address. */
   #probe: { readonly at: number; readonly owner: Promise<string | undefined> } | null = null;
 
@@ -67,8 +68,18 @@ export class IpKind implements ResourceKind {
     }
   }
 
+  /** At once: its lifetime runs out while what stands before it is adopted. */
+  inherit(): void {
+    this.#keep(this.#findInterface());
+    this.#inherited = true;
+  }
+
+  leave(): void {
+    if (!this.#suspended) this.#keeper?.leave();
+  }
+
   async start(signal: AbortSignal): Promise<void> {
-    const { address, prefix } = this.#config;
+    if (this.#inherited) return;
     this.#suspended = false;
     const on = await this.#awaitInterface(signal);
     if (!on.running && !on.loopback) {
@@ -76,6 +87,11 @@ export class IpKind implements ResourceKind {
     }
     if (this.#context.probeDuplicates) await this.#untilFree(on, signal);
     if (signal.aborted) throw new Error(`given up: ${signal.reason}`);
+    this.#keep(on);
+  }
+
+  #keep(on: NetworkInterface): void {
+    const { address, prefix } = this.#config;
     this.#keeper?.drop();
     this.#interface = on;
     this.#keeper = new AddressKeeper(
@@ -95,6 +111,7 @@ export class IpKind implements ResourceKind {
   }
 
   async stop(_signal: AbortSignal, _forced: boolean): Promise<StopResult> {
+    this.#inherited = false;
     const gone = this.#keeper && await this.#context.vacate?.(this.#config.address);
     try {
       this.#keeper?.drop();

@@ -24,6 +24,8 @@ export interface VolumeControl {
 export interface VolumeDevice {
   /** `/dev/nbdN` while it is this volume's; else null. */
   readonly path: string | null;
+  /** The device that an earlier run has left is to get a new connection, and not to be replaced. */
+  inherit?(): void;
   /** Connects it again, after it was failed or somebody has disconnected it. */
   attach(): Promise<void>;
   /** Whoever uses it, or waits for it, gets errors from now on. Never rejects. */
@@ -61,6 +63,10 @@ export interface ResourceKind {
   leftover?(signal: AbortSignal): Promise<Health>;
   /** What a start and a stop run, so that one that outlived its agent can be found. */
   commands?(): readonly (readonly string[])[];
+  /** An earlier run has left it running, and it is this run's from now on: a start or a stop follows. */
+  inherit?(): void;
+  /** The agent restarts in place: it has to last until the next run is there. */
+  leave?(): void;
   /** A start after a takeover is likely soon: asks what it will have to know. Changes nothing. */
   warmUp?(): void;
   /** Resolves once the resource serves. Rejects with {@linkcode Lacking} for what may come by itself. */
@@ -80,7 +86,11 @@ export interface ResourceKind {
 }
 
 /** Takes a line for log and journal: what a resource does. */
-export type ResourceLog = (level: "debug" | "info" | "warning" | "error", text: string) => void;
+export type ResourceLog = (
+  level: "debug" | "info" | "warning" | "error",
+  text: string,
+  id?: string,
+) => void;
 
 /** What a resource is given by the agent. */
 export interface ResourceContext {
@@ -90,7 +100,7 @@ export interface ResourceContext {
   readonly group: string;
   readonly log: ResourceLog;
   /** Takes a line that a program of the resource wrote: only for the log, as there is no end of them. */
-  readonly output: (text: string) => void;
+  readonly output: (text: string, id?: string) => void;
   /** The volumes of this node. */
   readonly volumes: (name: string) => VolumeControl;
   /**
@@ -131,7 +141,7 @@ export function operationOutput({ log, output }: ResourceContext, id: string) {
   let lines = 0;
   return (line: string) => {
     if (++lines <= KEPT_LINES) log("info", `${id}: ${line}`);
-    else output(`${id}: ${line}`);
+    else output(`${id}: ${line}`, id);
   };
 }
 

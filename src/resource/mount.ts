@@ -63,6 +63,10 @@ export class MountKind implements ResourceKind {
     this.#health = new MountHealth(config);
   }
 
+  inherit(): void {
+    this.#taken = true;
+  }
+
   async start(signal: AbortSignal): Promise<void> {
     const { id, path, device, volume } = this.#config;
     const { runtimeDir, log } = this.#context;
@@ -77,6 +81,7 @@ export class MountKind implements ResourceKind {
     const there = table.findLast((mount) => mount.path === path);
     if (there !== undefined && isOurs(there)) {
       this.#taken = true;
+      this.#health = new MountHealth(this.#config, there);
       return;
     }
     if (there !== undefined) {

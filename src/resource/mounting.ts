@@ -3,6 +3,7 @@ import type { MountResource } from "../config/types.ts";
 import { type CommandResult, runCommand } from "./child.ts";
 import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./file_systems.ts";
 import { childEnvironment, operationOutput, type ResourceContext } from "./kind.ts";
+import { outletsOf } from "./output/outlet.ts";
 import { isAbsence } from "./program.ts";
 import { whileWorking } from "./while_working.ts";
 
@@ -155,7 +156,9 @@ export class Mounting {
     }, PROGRESS);
     try {
       const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };
-      return await runCommand({ command, environment, onLine }, signal);
+      // The daemon of a FUSE mount outlives this run.
+      const outlets = outletsOf(this.#context, id);
+      return await runCommand({ command, environment, onLine, outlets }, signal);
     } finally {
       clearInterval(timer);
     }

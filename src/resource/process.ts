@@ -111,7 +111,7 @@ export class ProcessKind implements ResourceKind {
       ...(user !== undefined && { user }),
       enclosure: this.#context.guard?.enclosure(),
       outlets: outletsOf(this.#context, id),
-      onLine: (line) => this.#context.output(`${id}: ${line}`),
+      onLine: (line) => this.#context.output(`${id}: ${line}`, id),
     });
     this.#note.write(child.identity ?? "unknown");
     void this.#watch(child);

@@ -21,6 +21,8 @@ import {
 
 /** Seconds that an address outlives its agent, where the agent does not say. */
 const LIFETIME = 3;
+/** And at least so many when the agent restarts in place. */
+export const RESTART_LIFETIME = 5;
 
 /** What is kept where. */
 export interface KeptAddress {
@@ -53,6 +55,10 @@ export function addressPresent(address: string, interfaceIndex: number): boolean
   return entriesOf(address).some((entry) => entry.interfaceIndex === interfaceIndex);
 }
 
+function isAgents({ validLifetime }: InterfaceAddress, lifetime: number): boolean {
+  return validLifetime <= Math.max(lifetime, RESTART_LIFETIME);
+}
+
 function entriesOf(address: string, all = listAddresses()): InterfaceAddress[] {
   const wanted = formatIp(parseIp(address));
   return all.filter((entry) => entry.address === wanted);
@@ -82,7 +88,7 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
   const entries = entriesOf(address, all);
   const here = entries.filter(({ interfaceIndex }) => interfaceIndex === on.index);
   const present = here.length > 0;
-  const isStrange = (entry: InterfaceAddress) => entry.validLifetime > lifetime;
+  const isStrange = (entry: InterfaceAddress) => !isAgents(entry, lifetime);
   // What stands on the loopback harms nobody, and the machine may need it.
   if (on.loopback && here.some(isStrange)) return { present, adopted: [] };
   const strange = placesOf(entries.filter(isStrange)).filter((place) => !place.on.loopback);
@@ -115,13 +121,13 @@ function isBeforeOwn(
     sameNetwork(parseIp(entry.address), wanted, prefix)
   );
   return entriesOf(address, network).some(({ secondary }) => !secondary) &&
-    network.some((entry) => entry.secondary && entry.validLifetime > lifetime);
+    network.some((entry) => entry.secondary && !isAgents(entry, lifetime));
 }
 
 /** Takes it from its interface, and nothing else. Throws an OsError. */
 export function takeAddress({ address, prefix, on }: KeptAddress, lifetime: number): void {
   const isOurs = (entry: InterfaceAddress) =>
-    entry.interfaceIndex === on.index && entry.validLifetime <= lifetime;
+    entry.interfaceIndex === on.index && isAgents(entry, lifetime);
   if (!on.loopback || entriesOf(address).some(isOurs)) remove(on, address, prefix);
 }
 
@@ -142,7 +148,7 @@ function keepOthers(on: NetworkInterface, address: string): void {
 
 /** Interfaces that have it by somebody else's will. On the loopback it may stand, as for direct routing. */
 export function strangePlaces(address: string, lifetime: number): string[] {
-  const found = placesOf(entriesOf(address).filter((entry) => entry.validLifetime > lifetime));
+  const found = placesOf(entriesOf(address).filter((entry) => !isAgents(entry, lifetime)));
   return found.filter(({ on }) => !on.loopback).map(({ on }) => on.name);
 }
 
@@ -153,7 +159,7 @@ export function strangePlaces(address: string, lifetime: number): string[] {
 export function sweepAddress(address: string, lifetime: number, record?: AddressRecord): string[] {
   const isOurs = record?.has(address) ?? false;
   const left = placesOf(entriesOf(address)).filter(({ entry, on }) =>
-    entry.validLifetime <= lifetime || isOurs && !on.loopback
+    isAgents(entry, lifetime) || isOurs && !on.loopback
   );
   return left.filter(({ entry, on }) => remove(on, address, entry.prefix)).map(({ on }) => on.name);
 }

@@ -14,6 +14,14 @@ export interface Swept {
   readonly failed: readonly string[];
 }
 
+/** What several sweeps came to. */
+export function allSwept(sweeps: readonly Swept[]): Swept {
+  return {
+    removed: sweeps.flatMap(({ removed }) => removed),
+    failed: sweeps.flatMap(({ failed }) => failed),
+  };
+}
+
 /** What is to be known of a group whose leftovers are swept. */
 export type SweepContext = Pick<ResourceContext, "addressLifetime" | "addresses" | "log">;
 

@@ -10,6 +10,10 @@ export class VolumeKind implements ResourceKind {
     this.#control = context.volumes(config.volume);
   }
 
+  inherit(): void {
+    this.#control.device?.()?.inherit?.();
+  }
+
   start(signal: AbortSignal): Promise<void> {
     return orAborted(signal, this.#control.promote(signal));
   }

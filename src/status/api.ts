@@ -21,7 +21,7 @@
  */
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
-import { flag, name, object, oneOf, optional, ShapeError } from "../wire/shape.ts";
+import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import type { Journal } from "./journal.ts";
 import { METRICS_TYPE, metricsText } from "./metrics.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
@@ -45,6 +45,16 @@ export interface VolumeCommand {
   readonly what: VolumeOperation;
 }
 
+/** A restart in place: of the agent that answers, or of a group that runs there, from a resource on. */
+export interface RestartCommand {
+  readonly type: "restart";
+  readonly group?: string;
+  readonly resource?: string;
+}
+
+/** All that an agent can be told. */
+export type AgentCommand = OperatorCommand | VolumeCommand | RestartCommand;
+
 /** What the agent gives. */
 export interface StatusProvider {
   /** The document as of now. */
@@ -52,7 +62,7 @@ export interface StatusProvider {
   /** Which configuration runs and how the file, read now, differs from it. */
   config(): ConfigStatus;
   /** Resolves to null when it is done, else to why it was refused. */
-  command(command: OperatorCommand | VolumeCommand): Promise<string | null>;
+  command(command: AgentCommand): Promise<string | null>;
   readonly journal: Pick<Journal, "after" | "last">;
 }
 
@@ -229,7 +239,7 @@ async function answerEvents({ url, provider }: Asked): Promise<Response> {
 async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {
   const body = await readBody(request);
   if (body === undefined) return refusal(413, `a command has at most ${MAX_BODY} bytes`);
-  let command: OperatorCommand | VolumeCommand;
+  let command: AgentCommand;
   try {
     command = checkCommand(JSON.parse(body));
   } catch (error) {
@@ -252,7 +262,7 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
 }
 
 /** Checks what an operator asks for. Throws {@linkcode ShapeError}. */
-export function checkCommand(value: unknown): OperatorCommand | VolumeCommand {
+export function checkCommand(value: unknown): AgentCommand {
   const types = oneOf(
     "standby",
     "move",
@@ -263,6 +273,7 @@ export function checkCommand(value: unknown): OperatorCommand | VolumeCommand {
     "confirmOff",
     "promote",
     "volume",
+    "restart",
   );
   const { type } = object({ type: types }, "drop")(value, "command");
   switch (type) {
@@ -282,6 +293,12 @@ export function checkCommand(value: unknown): OperatorCommand | VolumeCommand {
         type: oneOf("volume"),
         volume: name,
         what: oneOf(...VOLUME_OPERATIONS),
+      }, "refuse")(value, "command");
+    case "restart":
+      return object({
+        type: oneOf("restart"),
+        group: optional(name),
+        resource: optional(text(1, TEXT_MAX)),
       }, "refuse")(value, "command");
     case "unmove":
       return object({ type: oneOf("unmove"), group: name }, "refuse")(value, "command");

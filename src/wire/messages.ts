@@ -143,6 +143,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   pushed: optional(object({ hash: id, groups: list(id) }, "drop")),
   oldFile: optional(list(name)),
   unready: optional(map(name, text(0, TEXT_MAX))),
+  files: optional(map(name, id)),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
   voterId: id,

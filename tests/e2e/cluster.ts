@@ -160,7 +160,7 @@ sleep 0.2
     let text = Deno.readTextFileSync(this.configuration);
     for (const [from, to] of edits) {
       assert.ok(text.includes(from), `the configuration does not hold ${from}`);
-      text = text.replaceAll(from, to);
+      text = text.replaceAll(from, () => to);
     }
     Deno.writeTextFileSync(this.configuration, text);
   }

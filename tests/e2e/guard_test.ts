@@ -139,7 +139,7 @@ async function settled(cluster: Cluster, ticks: Ticks): Promise<Node> {
   await cluster.until("all runs, with both replicas in sync", async () => {
     if (ticks.look() !== SERVICES) return false;
     const group = await owner().group();
-    return group?.state === "running" && group.epoch === ticks.epoch &&
+    return group?.state === "running" && group.owner === ticks.node &&
       (await owner().volume())?.upToDate.length === 2 &&
       (await cluster.other(owner()).volume())?.disk === "UpToDate";
   });
@@ -204,7 +204,10 @@ e2eTest(`${COUNT} faults of the owner's agent: two copies never run`, [
       await Promise.all(cluster.nodes.map((node) => node.stop()));
       ticks.look();
       for (const { name, log } of cluster.nodes) {
-        assert.doesNotMatch(log, /leftover-stays|stop-unclean|restarting it in place|failed here/);
+        assert.doesNotMatch(
+          log,
+          /leftover-stays|stop-unclean|restarting it in place|failed here(?!.*has died)/,
+        );
         await cluster.until(
           `nothing is left on ${name}`,
           async () => (await cluster.network.pids(name)).length === 0,

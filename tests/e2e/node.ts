@@ -22,14 +22,15 @@ export class Node {
   /** What stands before a command so that it runs on this node. */
   enter: readonly string[];
   readonly #network: Network;
-  readonly #executable: string;
+  /** The program that it has installed. */
+  executable: string;
   #agent: Deno.ChildProcess | null = null;
   #paused = false;
 
   constructor(name: string, network: Network, executable: string) {
     this.name = name;
     this.#network = network;
-    this.#executable = executable;
+    this.executable = executable;
     this.directory = `${network.directory}/${name}`;
     this.file = `${network.directory}/bascule.toml`;
     this.enter = network.on(name, []);
@@ -70,7 +71,7 @@ export class Node {
   command(...args: string[]): string[] {
     return [
       ...this.enter,
-      this.#executable,
+      this.executable,
       ...args,
       "--config",
       this.file,

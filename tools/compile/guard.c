@@ -7,7 +7,8 @@
  *
  * When the lease ends it freezes the group, and thaws it when the lease is back. It fires, which
  * ends the group and then itself, if the agent is dead at that time, does not renew `end`, or says so.
- * SIGCONT makes it look at the cell.
+ * SIGCONT makes it look at the cell. The guard of a dead agent makes way for that of one which has
+ * adopted the group.
  */
 #include <linux/netlink.h>
 #include <linux/poll.h>
@@ -148,20 +149,31 @@ static int sleep_until(struct pollfd *waits, int64_t time) {
     return waits[AGENT].fd < 0;
 }
 
+/* A guard whose agent lives holds a record lock, also while it waits for its turn. Gives the type found. */
+static int record_lock(long file, int command, short type) {
+    struct flock lock = {.l_type = type};
+    return CALL(fcntl, file, command, &lock) < 0 ? F_UNLCK : lock.l_type;
+}
+
 __attribute__((noreturn)) static void guard(const char *path) {
     block_signals(~0UL);
     long file = map_cell(path);
     stand_apart();
-    /* One at a time: the next one goes on where a guard was killed. */
-    CALL(flock, file, LOCK_EX);
     uint64_t wake = 1UL << (SIGCONT - 1);
     struct pollfd waits[] = {
         [AGENT] = {0, POLLIN, 0},
         [TIMER] = {must(CALL(timerfd_create, CLOCK_BOOTTIME, O_CLOEXEC), "no timer"), POLLIN, 0},
         [WAKE] = {must(CALL(signalfd4, -1, &wake, sizeof wake, O_CLOEXEC | O_NONBLOCK), "no signals"), POLLIN, 0},
     };
+    if (!sleep_until(waits, 0)) record_lock(file, F_SETLK, F_RDLCK);
+    /* One at a time: the next one goes on where a guard was killed, or has made way. */
+    CALL(flock, file, LOCK_EX);
     for (int64_t next = 0; !LOAD(done);) {
         int is_orphan = sleep_until(waits, next);
+        if (is_orphan) {
+            record_lock(file, F_SETLK, F_UNLCK);
+            if (record_lock(file, F_GETLK, F_WRLCK) != F_UNLCK) break;
+        }
         int64_t time = now(), end = LOAD(end), until = LOAD(until), frozen_at = LOAD(frozen_at);
         /* After a pause of the whole machine all times are over, and the agent has had no turn. */
         int64_t due = (frozen_at ? frozen_at : time) + cell->grace;

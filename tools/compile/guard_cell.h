@@ -26,7 +26,11 @@ static struct cell {
     /* What the guard tells. */
     int64_t frozen_at; /* 0: not frozen */
     int64_t freezes, cause, fired_at, killed, done;
-    int64_t unused[4];
+    /* What an agent tells the next one. */
+    int64_t kept;      /* how much of `until` holds when another run takes part */
+    int64_t epoch;     /* in which all of the group runs; 0: it starts or stops */
+    int64_t deaths;    /* of agents in a row, should this one die now */
+    int64_t unused;
     char plan[];       /* a letter, a text and NUL each; only ever added to */
 } *cell;
 

@@ -12,16 +12,15 @@ import { readAttribute } from "../disk/block_device.ts";
 import { BUSY_PATIENCE, openedBy, whenUnused } from "../disk/device_users.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
-import { deviceLink } from "../../config/volumes.ts";
-import type { Config, VolumeConfig } from "../../config/types.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { changeNbd, connectNbd, disconnectNbd, type NbdDevice } from "../../os/nbd_device.ts";
 import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/sockets.ts";
 import { mountTable } from "../../resource/mount_table.ts";
 import { pause } from "../../resource/process_group.ts";
-import { type DeviceIdentity, DeviceOwner, indexOf } from "./device_owner.ts";
+import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
+import type { KernelDeviceSettings } from "./device_settings.ts";
 
 /** Smallest sector that the kernel knows, bytes. */
 const SECTOR = 512;
@@ -34,39 +33,11 @@ const RETRY = 100;
 const CLOSE_PATIENCE = 10_000;
 /** How often it is looked whether the connection is whole, in milliseconds. */
 const LOOK = 1_000;
-/** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
-const RECONNECT = 10_000;
-
-/** Which device, of what. */
-export interface KernelDeviceSettings extends DeviceIdentity {
-  /** `/dev/nbdN`, or "auto" for any that is free. */
-  readonly device: string;
-  /** Devices that other volumes ask for by name. */
-  readonly reserved: readonly string[];
-  /** Leads to the device for as long as it is this volume's. */
-  readonly link: string;
-  /** How long the kernel lets requests wait for a connection in place of a broken one, milliseconds. */
-  readonly reconnect: number;
-}
-
-/** What a configuration says of the device of a volume on a node; null: it has none. */
-export function deviceSettings(
-  { cluster, paths, volumes }: Config,
-  node: string,
-  { name, device }: VolumeConfig,
-): KernelDeviceSettings | null {
-  if (device === undefined) return null;
-  return {
-    cluster: cluster.name,
-    node,
-    state: paths.state,
-    volume: name,
-    device,
-    reserved: volumes.flatMap((each) => each.device ?? []).filter((each) => each !== "auto"),
-    link: deviceLink(paths.runtime, name),
-    reconnect: Math.max(RECONNECT, cluster.deadtime),
-  };
-}
+/**
+ * What was on its way to an agent that has ended is sent again only when its own timer runs out, in milliseconds.
+ * The kernel's choice is 30 s; it also logs a line for each request that has waited so long.
+ */
+const RESEND = { ordinary: 2_000, restart: 250 } as const;
 
 /** One volume as `/dev/nbdN`, attached while it is served here. */
 export class KernelDevice {
@@ -80,6 +51,10 @@ export class KernelDevice {
   /** The kernel's end of the connection; -1: there is none. */
   #socket = -1;
   #wanted = false;
+  /** An earlier run connected it, and its requests wait for this one. */
+  #inherited = false;
+  /** Its requests wait for the next run. */
+  #parked = false;
   /**
    * The kernel waits for the answers to all requests before it changes the size, and disconnects nothing
    * meanwhile: without its connection it would wait for ever.
@@ -128,6 +103,28 @@ export class KernelDevice {
     }
   }
 
+  /** The device that an earlier run has left, and that the link leads to, is to go on. */
+  inherit(): void {
+    try {
+      this.#index = indexOf(Deno.readLinkSync(this.#settings.link));
+    } catch {
+      this.#index = this.#owners.own()[0] ?? -1;
+    }
+    this.#inherited = this.#owner() === "us";
+  }
+
+  /** Before a restart in place: ends the connection and not the device, so that its requests wait. */
+  async park(): Promise<void> {
+    if (this.#socket < 0) return;
+    await this.#setQueue("io_timeout", RESEND.restart);
+    // For requests from before that to end.
+    await pause(RETRY);
+    await this.#do(() => Promise.resolve(this.#socket >= 0 && endConnection(this.#socket)));
+    this.#parked = true;
+    clearInterval(this.#timer);
+    this.#close();
+  }
+
   /** Resolves once the device has the size of the volume, which is being served. */
   async attach(): Promise<void> {
     this.#turn++;
@@ -140,6 +137,7 @@ export class KernelDevice {
    * Disconnects the device. Rejects if somebody has it open, and says who; `forced`: they get errors.
    */
   async detach(forced: boolean): Promise<void> {
+    if (this.#parked) return;
     const turn = ++this.#turn;
     if (!forced && this.#socket >= 0) {
       await whenUnused(this.#path, this.#complainOfUsers);
@@ -204,6 +202,8 @@ export class KernelDevice {
   async #attach(): Promise<void> {
     const end = performance.now() + BUSY_PATIENCE;
     if (this.#owner() !== "us") this.#close();
+    else if (this.#inherited) await this.#reconnect();
+    this.#inherited = false;
     const spared = this.#settings.reserved.map(indexOf);
     while (this.#socket < 0) {
       await this.#choose(spared);
@@ -257,10 +257,21 @@ export class KernelDevice {
       })
     );
     this.#owners.remember(this.#index);
-    // Not waited for: the kernel lets requests under way end first, and a frozen volume answers none. If it
-    // fails, requests are smaller.
-    const attribute = `${this.#sysfs}/queue/max_sectors_kb`;
-    Deno.writeTextFile(attribute, String(LARGEST_REQUEST)).catch(() => {});
+    // Not waited for: the kernel lets requests under way end first, and a frozen volume answers none.
+    void this.#setQueue("io_timeout", RESEND.ordinary);
+    void this.#setQueue("max_sectors_kb", LARGEST_REQUEST);
+  }
+
+  async #reconnect(): Promise<void> {
+    const { size } = this.#expectServed().entry;
+    await this.#handOver((fd) => changeNbd({ ...this.#device, fd }));
+    void this.#setQueue("io_timeout", RESEND.ordinary);
+    if (Number(readAttribute(this.#sysfs, "size")) * SECTOR !== size) await this.#resize(size);
+  }
+
+  /** The device works without it, only more slowly. */
+  #setQueue(attribute: string, value: number): Promise<void> {
+    return Deno.writeTextFile(`${this.#sysfs}/queue/${attribute}`, String(value)).catch(() => {});
   }
 
   /** Gives one end of a new connection to the kernel, and the other to the Worker. */
@@ -291,7 +302,8 @@ export class KernelDevice {
   }
 
   async #detach(): Promise<void> {
-    if (this.#socket < 0) return this.#keepLink();
+    if (this.#socket < 0 && !this.#inherited) return this.#keepLink();
+    this.#inherited = false;
     try {
       // Somebody else may have disconnected it, and connected it to something else.
       if (this.#owner() === "us") await disconnectNbd(this.#device);

@@ -21,35 +21,18 @@ import type { VolumeAsk, VolumeOperation, VolumeOrder, VolumeReport } from "../.
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
-import { deviceSettings, KernelDevice } from "./kernel_device.ts";
+import { deviceSettings } from "./device_settings.ts";
+import { KernelDevice } from "./kernel_device.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { VolumeOperations } from "./volume_operations.ts";
+import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 
 /** How often a volume that could not be opened is tried again, in milliseconds. */
 const REOPEN_INTERVAL = 2000;
 /** A disk that has failed is taken again after so long at first, and at most; milliseconds. */
 const REATTACH_FIRST = 5000;
 const REATTACH_LAST = 300_000;
-
-/** What the volumes tell the agent. */
-export interface VolumeEvents {
-  /** The state of a replica changed. */
-  report(volume: string, report: VolumeReport): void;
-  /** `shrink`, `grow` and `minted` go to the cluster core. */
-  ask(volume: string, ask: VolumeAsk): void;
-  /** One line for the log and the journal. */
-  note(note: Note): void;
-}
-
-/** Facts of this node that every volume needs. */
-export interface VolumesInit {
-  readonly config: Config;
-  readonly node: string;
-  /** The cluster's keys, with the one that seals for a node. */
-  keys(node: string): ClusterKeys;
-  readonly bootId: string;
-}
 
 interface Managed {
   config: VolumeConfig;
@@ -191,8 +174,10 @@ export class Volumes {
   }
 
   /** Disconnects kernel devices that an earlier run left, so that whoever uses them waits no more. */
-  async sweepDevices(): Promise<void> {
-    for (const { device } of this.#managed.values()) await device?.sweep();
+  async sweepDevices(spared: readonly string[] = []): Promise<void> {
+    for (const [name, { device }] of this.#managed) {
+      if (!spared.includes(name)) await device?.sweep();
+    }
   }
 
   /** The kernel's device of a volume; null if the configuration gives it none. */
@@ -279,6 +264,18 @@ export class Volumes {
       return { state: "failed", reason: "its disk failed" };
     }
     return { state: "running" };
+  }
+
+  /** Before a restart in place: devices wait for the next run; what was begun is answered, and flushed everywhere. */
+  async park(): Promise<void> {
+    this.#closing = true;
+    await Promise.all([...this.#managed].map(async ([name, managed]) => {
+      await managed.device?.park();
+      await this.demote(name, false);
+      const { worker } = managed;
+      managed.worker = null;
+      await worker?.close();
+    }));
   }
 
   /** Writes the clean marks and ends every Worker. Only after every group was stopped. */

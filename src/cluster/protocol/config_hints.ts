@@ -19,6 +19,8 @@ export interface ConfigHints {
   readonly oldFile?: readonly string[];
   /** By group: what the machine lacks to start it. For people: it keeps no group away. */
   readonly unready?: Readonly<Record<string, string>>;
+  /** Digests of some scripts and certificates, for people: see `agent/links/file_digests.ts`. */
+  readonly files?: Readonly<Record<string, string>>;
   /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

@@ -22,6 +22,9 @@ const WORDS = [
   "firedAt",
   "killed",
   "done",
+  "kept",
+  "epoch",
+  "deaths",
 ] as const;
 const ENTRY = {
   cgroup: "C",
@@ -76,6 +79,11 @@ export class Cell {
     return new Cell(path);
   }
 
+  /** What tells it from the cells of the group's other lives. */
+  get id(): string {
+    return this.#path.slice(this.#path.lastIndexOf(".") + 1);
+  }
+
   /** What a child can open, also when somebody has emptied the runtime directory. */
   get reachedBy(): string {
     try {
@@ -98,6 +106,17 @@ export class Cell {
   /** Lets the group run until one time, and stay frozen until the other, unless that comes too late. */
   renew(until: number, end: number): void {
     if (this.setEnd(end)) this.#set("until", until);
+  }
+
+  /** For the next run of the agent. */
+  bequeath(word: "kept" | "epoch" | "deaths", value: number): void {
+    this.#set(word, value);
+  }
+
+  /** Another run takes part: some voters forget, at its first take, what they granted the one before. */
+  cutToKept(): void {
+    const until = this.get("until");
+    if (until !== NEVER) this.#set("until", Math.min(until, this.get("kept")));
   }
 
   /** False: it was fired or dismissed before, which nothing takes back. */

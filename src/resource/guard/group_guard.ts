@@ -18,14 +18,23 @@ import { LOOK_INTERVAL, pause } from "../process_group.ts";
 import { findProgram } from "../program.ts";
 import type { KeptAddress } from "../service_address.ts";
 import { Cell, DISMISSED, FIRED, NEVER } from "./cell.ts";
+import { PROVEN } from "./crash_loop.ts";
 import { GuardProcess } from "./guard_process.ts";
-import { cellPath, leftCells, sweepGuarded } from "./left_cells.ts";
+import {
+  cellPath,
+  type Inheritance,
+  inheritanceOf,
+  leftCells,
+  sweepGuarded,
+} from "./left_cells.ts";
 import type { Enclosure, Reach, UnitPlace } from "./reach.ts";
 import { type GuardNote, reportOf } from "./report.ts";
 import { refugeDirectory, unitCgroupName } from "./unit_cgroups.ts";
 
 /** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
 const SOLE = { deadtimes: 10, least: 30_000 } as const;
+/** Nothing is adopted later than this, or than its lease: by then a kernel's device fails what waits. */
+const KEPT_MOST = 8_000;
 /** Least time between two starts of a guard that keeps ending, in milliseconds. */
 const RESPAWN_PAUSE = 1_000;
 
@@ -63,20 +72,71 @@ export class GroupGuard implements Reach {
   #life: Life | null = null;
   #kept = Promise.resolve();
   #lease = 0;
+  #keptUntil = 0;
+  /** From then on a death of this agent is the first in its row. */
+  #provenAt = Infinity;
   #lapsedAt = 0;
   #held = false;
   #saidLimit = false;
+  #saidAbsent = false;
   #stopping = false;
 
   constructor(options: GuardOptions) {
     this.#options = { ...options, runtimeDir: resolve(options.runtimeDir) };
     this.#left = leftCells(this.#options.runtimeDir, options.group);
+    for (const cell of this.#left) {
+      cell.cutToKept();
+      if (cell.get("until") <= boottimeMs() && cell.get("end") > DISMISSED) {
+        this.#standIn(cell, true);
+      }
+      // Its guard may have been killed with the agent.
+      if (inheritanceOf(cell) !== null) new GuardProcess(options.program, cell, true);
+    }
   }
 
-  /** The lease, in milliseconds of CLOCK_BOOTTIME; Infinity: sole. */
-  lease(until: number): void {
+  /** What can be adopted now; null: nothing. */
+  get inheritance(): Inheritance | null {
+    return this.#left.map(inheritanceOf).find((each) => each !== null) ?? null;
+  }
+
+  /** The life that an earlier run began goes on under this one's lease. False: it is too late. */
+  adopt(): boolean {
+    const cell = this.#left.find((each) => inheritanceOf(each) !== null);
+    if (cell === undefined) return false;
+    this.#left.splice(this.#left.indexOf(cell), 1);
+    cell.bequeath("deaths", cell.get("deaths") + 1);
+    this.#provenAt = boottimeMs() + PROVEN;
+    this.#life = this.#tend(cell);
+    return true;
+  }
+
+  /** No run is to adopt what is left. */
+  disinherit(): void {
+    for (const cell of this.#left) cell.bequeath("epoch", 0);
+  }
+
+  /** All of the group runs, in this epoch, and the next run may adopt it; 0: not now. */
+  bequeath(epoch: number): void {
+    if (epoch > 0 && !this.#saidAbsent) this.#life ??= this.#begin();
+    this.#life?.cell.bequeath("epoch", epoch);
+  }
+
+  /** Whether the next run would find it so. */
+  get isBequeathed(): boolean {
+    return this.#life !== null && inheritanceOf(this.#life.cell) !== null &&
+      !this.#life.cell.reachedBy.startsWith("/proc/");
+  }
+
+  /** This run ends on purpose. */
+  leave(): void {
+    this.#life?.cell.bequeath("deaths", 0);
+  }
+
+  /** The lease, in milliseconds of CLOCK_BOOTTIME; Infinity: sole. `kept`: what outlives this run. */
+  lease(until: number, kept = until): void {
     if (!this.#isLeased) this.#lapsedAt = boottimeMs();
     this.#lease = until;
+    this.#keptUntil = kept;
     this.#renew();
   }
 
@@ -211,12 +271,19 @@ export class GroupGuard implements Reach {
         (error as Error).message
       }`;
       this.#note("warning", "guard-absent", text);
+      this.#saidAbsent = true;
       return null;
     }
     const refuge = refugeDirectory();
     if (refuge !== null) cell.add("refuge", refuge);
     for (const message of this.#addresses.values()) cell.add("address", message);
-    const life: Life = { id, cell, process: null, told: false, freezes: 0, frozen: false };
+    cell.bequeath("deaths", 1);
+    return this.#tend(cell);
+  }
+
+  #tend(cell: Cell): Life {
+    const [{ id }, freezes] = [cell, cell.get("freezes")];
+    const life: Life = { id, cell, process: null, told: false, freezes, frozen: false };
     this.#renew(life);
     this.#kept = Promise.all([this.#kept, this.#keep(life)]).then(() => {});
     return life;
@@ -248,12 +315,9 @@ export class GroupGuard implements Reach {
       const lost = await life.process.ended;
       life.process = null;
       if (lost === null || wasFired) break;
+      const text = `The guard of ${group} ${lost}: another one is started`;
       if (boottimeMs() - lostAt < RESPAWN_PAUSE) await pause(RESPAWN_PAUSE);
-      else {this.#note(
-          "warning",
-          "guard-lost",
-          `The guard of ${group} ${lost}: another one is started`,
-        );}
+      else this.#note("warning", "guard-lost", text);
     }
     clearInterval(timer);
     if (this.#life !== life) return;
@@ -277,6 +341,8 @@ export class GroupGuard implements Reach {
     const before = cell.get("until");
     const most = now + Math.max(SOLE.deadtimes * deadtime, SOLE.least);
     const until = this.#held && this.#lease > now ? NEVER : Math.min(this.#lease, most);
+    cell.bequeath("kept", Math.min(this.#keptUntil, now + Math.max(KEPT_MOST, 0.8 * deadtime)));
+    if (now > this.#provenAt) cell.bequeath("deaths", 1);
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
     // The guard may have read the former time until a moment ago.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();

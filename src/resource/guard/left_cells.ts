@@ -1,7 +1,7 @@
-/** The cells of earlier runs. Their guards go on by themselves, and have to be over before the group starts anew. */
+/** The cells of earlier runs. Their guards go on by themselves, and have to be over before the group starts anew, unless it is adopted. */
 
 import { bootId, boottimeMs } from "../../os/clock.ts";
-import { Cell, FIRED, removeFile } from "./cell.ts";
+import { Cell, DISMISSED, FIRED, removeFile } from "./cell.ts";
 import { GuardProcess } from "./guard_process.ts";
 
 /** Where a new cell goes. */
@@ -55,4 +55,21 @@ export async function sweepGuarded<T>(
   // In maintenance the lease has no end, and no guard stays for it.
   await Promise.all(cells.map(guard));
   return swept;
+}
+
+/** What an earlier run has left running whole. */
+export interface Inheritance {
+  /** In which it was started. */
+  readonly epoch: number;
+  /** It can be adopted until then, milliseconds of CLOCK_BOOTTIME. */
+  readonly until: number;
+  /** Of agents in a row. */
+  readonly deaths: number;
+}
+
+/** What a cell says of it; null: it was starting or stopping, or its time is over. */
+export function inheritanceOf(cell: Cell): Inheritance | null {
+  const [epoch, until] = [cell.get("epoch"), Math.min(cell.get("until"), cell.get("kept"))];
+  const isThere = epoch > 0 && cell.get("end") > DISMISSED && until > boottimeMs();
+  return isThere ? { epoch, until, deaths: cell.get("deaths") } : null;
 }

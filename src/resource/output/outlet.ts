@@ -33,7 +33,7 @@ export function outletsOf(context: Context, id: string): OutletPlace | undefined
   return {
     directory: `${context.runtimeDir}/output.${context.group}`,
     prefix: `${fileNameOf(id)}+`,
-    onLine: (line) => context.output(`${id}: ${line}`),
+    onLine: (line) => context.output(`${id}: ${line}`, id),
   };
 }
 

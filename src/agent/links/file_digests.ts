@@ -1,0 +1,118 @@
+/**
+ * Whether all nodes have the same scripts and certificates: a standby with last year's script looks well until
+ * the takeover. Heartbeats carry a few digests each, in turn, so that they stay short. It keeps no group away.
+ *
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { resolve } from "node:path";
+import type { Frame } from "../../cluster/protocol/messages.ts";
+import type { Config } from "../../config/types.ts";
+import {
+  comesByItself,
+  furtherFiles,
+  MAX_BYTES,
+  type NamedFile,
+} from "../../resource/named_files.ts";
+import type { FileStatus, NodeStatus } from "../../status/types.ts";
+
+/** How often the files are looked at, in milliseconds. */
+const INTERVAL = 5_000;
+/** Digests in one heartbeat. */
+const AT_ONCE = 3;
+/** Hex digits of SHA-256 that are compared: against mistakes, not against forgers. */
+const DIGITS = 12;
+/** In place of a digest: it is no text, or comes with the system or a volume. */
+const NOT_COMPARED = "";
+
+/** By the digest of the path. */
+type Digests = Map<string, string>;
+
+/** What this node has, and what the others say that they have. */
+export class FileDigests {
+  readonly #node: string;
+  readonly #config: () => Config;
+  #files = new Map<string, NamedFile>();
+  #own: Digests = new Map();
+  readonly #heard = new Map<string, { readonly incarnation: number; readonly digests: Digests }>();
+  #nextLook = -Infinity;
+  #turn = 0;
+
+  /** @param config gives the one that runs */
+  constructor(node: string, config: () => Config) {
+    this.#node = node;
+    this.#config = config;
+  }
+
+  /** A frame as it is to be sent. */
+  told(frame: Frame): Frame {
+    if (frame.body.type !== "HEARTBEAT") return frame;
+    if (performance.now() > this.#nextLook) void this.look();
+    if (this.#own.size === 0) return frame;
+    if (this.#turn >= this.#own.size) this.#turn = 0;
+    const files = Object.fromEntries([...this.#own].slice(this.#turn, this.#turn += AT_ONCE));
+    const body = { ...frame.body, files };
+    return { ...frame, body };
+  }
+
+  /** Takes a genuine frame of another node. */
+  hear({ node, incarnation, body }: Frame): void {
+    if (body.type !== "HEARTBEAT") return;
+    // The next run may be of a program that tells nothing.
+    if (this.#heard.get(node)?.incarnation !== incarnation) {
+      this.#heard.set(node, { incarnation, digests: new Map() });
+    }
+    const { files = {} } = body;
+    for (const [key, digest] of Object.entries(files)) {
+      if (this.#files.has(key)) this.#heard.get(node)!.digests.set(key, digest);
+    }
+  }
+
+  /** The files of which something is known. Nodes that are offline are left out. */
+  status(nodes: readonly Pick<NodeStatus, "name" | "state">[]): FileStatus[] {
+    return [...this.#files].flatMap(([key, { path, nodes: needing }]) => {
+      const known = nodes.flatMap(({ name, state }) => {
+        const digest = (name === this.#node ? this.#own : this.#heard.get(name)?.digests)?.get(key);
+        return digest && state !== "offline" && needing.includes(name) ? [[name, digest]] : [];
+      });
+      return known.length === 0 ? [] : [{ path, hashes: Object.fromEntries(known) }];
+    });
+  }
+
+  /** Reads the files now. While one of them hangs no further look begins. */
+  async look(): Promise<void> {
+    this.#nextLook = Infinity;
+    const config = this.#config();
+    // Heartbeats are not encrypted: nothing that is made of a key goes into them.
+    const secret = config.volumes.flatMap(({ export: { tcp } }) =>
+      !tcp?.tls ? [] : [resolve("psk" in tcp.tls ? tcp.tls.psk : tcp.tls.key)]
+    );
+    const named = furtherFiles(config).filter(({ path }) =>
+      !secret.includes(path) && !comesByItself(path, config)
+    );
+    this.#files = new Map(
+      named.map((
+        file,
+      ) => [createHash("sha256").update(file.path).digest("hex").slice(0, DIGITS), file]),
+    );
+    const own: Digests = new Map();
+    for (const [key, { path, nodes }] of this.#files) {
+      if (nodes.includes(this.#node)) own.set(key, await digestOf(path, config));
+    }
+    this.#own = own;
+    this.#nextLook = performance.now() + INTERVAL;
+  }
+}
+
+async function digestOf(path: string, config: Config): Promise<string> {
+  try {
+    if (comesByItself(await Deno.realPath(path), config)) return NOT_COMPARED;
+    const { isFile, size } = await Deno.stat(path);
+    if (!isFile || size > MAX_BYTES) return NOT_COMPARED;
+    const bytes = await Deno.readFile(path);
+    if (bytes.subarray(0, 1024).includes(0)) return NOT_COMPARED;
+    return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toHex().slice(0, DIGITS);
+  } catch (error) {
+    return error instanceof Deno.errors.NotFound ? "missing" : "unreadable";
+  }
+}

@@ -1,0 +1,44 @@
+/** A pushed change that only a new run can take up: the agents restart in place, one after the other. */
+import type { ClusterState } from "../../cluster/cluster.ts";
+import { pushedConfig } from "../../cluster/groups/missed_push.ts";
+import { knownGroup } from "../../cluster/state/cluster_state.ts";
+import { isAlive } from "../../cluster/state/peer_state.ts";
+import type { Config } from "../../config/types.ts";
+import { pause } from "../../resource/process_group.ts";
+
+/** Milliseconds between two looks, and between two attempts. */
+const LOOK = 1000;
+/** So many looks a node is waited for whose turn is before this one's: it may be down, or of an older version. */
+const TURN = 15;
+const ATTEMPTS = 5;
+
+/** Waits for this node's turn and restarts. Resolves to why it gave up; null: it has begun, or is not needed any more. */
+export async function restartInTurn(
+  state: ClusterState,
+  pushed: Config,
+  restart: () => Promise<string | null>,
+): Promise<string | null> {
+  const before = nodesBefore(state);
+  const isThrough = (node: string) => {
+    const peer = state.membership.peers.get(node);
+    return peer !== undefined && isAlive(peer) && peer.heartbeat?.configHash === pushed.hash &&
+      peer.heartbeat.phase === "running";
+  };
+  for (let look = 0; look < TURN * before.length && !before.every(isThrough); look++) {
+    await pause(LOOK);
+  }
+  for (let attempt = 1;; attempt++) {
+    await pause(LOOK);
+    if (state.shutdown || pushedConfig(state)?.hash !== pushed.hash) return null;
+    const refusal = await restart();
+    if (refusal === null || attempt === ATTEMPTS) return refusal;
+  }
+}
+
+/** Owners go last: their holds need the others. */
+function nodesBefore(state: ClusterState): string[] {
+  const owners = [...state.groups.values()].map((group) => knownGroup(state, group)?.owner?.node);
+  const order = state.config.nodes.map(({ name }) => name)
+    .toSorted((one, other) => Number(owners.includes(one)) - Number(owners.includes(other)));
+  return order.slice(0, order.indexOf(state.self.node));
+}

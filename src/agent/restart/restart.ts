@@ -1,0 +1,109 @@
+/**
+ * A restart in place: the new program is rehearsed, the voters hold the groups, the volumes are parked, and the
+ * process becomes the new program, which adopts what runs. Until the hold is there nothing has changed; from then
+ * on whatever fails is a crash within the hold.
+ *
+ * @module
+ */
+import type { ClusterState } from "../../cluster/cluster.ts";
+import { unfitFor } from "../../cluster/protocol/versions.ts";
+import { hasQuorum } from "../../cluster/register/quorum.ts";
+import { knownCluster } from "../../cluster/state/cluster_state.ts";
+import { keepsVolumes } from "../../config/resource_changes.ts";
+import type { Config } from "../../config/types.ts";
+import type { FileState } from "../config_file.ts";
+import type { Groups, RunningGroup } from "../groups.ts";
+import type { Volumes } from "../volumes/volumes.ts";
+import type { Program } from "./program.ts";
+
+/**
+ * Milliseconds in which the new program has to start: in most of a hold or of a lease where groups run, and always
+ * before the command's answer is due.
+ */
+const START = { held: 2000, ofLease: 2 / 3, most: 25_000 } as const;
+/** Milliseconds for volumes to be flushed and closed. Kernels' devices wait for ten seconds in all. */
+const PARK = 1500;
+const HAND_OVER =
+  'to restart with a handover, say "bascule move" first, or "systemctl restart bascule"';
+
+/** What a restart needs of the agent. */
+export interface RestartParts {
+  readonly state: ClusterState;
+  readonly groups: Groups;
+  readonly volumes: Volumes;
+  readonly program: Program;
+  /** The configuration file, read now. */
+  readonly file: () => FileState;
+  /** Resolves to null when the voters hold the groups, else to why not. */
+  readonly hold: () => Promise<string | null>;
+  /** The process is to become the new program. */
+  readonly parked: () => void;
+}
+
+/** Resolves to null when it has begun, else to why nothing was done. */
+export async function restartInPlace(parts: RestartParts): Promise<string | null> {
+  const wrong = againstFile(parts) ?? await againstProgram(parts);
+  if (wrong !== null) return `nothing was done: ${wrong}`;
+  const refusal = againstGroups(parts) ?? await parts.hold();
+  if (refusal !== null) return `nothing was done: ${refusal}; ${HAND_OVER}`;
+  parts.groups.close();
+  // The answer leaves first.
+  setTimeout(() => park(parts).then(parts.parked), 20);
+  return null;
+}
+
+function againstFile({ file, state }: RestartParts): string | null {
+  const { found, problem } = file();
+  if (found === null || found.hash === knownCluster(state)?.config) return problem;
+  return `${found.file} holds a configuration that was not pushed; say "bascule config push" first`;
+}
+
+async function againstProgram({ program, state, groups }: RestartParts): Promise<string | null> {
+  const time = Math.round(Math.max(START.held, START.ofLease * state.timing.lease));
+  const limit = Math.min(groups.running.length === 0 ? Infinity : time, START.most);
+  try {
+    // The first time a new file may have to come from the disk.
+    const speaks = await program.rehearse(limit).catch(() => program.rehearse(limit));
+    return unfitFor(knownCluster(state), speaks);
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+function againstGroups({ groups, file, state }: RestartParts): string | null {
+  const next = file().found ?? state.config;
+  for (const group of groups.running) {
+    const { guard, config: { name } } = group;
+    if (guard === undefined) return `${name} has no guard, as this agent runs without the launcher`;
+    if (!guard.isBequeathed) {
+      return `${name} starts, stops or has no lease just now, or most voters are of an older version`;
+    }
+    if (!goesOn(group, state, next)) {
+      return `the pushed configuration takes ${name} away, or changes its volumes`;
+    }
+  }
+  return null;
+}
+
+function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): boolean {
+  const { node } = state.self;
+  const after = next.groups.find(({ name }) => name === config.name);
+  if (!after?.candidates.includes(node) || !keepsVolumes(config.resources, after.resources)) {
+    return false;
+  }
+  const placeIn = ({ volumes }: Config, volume: string) => {
+    const { device, replicas = [] } = volumes.find(({ name }) => name === volume) ?? {};
+    const { disk, metaDisk } = replicas.find((replica) => replica.node === node) ?? {};
+    return JSON.stringify([device, disk, metaDisk]);
+  };
+  return config.resources.every((each) =>
+    each.kind !== "volume" || placeIn(state.config, each.volume) === placeIn(next, each.volume)
+  );
+}
+
+/** Without a majority volumes are left as a crash leaves them: a Secondary has no `sole` mark to go on under. */
+async function park({ state, volumes, groups }: RestartParts): Promise<void> {
+  if (!hasQuorum(state) && groups.running.length > 0) return;
+  const late = new Promise((resolve) => setTimeout(resolve, PARK));
+  await Promise.race([volumes.park().catch(() => {}), late]);
+}

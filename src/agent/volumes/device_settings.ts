@@ -1,0 +1,38 @@
+/** What the configuration says of a volume's device. */
+import { deviceLink } from "../../config/volumes.ts";
+import type { Config, VolumeConfig } from "../../config/types.ts";
+import type { DeviceIdentity } from "./device_owner.ts";
+
+/** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
+const RECONNECT = 10_000;
+
+/** Which device, of what. */
+export interface KernelDeviceSettings extends DeviceIdentity {
+  /** `/dev/nbdN`, or "auto" for any that is free. */
+  readonly device: string;
+  /** Devices that other volumes ask for by name. */
+  readonly reserved: readonly string[];
+  /** Leads to the device for as long as it is this volume's. */
+  readonly link: string;
+  /** How long the kernel lets requests wait for a connection in place of a broken one, milliseconds. */
+  readonly reconnect: number;
+}
+
+/** What a configuration says of the device of a volume on a node; null: it has none. */
+export function deviceSettings(
+  { cluster, paths, volumes }: Config,
+  node: string,
+  { name, device }: VolumeConfig,
+): KernelDeviceSettings | null {
+  if (device === undefined) return null;
+  return {
+    cluster: cluster.name,
+    node,
+    state: paths.state,
+    volume: name,
+    device,
+    reserved: volumes.flatMap((each) => each.device ?? []).filter((each) => each !== "auto"),
+    link: deviceLink(paths.runtime, name),
+    reconnect: Math.max(RECONNECT, cluster.deadtime),
+  };
+}

@@ -1,0 +1,24 @@
+/** What the volumes are given by the agent, and tell it. */
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterKeys } from "../../config/key_file.ts";
+import type { Config } from "../../config/types.ts";
+import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+
+/** What the volumes tell the agent. */
+export interface VolumeEvents {
+  /** The state of a replica changed. */
+  report(volume: string, report: VolumeReport): void;
+  /** `shrink`, `grow` and `minted` go to the cluster core. */
+  ask(volume: string, ask: VolumeAsk): void;
+  /** One line for the log and the journal. */
+  note(note: Note): void;
+}
+
+/** Facts of this node that every volume needs. */
+export interface VolumesInit {
+  readonly config: Config;
+  readonly node: string;
+  /** The cluster's keys, with the one that seals for a node. */
+  keys(node: string): ClusterKeys;
+  readonly bootId: string;
+}

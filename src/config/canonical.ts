@@ -1,0 +1,9 @@
+/** One text for all ways to write the same values. */
+
+/** JSON with sorted keys and without spaces. */
+export function canonical(value: unknown): string {
+  return JSON.stringify(value, (_, part: unknown) => {
+    if (part === null || typeof part !== "object" || Array.isArray(part)) return part;
+    return Object.fromEntries(Object.entries(part).toSorted(([a], [b]) => a < b ? -1 : 1));
+  });
+}

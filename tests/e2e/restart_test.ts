@@ -1,0 +1,238 @@
+/**
+ * An agent is restarted in place, upgraded, or killed and started again, and its services go on.
+ *
+ * Here the lease is long, so that a busy machine changes nothing. `deno task restarts` has BASCULE_RESTARTS rounds
+ * with short ones, and prints the pauses.
+ */
+import assert from "node:assert/strict";
+import { HOLD } from "../../src/cluster/register/windows.ts";
+import { pause } from "../../src/resource/process_group.ts";
+import { lives } from "../resource/fixtures.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { blocks, Ledger } from "./ledger.ts";
+import { e2eTest } from "./network.ts";
+import type { Node } from "./node.ts";
+import { printLine } from "../../src/cli/output.ts";
+import { request } from "../../src/status/client.ts";
+
+const ROUNDS = Number(Deno.env.get("BASCULE_RESTARTS") ?? 0);
+
+/** A program that notes its pid and prints on and on; `word` changes nothing but the configuration. */
+function service(name: string, word = "one"): string {
+  const script = `echo $$ >$BASCULE_RUNTIME_DIR/${name}; while echo ${word}; do sleep 0.2; done`;
+  return `{ kind = "process", name = "${name}", command = ["/bin/sh", "-c", "${script}"] }`;
+}
+
+const DAEMON = `{ kind = "command", name = "daemon", ` +
+  `start = ["/bin/sh", "-c", "setsid sleep 9999 & echo $! >$BASCULE_RUNTIME_DIR/daemon"], ` +
+  `stop = ["/bin/sh", "-c", "kill $(cat $BASCULE_RUNTIME_DIR/daemon); true"] }`;
+
+/** 0: it does not run. */
+function pidOf(node: Node, name: string): number {
+  try {
+    const pid = Number(Deno.readTextFileSync(`${node.directory}/run/${name}`));
+    return lives(pid) ? pid : 0;
+  } catch {
+    return 0;
+  }
+}
+
+const pidsOf = (node: Node) => ["db", "daemon", "app"].map((name) => pidOf(node, name));
+
+/** Alpha's agent is started by a link, which an upgrade lets lead elsewhere. */
+function withServices(deadtime: string, test: (cluster: Cluster) => Promise<void>): Promise<void> {
+  const resources = [service("db"), DAEMON, service("app")];
+  return withCluster({ sizeMiB: 8, resources }, async (cluster) => {
+    const { alpha, network } = cluster;
+    cluster.reconfigure([`"${DEADTIME}ms"`, `"${deadtime}"`]);
+    Deno.symlinkSync(alpha.executable, alpha.executable = `${network.directory}/bascule`);
+    await cluster.start();
+    alpha.executable = cluster.beta.executable;
+    await cluster.until("all is up", () => !pidsOf(alpha).includes(0));
+    await test(cluster);
+  });
+}
+
+/** Puts a script in the program's place; null: a copy of the program. Gives its path. */
+function install(
+  { network: { directory }, beta }: Cluster,
+  script: string | null,
+  mode = 0o755,
+): string {
+  const path = `${directory}/${crypto.randomUUID()}`;
+  if (script === null) Deno.copyFileSync(beta.executable, path);
+  else Deno.writeTextFileSync(path, `#!/bin/sh\n${script}\n`, { mode });
+  const before = Deno.readLinkSync(`${directory}/bascule`);
+  if (before.startsWith(directory)) Deno.removeSync(before);
+  Deno.removeSync(`${directory}/bascule`);
+  Deno.symlinkSync(path, `${directory}/bascule`);
+  return path;
+}
+
+async function say(node: Node, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await node.bascule(...words);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+async function refused(node: Node, why: RegExp, ...words: string[]): Promise<void> {
+  const { code, stderr } = await node.bascule("restart", ...words);
+  assert.equal(code, 1);
+  assert.match(stderr, why);
+}
+
+/** Does something to alpha's agent amid writes, and gives their pause in milliseconds. */
+async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise<number> {
+  const { alpha, network } = cluster;
+  const [pids, epoch, ledger] = [pidsOf(alpha), await cluster.epoch(alpha), new Ledger()];
+  let nbd = await alpha.nbd();
+  const writes = async () => {
+    await ledger.load(nbd, blocks(0, 64));
+    const began = performance.now();
+    nbd.close();
+    await cluster.until("it is served again", async () => {
+      return await alpha.nbd().then((again) => Boolean(nbd = again), () => false);
+    });
+    await ledger.write(nbd, 64);
+    return performance.now() - began;
+  };
+  const [paused] = await Promise.all([writes(), pause(100).then(blow)]);
+  await ledger.verify(nbd);
+  await nbd.disconnect();
+  await cluster.waitForOwner(alpha);
+  await cluster.waitInSync(alpha);
+  assert.deepEqual([pidsOf(alpha), await cluster.epoch(alpha)], [pids, epoch + 1]);
+  assert.ok((await network.addresses("alpha")).includes(VIRTUAL_ADDRESS));
+  return paused;
+}
+
+async function upgrade(cluster: Cluster): Promise<void> {
+  const path = install(cluster, null);
+  assert.match(await say(cluster.alpha, "restart"), /web has gone on/);
+  assert.equal(Deno.readLinkSync(`/proc/${cluster.alpha.pid}/exe`), path);
+}
+
+async function crash({ alpha }: Cluster): Promise<void> {
+  await alpha.kill();
+  alpha.start();
+}
+
+e2eTest(
+  "services go on through an upgrade and a crash of their agent, and stop with it",
+  [],
+  () =>
+    withServices("20s", async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      install(cluster, "echo no such library >&2; exit 127");
+      await refused(alpha, /nothing was done: .*127: no such library/);
+      install(cluster, "true", 0o644);
+      await refused(alpha, /nothing was done: .*bascule cannot be run/);
+      await survives(cluster, () => upgrade(cluster));
+      await say(alpha, "maintenance", "on");
+      await survives(cluster, () => crash(cluster));
+      await say(alpha, "maintenance", "off");
+      assert.ok(await cluster.sameData());
+      assert.doesNotMatch(alpha.log, /leftover|guard-ended|guard-lost|own configuration/);
+      assert.equal(await alpha.stop(), 0);
+      await cluster.waitForOwner(beta);
+      await cluster.until(
+        "nothing is left",
+        async () => (await network.pids("alpha")).length === 0,
+      );
+    }),
+);
+
+e2eTest(
+  "only what was changed or named restarts, with what stands on it",
+  [],
+  () =>
+    withServices("20s", async (cluster) => {
+      const { alpha, beta } = cluster;
+      const keeps = async (expected: readonly boolean[], ...words: string[]) => {
+        const before = pidsOf(alpha);
+        await say(alpha, ...words);
+        await cluster.until("app is back", () => ![0, before[2]].includes(pidOf(alpha, "app")));
+        assert.deepEqual(pidsOf(alpha).map((pid, index) => pid === before[index]), expected);
+        assert.deepEqual(before.map(lives), expected);
+      };
+      await keeps([true, false, false], "restart", "web", "daemon");
+      await refused(beta, /web runs on alpha: say it there/, "web");
+      await refused(alpha, /these are: ip:.*process:db/, "web", "volume:data");
+      const mail = `[groups.mail]\nprefer = ["beta"]\nresources = [${
+        service("mail")
+      }]\n[groups.web]`;
+      cluster.reconfigure([service("app"), service("app", "two")], ["[groups.web]", mail]);
+      await refused(alpha, /was not pushed/);
+      await keeps([true, true, false], "config", "push");
+      await cluster.until("the new group runs", () => pidOf(beta, "mail") > 0);
+      assert.equal(await cluster.epoch(alpha), 1);
+
+      const pids = [...pidsOf(alpha), pidOf(beta, "mail")];
+      const socket = `${cluster.network.directory}/other.sock`;
+      cluster.reconfigure([`protocol = "C"`, `export = "unix://${socket}"`]);
+      await say(alpha, "config", "push");
+      await cluster.until(
+        "the export has moved",
+        () => Deno.stat(socket).then(() => true, () => false),
+      );
+      await cluster.until("beta has restarted itself", () => beta.log.includes("mail goes on"));
+      assert.deepEqual([...pidsOf(alpha), pidOf(beta, "mail")], pids);
+    }),
+);
+
+e2eTest(
+  "a program that hangs after its rehearsal loses the group when the hold ends",
+  [],
+  () =>
+    withServices("2s", async (cluster) => {
+      const { alpha, beta } = cluster;
+      install(
+        cluster,
+        'case "$*" in *--dry-run) echo fit: cluster protocol 1 to 9 ;; *) exec sleep 99 ;; esac',
+      );
+      const timeOf = (node: Node, rule: string) =>
+        Date.parse(node.journal().findLast((entry) => entry.rule === rule)!.time);
+      const asked = Date.now();
+      const ask = () =>
+        request(`${alpha.directory}/run`, "POST", "/v1/command", { type: "restart" });
+      await cluster.until("the voters are quick enough", () => ask().then(() => true, () => false));
+      const began = Date.now();
+      await cluster.waitForOwner(beta);
+      assert.deepEqual(pidsOf(alpha), [0, 0, 0]);
+      assert.ok(timeOf(beta, "start") - asked >= HOLD);
+      if (ROUNDS > 0) {
+        show("from the restart to the other node's start", [timeOf(beta, "start") - began]);
+      }
+    }),
+);
+
+function show(what: string, times: number[]): void {
+  times.sort((one, other) => one - other);
+  const [median, most] = [times[times.length >> 1]!, times.at(-1)!].map(Math.round);
+  printLine(`${what}, ${times.length} times: median ${median} ms, at most ${most} ms`);
+}
+
+const MEASURED = [
+  ["restart", "1s", ROUNDS, ({ alpha }: Cluster) => say(alpha, "restart")],
+  ["upgrade", "1s", ROUNDS / 2, upgrade],
+  ["crash", "2s", ROUNDS / 2, crash],
+] as const;
+
+for (const [name, deadtime, rounds, blow] of ROUNDS > 0 ? MEASURED : []) {
+  e2eTest(
+    `${name} at a deadtime of ${deadtime}`,
+    [],
+    () =>
+      withServices(deadtime, async (cluster) => {
+        const pauses = [];
+        while (pauses.length < rounds) {
+          pauses.push(await survives(cluster, () => blow(cluster)));
+          // Else it would be a crash loop.
+          if (name === "crash" && pauses.length % 3 === 0) await say(cluster.alpha, "restart");
+          await cluster.waitInSync(cluster.alpha);
+        }
+        show(`pause of writes by a ${name}`, pauses);
+      }),
+    rounds * 20_000,
+  );
+}
