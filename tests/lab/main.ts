@@ -18,9 +18,11 @@ import { MACHINES } from "./trials/machines.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
+import { RESTARTS } from "./trials/restarts.ts";
 
 const TRIALS = [
   ...DATABASE,
+  ...RESTARTS,
   ...FILE_SYSTEMS,
   ...STALE_DATA,
   ...STOPS,

@@ -4,8 +4,8 @@ import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Figures, Trial } from "../trial.ts";
 
-const BIN = "/usr/lib/postgresql/15/bin";
-const PSQL = `${BIN}/psql -qAt 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
+export const BIN = "/usr/lib/postgresql/15/bin";
+export const PSQL = `${BIN}/psql -qAt 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
   "connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1'";
 const AS_NOBODY = "setpriv --reuid nobody --regid nogroup --clear-groups";
 const SETTINGS = ["listen_addresses=*", "unix_socket_directories=", "shared_buffers=16MB"]
@@ -31,7 +31,7 @@ done | while read -r id; do echo "$EPOCHREALTIME $id"; done >>/run/rows
 const NGINX = "daemon off; user www-data; pid /run/nginx.pid; error_log stderr; events {}\n" +
   "http { access_log /srv/access.log; server { listen 80; root /srv; } }\n";
 
-const PLAN: Plan = {
+export const PLAN: Plan = {
   type: "ext4",
   sizeMiB: 128,
   deadtime: 5,
@@ -44,12 +44,14 @@ const PLAN: Plan = {
   packages: ["postgresql-15", "nginx", "dash"],
 };
 
-async function committed(lab: Lab): Promise<{ at: number; id: string }[]> {
+/** What the client was told is committed. */
+export async function committed(lab: Lab): Promise<{ at: number; id: string }[]> {
   const noted = await lab.witness.must("cat /run/rows");
   return [...noted.matchAll(/^(\S+) (\S{36})$/gm)].map(([, at, id]) => ({ at: +at!, id: id! }));
 }
 
-async function waitForCommits(lab: Lab): Promise<void> {
+/** Starts the client, if it does not run yet. */
+export async function waitForCommits(lab: Lab): Promise<void> {
   const count = async () => Number(await lab.witness.must("wc -l </run/rows"));
   await lab.witness.must("[ -e /run/rows ] || { : >/run/rows; bash /etc/db-client &>/dev/null & }");
   const before = await count();

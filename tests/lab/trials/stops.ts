@@ -5,7 +5,8 @@ import type { Lab } from "../lab.ts";
 import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
-const TROUBLE = /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
+/** In the log of a kernel. */
+export const TROUBLE = /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
 
 /** What nobody has synced is there afterwards only if the stop was in order. */
 async function aroundStop(lab: Lab, stopAndStart: () => Promise<void>): Promise<void> {
