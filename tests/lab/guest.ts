@@ -7,6 +7,7 @@
 import { must as mustRun, type Outcome } from "../e2e/network.ts";
 import type { Image } from "./image.ts";
 import { Machine } from "./machine.ts";
+import { dirname } from "node:path";
 
 /** Longest that a guest may take for one command, its boot included, milliseconds: it is slow. */
 const PATIENCE = 300_000;
@@ -121,7 +122,10 @@ export class Guest {
 
   /** Writes a file in it. */
   async write(path: string, text: string, umask = "022"): Promise<void> {
-    await this.must(`umask ${umask}; printf %s '${text.replaceAll("'", "'\\''")}' >${path}`);
+    await this.must(
+      `[ -d ${dirname(path)} ] || mkdir -p ${dirname(path)}; ` +
+        `umask ${umask}; printf %s '${text.replaceAll("'", "'\\''")}' >${path}`,
+    );
   }
 
   /** What its kernel said since the power came. */
