@@ -21,11 +21,20 @@ export function runAgent(
   home: string,
   flags: readonly string[] = [],
 ): void {
+  runProgram(site, host, home, [Deno.execPath(), "run", "-A", "--quiet", ...flags, MAIN]);
+}
+
+/** The same with any command line for `bascule`. */
+export function runProgram(
+  site: Site,
+  host: HostName,
+  home: string,
+  command: readonly string[],
+): void {
   const own = `${home}/${host}`;
   Deno.mkdirSync(own, { recursive: true });
   const keepLog = 'own=$1; shift; exec "$@" 2>>"$own/agent.log" >>"$own/agent.out"';
-  const command = [Deno.execPath(), "run", "-A", "--quiet", ...flags, MAIN, "run"];
-  const options = ["-c", `${home}/bascule.toml`, "--node", host];
+  const options = ["run", "-c", `${home}/bascule.toml`, "--node", host];
   const paths = ["--state-dir", `${own}/state`, "--runtime-dir", runtimeOf(home, host)];
   const logged = ["sh", "-c", keepLog, "sh", own, ...command, ...options, ...paths];
   const [program = "", ...args] = site.on(host, logged);

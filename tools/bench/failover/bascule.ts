@@ -2,7 +2,8 @@
 import { createKeyFile } from "../../../src/config/key_file.ts";
 import { request } from "../../../src/status/client.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
-import { AGENTS, MAIN, runAgent, runtimeOf } from "./agents.ts";
+import { basculeExecutable } from "../../../tests/executable.ts";
+import { AGENTS, runProgram, runtimeOf } from "./agents.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { responder } from "./responder.ts";
 import { type HostName, type NodeName, otherNode, type Site } from "./site.ts";
@@ -18,13 +19,13 @@ export function bascule(deadtime: number, movesService = true): Contender {
     movesService,
     needs: ["perl"],
     version: () => Promise.resolve(`from this repository, Deno ${Deno.version.deno}`),
-    prepare(site, directory) {
+    async prepare(site, directory) {
       createKeyFile(`${directory}/key`);
       Deno.writeTextFileSync(
         `${directory}/bascule.toml`,
         toml(site, directory, deadtime, movesService),
       );
-      return Promise.resolve(new BasculeCluster(site, directory));
+      return new BasculeCluster(site, directory, await basculeExecutable());
     },
   };
 }
@@ -64,19 +65,22 @@ resources = [
 class BasculeCluster implements Cluster {
   readonly #site: Site;
   readonly #directory: string;
+  /** The guard is part of it. */
+  readonly #executable: string;
 
-  constructor(site: Site, directory: string) {
+  constructor(site: Site, directory: string, executable: string) {
+    this.#executable = executable;
     this.#site = site;
     this.#directory = directory;
   }
 
   start(node: NodeName): Promise<void> {
-    runAgent(this.#site, node, this.#directory);
+    runProgram(this.#site, node, this.#directory, [this.#executable]);
     return Promise.resolve();
   }
 
   startRest(): Promise<void> {
-    runAgent(this.#site, "witness", this.#directory);
+    runProgram(this.#site, "witness", this.#directory, [this.#executable]);
     return Promise.resolve();
   }
 
@@ -99,11 +103,15 @@ class BasculeCluster implements Cluster {
     return Promise.resolve();
   }
 
+  async upgrade(node: NodeName): Promise<void> {
+    await request(runtimeOf(this.#directory, node), "POST", "/v1/command", { type: "restart" });
+  }
+
   async agents(node: NodeName): Promise<number[]> {
     const pids = await this.#site.pids(node);
     return pids.filter((pid) => {
       const command = Deno.readTextFileSync(`/proc/${pid}/cmdline`).split("\0");
-      return command.includes(MAIN) && command.includes("run");
+      return command.includes(this.#executable) && command.includes("run");
     });
   }
 

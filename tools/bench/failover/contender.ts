@@ -29,6 +29,8 @@ export interface Cluster {
   handOver(active: NodeName): Promise<void>;
   /** The node that handed over becomes a standby again. */
   rejoin(node: NodeName): Promise<void>;
+  /** Begins to put a new program in the place of the agent's, as after an upgrade of its package. */
+  upgrade(node: NodeName): Promise<void>;
   /** The agent's processes on a node. */
   agents(node: NodeName): Promise<number[]>;
 }

@@ -86,6 +86,11 @@ class Heartbeat implements Cluster {
     return new Promise((resolve) => setTimeout(resolve, 2000));
   }
 
+  async upgrade(node: NodeName): Promise<void> {
+    await this.#room.ask(node, "heartbeat", [PROGRAM, "-k"]);
+    await this.start(node);
+  }
+
   agents(node: NodeName): Promise<number[]> {
     return this.#room.processes(node);
   }

@@ -73,6 +73,11 @@ vrrp_instance V {
     await this.start(node);
   }
 
+  async upgrade(node: NodeName): Promise<void> {
+    await this.handOver(node);
+    await this.rejoin(node);
+  }
+
   agents(node: NodeName): Promise<number[]> {
     return this.#room.processes(node, ["keepalived"]);
   }

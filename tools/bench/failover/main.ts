@@ -21,7 +21,15 @@ import { type Results, type Row, tables } from "./results.ts";
 import { createSites } from "./site.ts";
 import { Trial } from "./trial.ts";
 
-const SCENARIOS = ["idle", "crash", "graceful", "partition", "pause"] as const;
+const SCENARIOS = [
+  "idle",
+  "crash",
+  "graceful",
+  "killed",
+  "upgraded",
+  "partition",
+  "pause",
+] as const;
 type Scenario = typeof SCENARIOS[number];
 
 const CONTENDERS: readonly Contender[] = [
@@ -127,7 +135,7 @@ async function measure(how: Settings, directory: string): Promise<void> {
 
 async function rounds(how: Settings, trials: readonly Trial[], results: Results): Promise<void> {
   for (const scenario of how.scenarios) {
-    const count = scenario === "crash" || scenario === "graceful" ? how.rounds : 1;
+    const count = ["idle", "partition", "pause"].includes(scenario) ? 1 : how.rounds;
     for (let round = 0; round < count; round++) {
       for (let n = 0; n < trials.length; n++) {
         // Nobody is always first after another.
@@ -159,6 +167,10 @@ async function once(scenario: Scenario, trial: Trial, row: Row): Promise<void> {
     case "crash":
     case "graceful":
       row[scenario].push(await trial[scenario]());
+      return;
+    case "killed":
+    case "upgraded":
+      (row[scenario] ??= []).push(await trial[scenario]());
       return;
     case "partition":
       row.partition.push(await trial.partition(10_000));

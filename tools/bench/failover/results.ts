@@ -1,6 +1,6 @@
 /** What a run gives: raw figures for the file, medians for the reader. */
 import { formatTable } from "../../../src/cli/output.ts";
-import type { Idle, Measured, Ordeal } from "./trial.ts";
+import type { AgentEnd, Idle, Measured, Ordeal } from "./trial.ts";
 
 /** One contender with one setting. */
 export interface Row {
@@ -10,6 +10,8 @@ export interface Row {
   readonly graceful: Measured[];
   readonly partition: Ordeal[];
   readonly pause: Ordeal[];
+  killed?: AgentEnd[];
+  upgraded?: AgentEnd[];
   idle?: Idle;
   /** Why it was measured no further. */
   failure?: string;
@@ -39,13 +41,23 @@ export function tables({ versions, rows }: Results): string[] {
     "",
     "Outage that the client sees (a probe every 2 ms), milliseconds: min / median / max (rounds)",
     ...formatTable(
-      ["CLUSTER", "DEADTIME", "CRASH", "CRASH/DEADTIME", "GRACEFUL MOVE"],
-      rows.map(({ name, deadtime, crash, graceful }) => [
+      [
+        "CLUSTER",
+        "DEADTIME",
+        "CRASH",
+        "CRASH/DEADTIME",
+        "GRACEFUL MOVE",
+        "AGENT KILLED",
+        "UPGRADED",
+      ],
+      rows.map(({ name, deadtime, crash, graceful, killed, upgraded }) => [
         name,
         `${deadtime}`,
         spread(crash),
         crash.length === 0 ? "-" : (median(crash.map(outage)) / deadtime).toFixed(2),
         spread(graceful),
+        withCopies(killed),
+        withCopies(upgraded),
       ]),
     ),
     "",
@@ -87,6 +99,12 @@ export function tables({ versions, rows }: Results): string[] {
 
 function outage(measured: Measured): number {
   return measured.outage;
+}
+
+function withCopies(all: readonly AgentEnd[] = []): string {
+  if (all.length === 0) return "-";
+  const most = Math.max(...all.map(({ copies }) => copies));
+  return `${spread(all.map(({ dark }) => ({ outage: dark, noise: 0 })))}, copies: ${most}`;
 }
 
 function spread(all: readonly Measured[]): string {

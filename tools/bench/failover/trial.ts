@@ -34,6 +34,14 @@ export interface Ordeal {
   readonly switches: number;
 }
 
+/** What the end of an agent cost. */
+export interface AgentEnd {
+  /** All outages together, milliseconds. */
+  readonly dark: number;
+  /** Nodes that have something of the group when it is over: the address, or the service that moves. */
+  readonly copies: number;
+}
+
 /** What it costs to do nothing. */
 export interface Idle {
   /** Of both nodes and, where there is one, the witness. */
@@ -95,6 +103,26 @@ export class Trial {
     return measured;
   }
 
+  /** SIGKILL for the agent of the active node, which nobody starts again. */
+  async killed(): Promise<AgentEnd> {
+    const victim = this.#active;
+    const end = await this.#endAgent(async () =>
+      signalAll(await this.#cluster.agents(victim), "SIGKILL")
+    );
+    await this.#site.powerCut(victim);
+    await this.#site.powerOn(victim);
+    await this.#start(victim);
+    await this.#settled();
+    return end;
+  }
+
+  /** The active node gets a new program. */
+  async upgraded(): Promise<AgentEnd> {
+    const end = await this.#endAgent(() => this.#cluster.upgrade(this.#active));
+    await this.#settled();
+    return end;
+  }
+
   /** Both nodes reach the client but not each other. */
   partition(milliseconds: number): Promise<Ordeal> {
     return this.#ordeal(milliseconds, () => this.#site.isolate(true), () => {
@@ -105,16 +133,7 @@ export class Trial {
   /** SIGSTOP for the agent of the active node. */
   async pause(milliseconds: number): Promise<Ordeal> {
     const agents = await this.#cluster.agents(this.#active);
-    const signal = (which: Deno.Signal) => {
-      for (const pid of agents) {
-        try {
-          Deno.kill(pid, which);
-        } catch {
-          // It was one of a moment.
-        }
-      }
-      return Promise.resolve();
-    };
+    const signal = (which: Deno.Signal) => Promise.resolve(signalAll(agents, which));
     return await this.#ordeal(milliseconds, () => signal("SIGSTOP"), () => signal("SIGCONT"));
   }
 
@@ -167,6 +186,21 @@ export class Trial {
     }
     const outage = Math.max(0, ...crossing.map(({ ms }) => ms));
     return { outage, noise: report.latestProbe };
+  }
+
+  async #endAgent(blow: () => Promise<void>): Promise<AgentEnd> {
+    await this.#probe.start();
+    await sleep(400 + Math.random() * this.contender.deadtime);
+    await blow();
+    await sleep(4000 + 2 * this.contender.deadtime);
+    const dark = darkness(await this.#probe.stop());
+    let copies = 0;
+    for (const node of NODES) {
+      const serves = this.contender.movesService &&
+        (await this.#site.pids(node)).some((pid) => commandOf(pid).includes("perl"));
+      if (serves || await this.#site.holds(node)) copies++;
+    }
+    return { dark, copies };
   }
 
   /** Waits until the other node has the address. */
@@ -237,6 +271,16 @@ export class Trial {
 function darkness({ gaps, silentAtEnd }: ProbeReport): number {
   const silences = [...gaps.map(({ ms, late }) => ms - late), silentAtEnd];
   return silences.filter((ms) => ms >= OUTAGE_LEAST).reduce((sum, ms) => sum + ms, 0);
+}
+
+function signalAll(agents: readonly number[], which: Deno.Signal): void {
+  for (const pid of agents) {
+    try {
+      Deno.kill(pid, which);
+    } catch {
+      // It was one of a moment.
+    }
+  }
 }
 
 function describe({ runs }: ProbeReport): string {
