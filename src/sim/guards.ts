@@ -65,7 +65,7 @@ export class Guards {
       }
       if (adopts) world.adoptions++;
       if (epoch > (last?.epoch ?? 0)) world.newestStarts.set(group, { node: name, epoch });
-      const deaths = adopts ? left.deaths : 0;
+      const deaths = adopts || left?.state === "tended" ? left.deaths : 0;
       this.#cells.set(group, { epoch, since: now, until: 0, kept: 0, deaths, state: "tended" });
       then(adopts);
     });

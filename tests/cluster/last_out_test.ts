@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
+import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
 
 /** Witness and standby are told to stop, `between` milliseconds apart. */
 function afterTheOthers(volume: boolean, order: readonly string[], between: number): World {
@@ -54,4 +55,12 @@ Deno.test("the voters stay when the owner's heartbeats overtake its release", ()
   const haveEnded = () => [...world.nodes.values()].every(({ state }) => state === null);
   world.until("all have ended", haveEnded, 4 * DEADTIME);
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.story());
+});
+
+Deno.test("when all are stopped at once nobody takes the group, and both replicas stay up to date", () => {
+  const world = afterTheOthers(true, ["a", "b", "w"], 0);
+  const state = world.node("a").state!;
+  world.run(4 * DEADTIME);
+  const { epoch, owner, volumes } = knownGroup(state, state.groups.get("web")!)!;
+  assert.deepEqual([epoch, owner, volumes["data"]!.upToDate.length], [1, null, 2]);
 });

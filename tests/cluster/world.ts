@@ -22,6 +22,8 @@ export interface WorldOptions {
   /** Clocks run up to 10 % fast or slow. */
   readonly drift?: boolean;
   readonly wire?: Wire;
+  /** What an agent started outlives it. */
+  readonly guards?: boolean;
 }
 
 /** Nothing is asked of data that a person gives up. */
@@ -41,11 +43,11 @@ export class World extends Conditions {
   watch: (() => void) | null = null;
   readonly #world: Simulated;
 
-  constructor({ config, seed = 1, drift = false, wire }: WorldOptions) {
+  constructor({ config, seed = 1, drift = false, wire, guards = false }: WorldOptions) {
     super();
     this.config = config;
     const { keepalive, deadtime, quorum: mode } = config.cluster;
-    const options = { ...PLAIN, seed, keepalive, deadtime, mode, think: 200, writes: 1 };
+    const options = { ...PLAIN, seed, keepalive, deadtime, mode, guards, think: 200, writes: 1 };
     const world = this.#world = new Simulated(options, config, new Chance(seed), null);
     world.network = new ScriptedNetwork(world, this, wire);
     world.fences = new ScriptedFences(world, this);

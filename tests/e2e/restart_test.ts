@@ -19,7 +19,7 @@ const ROUNDS = Number(Deno.env.get("BASCULE_RESTARTS") ?? 0);
 
 /** A program that notes its pid and prints on and on; `word` changes nothing but the configuration. */
 function service(name: string, word = "one"): string {
-  const script = `echo $$ >$BASCULE_RUNTIME_DIR/${name}; while echo ${word}; do sleep 0.2; done`;
+  const script = `echo $$ >$BASCULE_RUNTIME_DIR/${name}; while echo ${word}; do sleep 0.5; done`;
   return `{ kind = "process", name = "${name}", command = ["/bin/sh", "-c", "${script}"] }`;
 }
 

@@ -5,6 +5,8 @@ import { cgroupDirectory, cgroupNameOf } from "../../src/os/cgroup.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
+import { FIRED, NEVER } from "../../src/resource/guard/cell.ts";
+import { leftCells } from "../../src/resource/guard/left_cells.ts";
 
 /** It forks twice, has no status, and a stop that fails when it is dead. */
 function daemon(dir: string, change: Partial<CommandResource> = {}): CommandResource {
@@ -214,3 +216,19 @@ guardTest(
     }
   },
 );
+
+guardTest("a lease that comes late gives no time, and takes no firing back", async (dir, make) => {
+  const group = make([daemon(dir)]);
+  await group.start();
+  const cell = leftCells(dir, "web")[0]!;
+  try {
+    const past = Math.floor(boottimeMs()) - 1;
+    group.guard.lease(past);
+    assert.equal(cell.get("until"), past);
+    cell.setEnd(FIRED);
+    cell.renew(NEVER, NEVER);
+    assert.equal(cell.get("end"), FIRED);
+  } finally {
+    cell.close();
+  }
+});

@@ -21,7 +21,7 @@ export interface Hunt {
 }
 
 /** Errors of code that is no sound program: they say nothing about the rule that it breaks. */
-const STUMBLES = /\b(?:SyntaxError|TypeError|ReferenceError): .*/;
+export const STUMBLES = /\b(?:SyntaxError|TypeError|ReferenceError): .*/;
 
 /** Runs up to `worlds` worlds of this quorum mode, of so many minutes of trouble. */
 export function hunt(

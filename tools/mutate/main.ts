@@ -9,7 +9,7 @@
 import { checkPatches, type Mutation } from "./mutation.ts";
 import { MUTATIONS } from "./mutations.ts";
 import { withMutatedTree } from "./mutated_tree.ts";
-import type { Hunt } from "./hunt.ts";
+import { type Hunt, STUMBLES } from "./hunt.ts";
 import { readSelection, UsageError } from "./selection.ts";
 
 /** Simulated minutes of trouble in each world. */
@@ -48,6 +48,20 @@ async function runHunt(
   return JSON.parse(decode(stdout)) as Hunt;
 }
 
+/** The first test of a file that fails in the tree in `folder`. */
+async function runTests(folder: string, file: string): Promise<Hunt> {
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["test", "-A", "--no-check", "--fail-fast", file],
+    cwd: folder,
+    env: { NO_COLOR: "1" },
+    signal: AbortSignal.timeout(30 * PATIENCE),
+  }).output();
+  const said = new TextDecoder().decode(stdout);
+  const [crash = null] = STUMBLES.exec(said) ?? [];
+  const violation = crash === null ? /^(.*) \.\.\. FAILED/m.exec(said)?.[1] ?? null : null;
+  return { tried: 1, seed: violation === null ? null : 0, violation, crash };
+}
+
 /**
  * Hunts one mutation. A world that breaks a promise without the mutation too proves nothing and is
  * passed over. Throws if the patches do not apply or the hunt cannot be run.
@@ -55,6 +69,7 @@ async function runHunt(
 export function huntMutation(mutation: Mutation): Promise<Hunt> {
   const { seeds } = mutation;
   return withMutatedTree(mutation, async (folder) => {
+    if (mutation.test !== undefined) return runTests(folder, mutation.test);
     let tried = 0;
     let crash: string | null = null;
     for (let from = FIRST_SEED; tried < seeds;) {
@@ -73,7 +88,7 @@ export function huntMutation(mutation: Mutation): Promise<Hunt> {
 function row(mutation: Mutation, { tried, seed, violation, crash }: Hunt): string {
   const { number, name, seeds, patches, harmless } = mutation;
   const found = seed !== null
-    ? `found after ${tried} of ${seeds} worlds`
+    ? `found ${mutation.test ? "by a test" : `after ${tried} of ${seeds} worlds`}`
     : harmless === undefined
     ? `SURVIVES ${seeds} worlds`
     : `harmless in ${seeds} worlds`;

@@ -13,7 +13,8 @@ export async function withMutatedTree<Result>(
 ): Promise<Result> {
   const folder = await Deno.makeTempDir({ prefix: "bascule-mutated-" });
   try {
-    for (const path of COPIED) copy(`${ROOT}${path}`, `${folder}/${path}`);
+    const more = mutation.test === undefined ? [] : ["tests", "tools/compile"];
+    for (const path of [...COPIED, ...more]) copy(`${ROOT}${path}`, `${folder}/${path}`);
     for (const patch of mutation.patches) {
       const path = `${folder}/${patch.file}`;
       Deno.writeTextFileSync(path, applyPatch(Deno.readTextFileSync(path), patch));

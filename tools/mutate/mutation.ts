@@ -37,6 +37,8 @@ export interface Mutation {
   readonly focus?: readonly FaultName[];
   /** This world is run, with chance of another seed each time; default: drawn ones. */
   readonly world?: DirectedWorld;
+  /** This file of tests has to fail, in place of any world: for the shell, and for rules that others back up. */
+  readonly test?: string;
 }
 
 /** Thrown when the code that a mutation changes is no longer what the mutation expects. */

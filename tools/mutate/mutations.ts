@@ -6,6 +6,7 @@ import type { Mutation } from "./mutation.ts";
 import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
+import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 
@@ -18,4 +19,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MODE_MUTATIONS,
   ...OWN_MUTATIONS,
   ...OUTAGE_MUTATIONS,
+  ...RESTART_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -29,6 +29,11 @@ function againstAdoption(state: ClusterState, group: Group): string | null {
   }`;
 }
 
+/** Whether this run has just begun, and what is left has no time to lose. */
+export function awaitsAdoption({ phase, groups }: ClusterState): boolean {
+  return phase === "starting" && [...groups.values()].some(isAdoptable);
+}
+
 /** Gives up what is left, if something is. */
 export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
   if (!isAdoptable(group)) return;

@@ -1,0 +1,181 @@
+/** Holds and adoption, rule by rule. */
+import assert from "node:assert/strict";
+import type { Frame } from "../../src/cluster/protocol/messages.ts";
+import { HOLD, refusalLasts } from "../../src/cluster/register/windows.ts";
+import { restartInPlace, withoutHolds } from "../../src/sim/restart.ts";
+import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import type { Wire } from "./devices.ts";
+import { World } from "./world.ts";
+
+function serving(shape: Shape = {}, wire: Wire = (frame) => frame): World {
+  const world = new World({ config: makeConfig(shape), guards: true, wire });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(3 * DEADTIME);
+  return world;
+}
+
+/** Until the run of a has ended. */
+function leave(world: World): void {
+  restartInPlace(world.node("a").agent!, () => {});
+  world.until("a has left", () => world.node("a").state === null, DEADTIME);
+}
+
+function refusalOf(world: World): string {
+  world.event("a", { type: "command", id: 1, command: { type: "hold" } });
+  world.until("an answer", () => world.node("a").commands.has(1), 3 * DEADTIME);
+  assert.equal(world.node("a").state!.restart, null);
+  return world.node("a").commands.get(1)!;
+}
+
+const adoptions = (world: World) => world.node("a").world.adoptions;
+const hasNoted = (world: World, node: string, rule: string) =>
+  world.node(node).notes.some((note) => note.rule === rule);
+const ofReleasedVoters = (frame: Frame) => frame.node === "a" ? frame : withoutHolds(frame);
+
+Deno.test("a restart may take longer than deadtime, in maintenance too", () => {
+  for (const on of [false, true]) {
+    const world = serving();
+    world.event("a", { type: "command", id: 1, command: { type: "maintenance", on } });
+    world.run(DEADTIME);
+    leave(world);
+    world.run(2.5 * DEADTIME);
+    world.start("a");
+    world.until("a serves", () => world.owner() === "a", 300);
+    assert.deepEqual([adoptions(world), hasNoted(world, "b", "start")], [1, false]);
+    world.run(2 * HOLD);
+    assert.deepEqual([...world.nodes.values()].map(({ keptHold }) => keptHold), [0, 0, 0]);
+  }
+});
+
+Deno.test("a program that does not come back loses the group within 4.2 s", () => {
+  const world = serving();
+  leave(world);
+  assert.ok(world.until("b serves", () => world.owner() === "b", 4200) > 0.8 * HOLD);
+});
+
+Deno.test("what an operator asks meanwhile is done in order", () => {
+  const move = { type: "move", group: "web", to: "b" } as const;
+  for (const command of [move, { type: "standby", node: "a", on: true } as const]) {
+    const world = serving({ volume: false });
+    leave(world);
+    world.event("b", { type: "command", id: 1, command });
+    world.run(DEADTIME / 2);
+    world.start("a");
+    world.until("b serves", () => world.owner() === "b", DEADTIME);
+    assert.deepEqual([adoptions(world), hasNoted(world, "a", "released")], [1, true]);
+  }
+});
+
+Deno.test("a sole group goes on without anybody", () => {
+  const world = serving();
+  world.crash("b");
+  world.run(5 * DEADTIME);
+  world.crash("w");
+  world.run(2 * DEADTIME);
+  leave(world);
+  world.start("a");
+  world.until("a serves", () => world.owner() === "a", DEADTIME / 2);
+  assert.equal(adoptions(world), 1);
+});
+
+Deno.test("a restart is refused where nobody would hold the group", () => {
+  assert.match(refusalOf(serving({}, ofReleasedVoters)), /older version: b, w/);
+  const pair = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" } as const;
+  assert.match(refusalOf(serving(pair)), /would take this one for dead/);
+});
+
+Deno.test("nothing outlives its run on the votes of the first release", () => {
+  const world = serving({}, ofReleasedVoters);
+  world.crash("a");
+  world.start("a");
+  assert.ok(!world.node("a").guards.runsOn("web"));
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+  assert.equal(adoptions(world), 0);
+});
+
+Deno.test("the take of the next run leaves the hold as it is", () => {
+  const world = serving();
+  leave(world);
+  world.start("a");
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+  const takes = { ...world.node("a").state!.self, epoch: 2 };
+  assert.ok(refusalLasts(world.node("w").state!, "web", takes) > 2 * DEADTIME);
+});
+
+Deno.test("a voter that is stopped ends after its hold", () => {
+  const world = serving();
+  leave(world);
+  world.event("w", { type: "shutdown" });
+  assert.ok(
+    world.until("w has ended", () => world.node("w").state === null, 3 * HOLD) > 0.9 * HOLD,
+  );
+});
+
+Deno.test("a new voter refuses for as long as its predecessor may have held", () => {
+  const world = serving();
+  world.crash("w");
+  world.node("w").loseVoter(null);
+  world.start("w");
+  const state = world.node("w").state!;
+  world.until("w is listed", () => state.acceptor.accepted.has("cluster"), 5 * DEADTIME);
+  assert.ok(refusalLasts(state, "web", { node: "a", incarnation: 1, epoch: 1 }) > 0.9 * HOLD);
+});
+
+Deno.test("what is of an earlier epoch of this very node is not adopted", () => {
+  const world = serving({ volume: false });
+  const a = world.node("a");
+  for (const [id, to] of ["b", "a"].entries()) {
+    world.event("a", { type: "command", id, command: { type: "move", group: "web", to } });
+    world.until(`${to} serves`, () => world.owner() === to, DEADTIME);
+  }
+  world.run(DEADTIME);
+  a.guards.start("web", 1, () => {});
+  world.crash("a");
+  world.start("a");
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+  assert.equal(adoptions(world), 0);
+});
+
+/** The run of a is new, and has sent the ACCEPT of its take. */
+function takingAgain(): World {
+  const world = serving({ volume: false });
+  leave(world);
+  world.start("a");
+  const register = world.node("a").state!.registers.get("group:web")!;
+  const isSent = () => register.attempt?.phase === "accept" && register.attempt.change !== null;
+  world.node("a").world.schedule.run(60 * DEADTIME, isSent);
+  return world;
+}
+
+Deno.test("nothing is adopted without a lease in the new epoch", () => {
+  const world = takingAgain();
+  assert.equal(adoptions(world), 0);
+  // The answers come when the lease that they give is over.
+  world.node("a").state!.registers.get("group:web")!.attempt!.acceptSentAt -= DEADTIME;
+  const group = world.node("a").state!.groups.get("web")!;
+  world.node("a").world.schedule.run(60 * DEADTIME, () => group.phase !== "idle");
+  assert.equal(adoptions(world), 0);
+  world.until("it is adopted", () => adoptions(world) === 1, DEADTIME);
+});
+
+Deno.test("nothing is released before what is left has been swept", () => {
+  const world = takingAgain();
+  world.event("a", { type: "shutdown" });
+  world.until("a has released", () => hasNoted(world, "a", "released"), DEADTIME);
+  assert.ok(!world.node("a").guards.runsOn("web"));
+});
+
+Deno.test("a crash loop gives the group away, if anybody can take it", () => {
+  for (const heir of ["b", "a"]) {
+    const world = serving();
+    if (heir === "a") world.crash("b");
+    for (let deaths = 0; deaths < 4; deaths++) {
+      world.run(2 * DEADTIME);
+      world.crash("a");
+      world.start("a");
+    }
+    world.until(`${heir} serves`, () => world.owner() === heir, HOLD + 5 * DEADTIME);
+    assert.equal(adoptions(world), 3, world.story());
+  }
+});

@@ -1,0 +1,276 @@
+/** Mutations of holds, adoption, the guard, and the stop of all agents. */
+
+import type { TimedFault } from "../../src/sim/faults.ts";
+import type { Options } from "../../src/sim/options.ts";
+import type { DirectedWorld, Mutation } from "./mutation.ts";
+
+const WINDOWS = "src/cluster/register/windows.ts";
+const LEASE = "src/cluster/groups/lease.ts";
+const ADOPTION = "src/cluster/groups/adoption.ts";
+const LIFE = "src/cluster/groups/lifecycle.ts";
+const SHUTDOWN = "src/cluster/shutdown.ts";
+
+const STORIES = { seeds: 1, test: "tests/cluster/restart_test.ts" };
+const GUARDS = { seeds: 1, test: "tests/resource/guard_test.ts" };
+const LAST_OUT = { seeds: 1, test: "tests/cluster/last_out_test.ts" };
+
+/** Five voters, and a group without a volume, which anybody may take at any time. */
+const QUICK = {
+  guards: true,
+  keepalive: 250,
+  deadtime: 1000,
+  duration: 14_000,
+  runners: 3,
+  witnesses: 2,
+  volumes: 0,
+};
+
+/** Only the witnesses hold the group for its owner, which does not come back. */
+function held(options: Partial<Options>, ...more: TimedFault[]): Pick<Mutation, "seeds" | "world"> {
+  const faults: TimedFault[] = [
+    { at: 6500, fault: "cut", routes: ["n1-n2", "n1-n3"], for: null },
+    { at: 7000, fault: "restart", node: "n1", down: 6000 },
+  ];
+  return { seeds: 20, world: { options: { ...QUICK, ...options }, faults: [...faults, ...more] } };
+}
+
+/** The new run stands still with its clock, while the others have the group and give it up. */
+const ASLEEP: DirectedWorld = {
+  options: QUICK,
+  faults: [
+    { at: 6000, fault: "kill", node: "n1", down: 10 },
+    { at: 6010.01, fault: "freeze", node: "n1", for: 5000 },
+    { at: 8000, fault: "command", node: "w1", command: { type: "standby", node: "n3", on: true } },
+    { at: 9000, fault: "command", node: "w1", command: { type: "standby", node: "n2", on: true } },
+  ],
+};
+
+/** In order of their numbers. */
+export const RESTART_MUTATIONS: readonly Mutation[] = [
+  {
+    number: 201,
+    name: "window-by-run",
+    ...STORIES,
+    patches: [
+      {
+        file: WINDOWS,
+        before: "set(owner.node, end)",
+        after: "set(owner.node + owner.incarnation, end)",
+      },
+      { file: WINDOWS, before: "{ node }: NodeRun", after: "{ node, incarnation }: NodeRun" },
+      { file: WINDOWS, before: "?.get(node)", after: "?.get(node + incarnation)" },
+    ],
+  },
+  {
+    number: 202,
+    name: "window-shortened",
+    ...STORIES,
+    patches: [{
+      file: WINDOWS,
+      before: "Math.max(windowEnd(state, group, owner), now + length)",
+      after: "now + length",
+    }],
+  },
+  {
+    number: 203,
+    name: "hold-forgotten",
+    ...held({}, { at: 7300, fault: "kill", node: "w1", down: 50 }),
+    patches: [{
+      file: "src/cluster/cluster.ts",
+      before: "Math.max(deadtime, hold)",
+      after: "deadtime",
+    }],
+  },
+  {
+    number: 204,
+    name: "held-lease-as-long-as-window",
+    ...held({ drift: 0.1 }),
+    patches: [{
+      file: LEASE,
+      before: "window * state.timing.lease / state.timing.deadtime",
+      after: "window",
+    }],
+  },
+  {
+    number: 205,
+    name: "hold-not-stated",
+    ...held({ releasedWitnesses: true }),
+    patches: [{
+      file: LEASE,
+      before: "given.window)",
+      after: "given.window ?? askedHold(state).hold)",
+    }],
+  },
+  {
+    number: 206,
+    name: "kept-by-released-voters",
+    ...STORIES,
+    patches: [{
+      file: LEASE,
+      before: "given.window)",
+      after: "given.window ?? state.timing.deadtime)",
+    }],
+  },
+  {
+    number: 207,
+    name: "adopts-whatever-is-there",
+    seeds: 20,
+    world: ASLEEP,
+    patches: [{
+      file: ADOPTION,
+      before: "record.owner?.node === state.self.node && epoch === group.left",
+      after: "epoch > 0",
+    }],
+  },
+  {
+    number: 208,
+    name: "adopts-by-node",
+    ...STORIES,
+    patches: [{ file: ADOPTION, before: " && epoch === group.left", after: "" }],
+  },
+  {
+    number: 209,
+    name: "adopts-at-the-accept",
+    ...STORIES,
+    patches: [{
+      file: LIFE,
+      before: '  if (change.purpose === "take") warmUp(state, group);',
+      after:
+        '  if (change.purpose === "take" && isAdoptable(group)) emit(state, { type: "start", group: group.config.name, record: knownGroup(state, group)! });',
+    }],
+  },
+  {
+    number: 210,
+    name: "adopts-without-lease",
+    ...STORIES,
+    patches: [{
+      file: LIFE,
+      before: '"taken" && holdsLease(state, group)',
+      after: '"taken" && (isAdoptable(group) || holdsLease(state, group))',
+    }],
+  },
+  {
+    number: 211,
+    name: "release-with-things-left",
+    ...STORIES,
+    patches: [{
+      file: "src/cluster/groups/ending.ts",
+      before: " && group.left === null",
+      after: "",
+    }],
+  },
+  {
+    number: 212,
+    name: "endless-crash-loop",
+    ...STORIES,
+    patches: [{
+      file: "src/resource/guard/crash_loop.ts",
+      before: "CRASH_LOOP = 4",
+      after: "CRASH_LOOP = Infinity",
+    }],
+  },
+  {
+    number: 213,
+    name: "voter-ends-in-its-hold",
+    ...STORIES,
+    patches: [{
+      file: SHUTDOWN,
+      before: "  if (now < state.acceptor.hold.until) return;\n",
+      after: "",
+    }],
+  },
+  {
+    number: 214,
+    name: "new-voter-knows-no-hold",
+    ...STORIES,
+    patches: [{ file: WINDOWS, before: "Math.max(deadtime, HOLD)", after: "deadtime" }],
+  },
+  {
+    number: 215,
+    name: "end-from-now",
+    ...GUARDS,
+    patches: [{
+      file: "src/resource/guard/group_guard.ts",
+      before: "this.#lease = until;",
+      after: "this.#lease = until && Math.max(until, boottimeMs() + 40);",
+    }],
+  },
+  {
+    number: 216,
+    name: "renewed-after-firing",
+    ...GUARDS,
+    patches: [{
+      file: "src/resource/guard/cell.ts",
+      before: "return before > DISMISSED &&",
+      after: "return before !== 0n &&",
+    }],
+  },
+  {
+    number: 217,
+    name: "renewed-without-lease",
+    ...GUARDS,
+    patches: [{
+      file: "src/resource/guard/group_guard.ts",
+      before: "Math.min(this.#lease, most)",
+      after: "Math.min(this.#lease || most, most)",
+    }],
+  },
+  {
+    number: 218,
+    name: "nobody-stays",
+    ...LAST_OUT,
+    patches: [{ file: SHUTDOWN, before: "if (isNeeded(state) &&", after: "if (false &&" }],
+  },
+  {
+    number: 219,
+    name: "voter-looks-at-once",
+    ...LAST_OUT,
+    patches: [{ file: SHUTDOWN, before: "return timing.keepalive;", after: "return 0;" }],
+  },
+  {
+    number: 220,
+    name: "stays-for-a-sole-owner",
+    ...LAST_OUT,
+    patches: [{ file: SHUTDOWN, before: "(isSole ? 1 : 3)", after: "(isSole ? Infinity : 3)" }],
+  },
+  {
+    number: 221,
+    name: "who-stops-takes",
+    ...LAST_OUT,
+    patches: [{ file: LIFE, before: '"take" || state.shutdown', after: '"take"' }, {
+      file: "src/cluster/ownership/candidates.ts",
+      before: 'facts.phase === "stopping"',
+      after: "false",
+    }],
+  },
+  {
+    number: 222,
+    name: "shrinks-while-stopping",
+    ...LAST_OUT,
+    patches: [{
+      file: "src/cluster/groups/in_sync_set.ts",
+      before: ' && state.phase !== "stopping"',
+      after: "",
+    }],
+  },
+  {
+    number: 223,
+    name: "stays-only-for-a-lease",
+    ...LAST_OUT,
+    patches: [{
+      file: SHUTDOWN,
+      before: "!== undefined) return true;",
+      after: "!== undefined) return true;\n    else return false;",
+    }],
+  },
+  {
+    number: 224,
+    name: "stopping-replica-stays",
+    ...LAST_OUT,
+    patches: [{
+      file: SHUTDOWN,
+      before: "group.volumes.some(({ name }) => state.replicas.has(name))",
+      after: "false",
+    }],
+  },
+];
