@@ -47,10 +47,11 @@ testWhere(
 // Breaks when an upgrade moves groups, or a removal leaves an agent without its program.
 testWhere(
   "unshare -m true",
-  "an upgrade leaves the agent alone, a removal stops it",
+  "an upgrade restarts the agent in place, a removal stops it",
   async (dir) => {
     await Deno.writeTextFile(`${dir}/systemctl`, '#!/bin/sh\necho "asked: $*"\n', { mode: 0o755 });
     await Deno.symlink("systemctl", `${dir}/deb-systemd-invoke`);
+    await Deno.symlink("systemctl", `${dir}/bascule`);
     const underSystemd = (...calls: string[]) =>
       sh(
         dir,
@@ -65,8 +66,10 @@ testWhere(
     assert.deepEqual(said.match(/(?<=asked: ).*/g), [
       "--system daemon-reload",
       "--quiet is-active bascule.service",
+      "restart",
     ]);
-    assert.match(said, /^ {2}systemctl restart bascule$/m);
+    await sh(dir, "ln -sf /bin/false bascule");
+    assert.match(await underSystemd("postinst.sh configure 1"), /^ {2}systemctl restart bascule$/m);
     assert.equal(await underSystemd("prerm.sh remove"), "asked: stop bascule.service\n");
   },
 );

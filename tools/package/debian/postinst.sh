@@ -1,6 +1,6 @@
 #!/bin/sh
-# Neither starts nor restarts the agent: a new node has no configuration, and a restart moves groups,
-# for which the operator chooses moment and order.
+# Starts no agent, as a new node has no configuration, and moves no group: one that runs is restarted
+# in place, or left alone where it refuses that.
 set -e
 [ "$1" = configure ] || exit 0
 
@@ -22,7 +22,9 @@ for file in "$DPKG_ROOT"/etc/systemd/system/bascule.service.d/*.conf; do
   fi
 done
 
-if [ $runs = yes ]; then
+if [ $runs = yes ] && bascule restart; then
+  :
+elif [ $runs = yes ]; then
   echo "bascule: the agent and its services run on, with the former program. One node after the other,"
   echo "the standby first, while \"bascule status\" shows all disks UpToDate (groups are handed over):"
   echo "  systemctl restart bascule"
