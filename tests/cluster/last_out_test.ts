@@ -58,7 +58,10 @@ Deno.test("the voters stay when the owner's heartbeats overtake its release", ()
 });
 
 Deno.test("when all are stopped at once nobody takes the group, and both replicas stay up to date", () => {
-  const world = afterTheOthers(true, ["a", "b", "w"], 0);
+  const world = afterTheOthers(true, [], 0);
+  // Its stop takes long enough for a change of the in-sync set.
+  world.node("a").ailment.hangs = 1;
+  for (const name of world.nodes.keys()) world.event(name, { type: "shutdown" });
   const state = world.node("a").state!;
   world.run(4 * DEADTIME);
   const { epoch, owner, volumes } = knownGroup(state, state.groups.get("web")!)!;
