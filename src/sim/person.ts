@@ -32,7 +32,9 @@ export function giveUpWhatHoldsUp(world: World): void {
   const copied = machines.flatMap(({ agent }) =>
     [...agent?.state.groups.values() ?? []].flatMap(({ part }) => part ?? [])
   );
-  if (survivors === null || !copied.some((volume) => survivors.wasApart(volume))) return;
+  if (survivors === null) return;
+  // Who has decided stays with it: the replicas may meet, and see that they have parted, only later.
+  if (!survivors.decided && !copied.some((volume) => survivors.wasApart(volume))) return;
   survivors.decided = true;
   giveUpOneSide(world);
 }
