@@ -166,7 +166,7 @@ export class Groups {
 
   /** Looks after what an earlier run left, see `Leftovers.begin`. Before any group is started. */
   async sweep(known = Promise.resolve()): Promise<void> {
-    if (this.#managed.size === 0) await this.#ports.sweepDevices([]);
+    if (this.#managed.size === 0) return await known.then(() => this.#sweepWithoutGroups());
     await Promise.all([...this.#managed.values()].map(({ leftovers }) => leftovers.begin(known)));
   }
 
@@ -211,6 +211,7 @@ export class Groups {
   /** Maintenance begins or ends: what runs stays as it is. */
   hold(on: boolean): void {
     this.#held = on;
+    this.#sweepWithoutGroups();
     if (!on) this.#managed.forEach(({ leftovers }) => leftovers.release());
     for (const { runner } of this.#managed.values()) runner.hold(on);
   }
@@ -243,6 +244,11 @@ export class Groups {
   close(): void {
     for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
+  }
+
+  /** The group of a device may have left the configuration. */
+  #sweepWithoutGroups(): void {
+    if (this.#managed.size === 0 && !this.#held) void this.#ports.sweepDevices([]);
   }
 
   #guardOf({ name: group, resources }: GroupConfig, runtimeDir: string): GroupGuard | undefined {

@@ -127,6 +127,8 @@ e2eTest(
         async () => (await alpha.volume())?.upToDate.length === 1,
       );
       await alpha.kill();
+      // Without the list of what runs nothing is adopted.
+      Deno.removeSync(`${alpha.directory}/run/resources.web`);
       alpha.start();
       await cluster.waitForAnyOwner(epoch);
       assert.ok(alpha.journal().some(({ rule }) => rule === "leftover-swept"));
@@ -146,6 +148,7 @@ e2eTest(
       const epoch = await cluster.epoch(alpha);
       assert.equal((await alpha.bascule("maintenance", "on")).code, 0);
       await alpha.kill();
+      Deno.removeSync(`${alpha.directory}/run/resources.web`);
       alpha.start();
       await cluster.until(
         "alpha has heard the others",
