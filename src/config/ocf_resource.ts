@@ -6,10 +6,20 @@
 import { checkPlainName, isPlainName } from "./names.ts";
 import type { Place } from "./problem.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
-import { fail, type Field, integer, type Reader, table, type TableReader, text } from "./schema.ts";
+import {
+  boolean,
+  fail,
+  type Field,
+  integer,
+  type Reader,
+  table,
+  type TableReader,
+  text,
+} from "./schema.ts";
 import type { OcfResource } from "./types.ts";
 
 const MOST_THOROUGH = 20;
+const ACTIONS = ["start", "stop", "monitor"] as const;
 
 /** `"ocf:PROVIDER:AGENT"`, without parameters; the agent's name is also the resource's. */
 export function lineToOcf(
@@ -18,7 +28,7 @@ export function lineToOcf(
   times: Times,
   context: ResourceContext,
 ): OcfResource | undefined {
-  const options = { name: undefined, parameters: {}, checkLevel: 0 };
+  const options = { name: undefined, parameters: {}, checkLevel: 0, advised: ACTIONS };
   return ocfResource({ value: words, at }, options, times, context);
 }
 
@@ -32,14 +42,21 @@ export function readOcf(
   const name = reader.optional("name", text);
   const given = reader.optional("parameters", parameters);
   const level = reader.optional("check_level", integer(0, MOST_THOROUGH));
+  const unpromoted = reader.optional("unpromoted", boolean)?.value;
   const base = times();
-  const options = { name, parameters: given?.value ?? {}, checkLevel: level?.value ?? 0 };
+  const options = {
+    name,
+    parameters: given?.value ?? {},
+    checkLevel: level?.value ?? 0,
+    advised: ACTIONS.filter((action) => !reader.has(`${action}_timeout`)),
+    ...(unpromoted && { unpromoted }),
+  };
   return agent && ocfResource(agent, options, base, context);
 }
 
 function ocfResource(
   agent: Field<string>,
-  options: Pick<OcfResource, "parameters" | "checkLevel"> & {
+  options: Pick<OcfResource, "parameters" | "checkLevel" | "advised" | "unpromoted"> & {
     readonly name: Field<string> | undefined;
   },
   base: Times,
@@ -61,7 +78,6 @@ function ocfResource(
   const name = options.name ?? { value: type, at: agent.at };
   if (!checkPlainName(name.value, name.at, problems)) return undefined;
   claims.claim(`resource name ${name.value}`, name.at, problems);
-  const { parameters, checkLevel } = options;
   const id = `ocf:${name.value}`;
   return {
     kind: "ocf",
@@ -69,9 +85,8 @@ function ocfResource(
     ...base,
     provider,
     agent: type,
+    ...options,
     name: name.value,
-    parameters,
-    checkLevel,
   };
 }
 

@@ -10,7 +10,8 @@ export type ResourceConfig =
   | SystemdResource
   | LsbResource
   | HeartbeatResource
-  | OcfResource;
+  | OcfResource
+  | ContainerResource;
 
 /** Common to all kinds. Durations in milliseconds. */
 export interface ResourceBase {
@@ -24,6 +25,15 @@ export interface ResourceBase {
   /** Restarts in place allowed within `restartWindow` before the group fails on this node. */
   readonly restarts: number;
   readonly restartWindow: number;
+}
+
+/** `"container:NAME"`. */
+export interface ContainerResource extends ResourceBase {
+  readonly kind: "container";
+  /** What its engine knows it by. */
+  readonly name: string;
+  /** A name or a path; default: podman where that is installed, else docker. */
+  readonly engine?: string;
 }
 
 /** `"volume:NAME"`: the volume is Primary and its export served. */
@@ -93,6 +103,10 @@ export interface OcfResource extends ResourceBase {
   readonly parameters: Readonly<Record<string, string>>;
   /** How thorough a monitor is: 0, 10 or 20. */
   readonly checkLevel: number;
+  /** Actions whose timeout the file leaves to the agent's meta-data: the one here is only the most. */
+  readonly advised?: readonly ("start" | "stop" | "monitor")[];
+  /** Its agent can promote, and serves without that. */
+  readonly unpromoted?: true;
 }
 
 /** A child that the agent supervises itself. */
@@ -118,4 +132,9 @@ export interface CommandResource extends ResourceBase {
    * its processes were seen and none is left.
    */
   readonly status?: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly directory?: string;
+  readonly user?: string;
+  /** Number of the signal for what the stop command leaves running; default: that runs on. */
+  readonly stopSignal?: number;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { parsePrefix } from "./address.ts";
+import { warnOfEngine } from "./container_resource.ts";
 import { interfaces } from "./interfaces.ts";
 import { mountResource, readMount } from "./mounts.ts";
 import { checkPlainName } from "./names.ts";
@@ -45,6 +46,7 @@ const KINDS: readonly Kind[] = [
   "lsb",
   "heartbeat",
   "ocf",
+  "container",
 ];
 
 /** An unmount writes what memory holds of the files, which are gigabytes at times. */
@@ -75,7 +77,7 @@ function fromLine(
   const kind = checkKind(word, value.at, problems, haresource(line));
   const rest = line.slice(colon + 1);
   if (kind !== undefined && isServiceKind(kind)) {
-    return SERVICES[kind].line(colon < 0 ? "" : rest, value.at, times(true), context);
+    return SERVICES[kind].line(colon < 0 ? "" : rest, value.at, serviceTimes(kind), context);
   }
   switch (kind) {
     case undefined:
@@ -117,7 +119,8 @@ function fromTable(value: TomlTable, context: ResourceContext): ResourceConfig |
   return readTable(value, problems, (reader) => {
     reader.optional("kind", text);
     if (isServiceKind(kind)) {
-      return SERVICES[kind].table(reader, () => readTimes(reader, true), context);
+      const times = () => readTimes(reader, true, context, undefined, serviceTimes(kind));
+      return SERVICES[kind].table(reader, times, context);
     }
     return READERS[kind](reader, context);
   });
@@ -223,21 +226,19 @@ function ipResource(
 function readProcess(reader: TableReader, context: ResourceContext): ProcessResource | undefined {
   const id = readId("process", reader, context);
   const command = reader.required("command", argv, `["/usr/bin/web"]`);
-  const environment = reader.optional("environment", variables);
-  const directory = reader.optional("directory", absolutePath);
-  const user = reader.optional("user", userName);
+  const surroundings = readSurroundings(reader);
   const health = reader.optional("health", argv);
   const signal = reader.optional("stop_signal", stopSignal);
   const base = readTimes(reader, health !== undefined, context, "health");
   if (!id || !command) return undefined;
+  warnOfEngine(command, context.problems);
   return {
     kind: "process",
     id,
     ...base,
     command: command.value,
-    environment: environment?.value ?? {},
-    ...(directory && { directory: directory.value }),
-    ...(user && { user: user.value }),
+    environment: {},
+    ...surroundings,
     ...(health && { health: health.value }),
     ...(signal && { stopSignal: signal.value }),
   };
@@ -248,8 +249,11 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
   const start = reader.required("start", argv, `["/usr/bin/web", "start"]`);
   const stop = reader.required("stop", argv, `["/usr/bin/web", "stop"]`);
   const status = reader.optional("status", argv);
+  const surroundings = readSurroundings(reader);
+  const signal = reader.optional("stop_signal", stopSignal);
   const base = readTimes(reader, status !== undefined, context, "status");
   if (!id || !start || !stop) return undefined;
+  warnOfEngine(start, context.problems);
   return {
     kind: "command",
     id,
@@ -257,6 +261,20 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
     start: start.value,
     stop: stop.value,
     ...(status && { status: status.value }),
+    ...surroundings,
+    ...(signal && { stopSignal: signal.value }),
+  };
+}
+
+/** What is not written is absent, so that the hash is the one of programs that lack these keys. */
+function readSurroundings(reader: TableReader) {
+  const environment = reader.optional("environment", variables);
+  const directory = reader.optional("directory", absolutePath);
+  const user = reader.optional("user", userName);
+  return {
+    ...(environment && { environment: environment.value }),
+    ...(directory && { directory: directory.value }),
+    ...(user && { user: user.value }),
   };
 }
 
@@ -266,6 +284,13 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
   if (!checkPlainName(name.value, name.at, context.problems)) return undefined;
   context.claims.claim(`resource name ${name.value}`, name.at, context.problems);
   return `${kind}:${name.value}`;
+}
+
+/** Units and agents have limits of their own, which these leave room for. */
+function serviceTimes(kind: ServiceKind): Times {
+  if (kind !== "systemd" && kind !== "ocf") return times(true);
+  const most = { startTimeout: 300_000, stopTimeout: 120_000 };
+  return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };
 }
 
 function mountTimes(): Times {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { containerResource, readContainer } from "./container_resource.ts";
 import { isPlainName } from "./names.ts";
 import { lineToOcf, readOcf, warnOfAddress } from "./ocf_resource.ts";
 import type { Place } from "./problem.ts";
@@ -76,6 +77,10 @@ export const SERVICES = {
     },
   },
   ocf: { line: lineToOcf, table: readOcf },
+  container: {
+    line: (words, at, times, context) => containerResource({ value: words, at }, times, context),
+    table: readContainer,
+  },
 } as const satisfies Readonly<Record<string, Forms>>;
 
 /** A kind that is read here. */

@@ -1,10 +1,15 @@
 /** Start, stop and status commands in the manner of a resource script. */
 
+import { signalText } from "../config/signals.ts";
 import type { CommandResource } from "../config/types.ts";
+import { findAccount } from "./account.ts";
+import { AskFirst } from "./ask_first.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "./child.ts";
 import { childEnvironment, DEAD, operationOutput } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
-import { stopOrKill } from "./marked.ts";
+import { Lacking } from "./lacking.ts";
+import { askMarked, endMarked, stopOrKill } from "./marked.ts";
+import { outletsOf } from "./output/outlet.ts";
 import { OwnProcesses } from "./own_processes.ts";
 import { checkPresence, isAbsence } from "./program.ts";
 
@@ -22,34 +27,68 @@ export class CommandKind implements ResourceKind {
   readonly #processes: OwnProcesses;
   /** A start may have left something to stop. */
   #begun = false;
+  /** A stop came last. Its word is taken, so what its status calls running then may be ending. */
+  #wasStopped = false;
+  readonly #starts: AskFirst;
 
   constructor(config: CommandResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
     this.#processes = new OwnProcesses(config.id, context);
+    this.#starts = new AskFirst(config, context);
   }
 
   async start(signal: AbortSignal): Promise<void> {
+    const adopted = await this.#starts.start({
+      look: this.#config.status && ((limit) => this.#probe(limit)),
+      clear: (own) =>
+        this.#end(signal, false).catch((error) => {
+          // Commands keep to no standard: status and stop may both fail since nothing runs.
+          if (own || signal.aborted) throw error;
+        }),
+      start: () => this.#start(signal),
+    }, signal);
+    if (!adopted) return;
+    this.#begun = true;
+    if (this.#processes.epoch === null) this.#processes.starting(this.#context.epoch?.());
+    this.#processes.started();
+  }
+
+  async #probe(signal: AbortSignal): Promise<Health> {
+    const health = await this.leftover(signal);
+    if (health.state !== "running" || !this.#wasStopped) return health;
+    return { state: "failed", reason: "its status says that it runs, though it was stopped" };
+  }
+
+  async #start(signal: AbortSignal): Promise<void> {
+    this.#wasStopped = false;
     const begun = this.#begun;
     this.#begun = true;
     this.#processes.starting(this.#context.epoch?.());
     try {
       const enclosure = this.#context.guard?.enclosure();
-      const { code, text } = await this.#run(this.#config.start, signal, { enclosure });
+      const outlets = outletsOf(this.#context, this.#config.id);
+      const { code, text } = await this.#run(this.#config.start, signal, { enclosure, outlets });
       this.#processes.started();
       if (code !== 0) throw new Error(text);
     } catch (error) {
-      if (isAbsence(error)) this.#begun = begun;
+      if (wasNotRun(error)) this.#begun = begun;
       throw error;
     }
   }
 
-  ready(): Promise<void> {
-    return checkPresence({ command: this.#config.start }, this.#context.mounts);
+  async ready(): Promise<void> {
+    const { start, directory, user } = this.#config;
+    if (user !== undefined) await findAccount(user);
+    await checkPresence({ command: start, directory }, this.#context.mounts);
+  }
+
+  stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    return this.#starts.stop(() => this.#end(signal, forced));
   }
 
   /** A forced stop asks `status` first: the command that was KILLed may have done its work. */
-  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+  async #end(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     if (!forced) await this.#stop(signal, forced);
     else {
       const killed = await stopOrKill(this.#config, this.#context, signal, async (each) => {
@@ -58,7 +97,9 @@ export class CommandKind implements ResourceKind {
       const asks = this.#config.status !== undefined;
       if (killed && asks && !await this.#isStopped(signal)) await this.#stop(signal, forced);
     }
+    await this.#endRest(signal, forced);
     this.#processes.stopped();
+    this.#wasStopped = true;
     this.#begun = false;
     return { clean: true };
   }
@@ -84,7 +125,7 @@ export class CommandKind implements ResourceKind {
       return { state: "failed", reason: "an earlier run started it, and did not stop it" };
     }
     return await this.monitor(signal).catch((error): Health => {
-      if (isAbsence(error)) return { state: "stopped" };
+      if (wasNotRun(error)) return { state: "stopped" };
       throw error;
     });
   }
@@ -93,6 +134,16 @@ export class CommandKind implements ResourceKind {
   commands(): readonly (readonly string[])[] {
     const { start, stop, status } = this.#config;
     return status === undefined ? [] : [start, stop];
+  }
+
+  async #endRest(signal: AbortSignal, forced: boolean): Promise<void> {
+    const { id, stopSignal } = this.#config;
+    const { instance } = this.#context;
+    if (stopSignal === undefined || instance === undefined) return;
+    if (forced) return void await endMarked(id, instance);
+    const left = await askMarked(id, instance, stopSignal, signal);
+    if (left.length === 0) return;
+    throw new Error(`pid ${left.join(", ")} still run after ${signalText(stopSignal)}`);
   }
 
   async #isStopped(signal: AbortSignal): Promise<boolean> {
@@ -104,7 +155,7 @@ export class CommandKind implements ResourceKind {
     const environment = { BASCULE_FORCED: forced ? "1" : "0" };
     const result = await this.#run(this.#config.stop, signal, { environment }).catch((error) => {
       // What is not there has started nothing.
-      if (this.#begun || !isAbsence(error)) throw error;
+      if (this.#begun || !wasNotRun(error)) throw error;
       return null;
     });
     if (result === null || result.code === 0) return;
@@ -126,14 +177,21 @@ export class CommandKind implements ResourceKind {
     signal: AbortSignal,
     options: Partial<ChildOptions>,
   ): Promise<CommandResult> {
-    const { id } = this.#config;
+    const { id, directory, user } = this.#config;
     const { epoch } = this.#processes;
     const environment = {
       ...childEnvironment(this.#context, id),
       ...(epoch !== null && { BASCULE_EPOCH: String(epoch) }),
+      ...this.#config.environment,
       ...options.environment,
     };
     const onLine = operationOutput(this.#context, id);
-    return runCommand({ command, onLine, ...options, environment }, signal);
+    const place = { ...(directory && { directory }), ...(user && { user }) };
+    return runCommand({ command, onLine, ...place, ...options, environment }, signal);
   }
+}
+
+/** Its program, its directory or its user is not there. */
+function wasNotRun(error: unknown): boolean {
+  return isAbsence(error) || error instanceof Lacking;
 }

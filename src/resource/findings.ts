@@ -10,12 +10,13 @@ import type {
 import { formatDuration } from "../config/units.ts";
 import { listAddresses } from "../os/netlink.ts";
 import { findAccount } from "./account.ts";
+import { inspect, whyUnfit } from "./container_engine.ts";
 import { findHeartbeatScript } from "./heartbeat.ts";
 import { interfaceOf } from "./ip.ts";
 import { checkMountPoint } from "./mount_needs.ts";
 import { isWithin } from "./mount_table.ts";
-import { agentPath } from "./ocf.ts";
-import { readMetadata } from "./ocf_metadata.ts";
+import { agentPath, OcfKind } from "./ocf.ts";
+import { readMetadata, requiredDefaults, whyPromotable } from "./ocf_metadata.ts";
 import { missingPrograms, whyNoUnit } from "./prerequisites.ts";
 import { within } from "./process_group.ts";
 import { findProgram } from "./program.ts";
@@ -45,10 +46,18 @@ export async function findingsOf(
       case "lsb":
         return ofInitScript(resource);
       case "heartbeat":
-        findHeartbeatScript(resource);
-        return [];
+        return findHeartbeatScript(resource).startsWith("/etc/init.d/")
+          ? ofRunlevels(resource.script)
+          : [];
       case "ocf":
-        return await ofAgent(resource);
+        return await ofAgent(resource, before.length === 0, node);
+      case "container": {
+        const why = whyUnfit(
+          resource,
+          await within(PATIENCE, (signal) => inspect(resource, signal)),
+        );
+        return why === null ? [] : [why];
+      }
       case "mount":
         // On another mount it shows only while that is there.
         if (!before.some((one) => one.kind === "mount" && isWithin(resource.path, one.path))) {
@@ -61,6 +70,7 @@ export async function findingsOf(
         if (resource.user !== undefined) await findAccount(resource.user);
         return await missingPrograms([resource.command, resource.health], before);
       case "command":
+        if (resource.user !== undefined) await findAccount(resource.user);
         return [
           ...new Set([
             ...await missingPrograms([resource.start], before),
@@ -160,17 +170,21 @@ function findLink(name: string): string | undefined {
   return undefined;
 }
 
-async function ofAgent(resource: OcfResource): Promise<string[]> {
+/** `isFirst`: it stands on nothing, so that all which its validate-all looks for has to be there now. */
+async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): Promise<string[]> {
   const path = agentPath(resource);
   if (!isProgram(path)) return [`there is no agent ${path}; install what brings it`];
   const metadata = await within(PATIENCE, (signal) => readMetadata(resource, signal));
+  const promotable = whyPromotable(resource, metadata);
+  if (promotable !== null) return [promotable];
   const known = metadata.parameters.map(({ name }) => name);
-  const given = Object.keys(resource.parameters);
+  const given = Object.keys({ ...requiredDefaults(metadata), ...resource.parameters });
   const findings = given.filter((name) => !known.includes(name))
     .map((name) => `its agent has no parameter ${name}; it has ${known.join(", ") || "none"}`);
   for (const { name, required } of metadata.parameters) {
     if (required && !given.includes(name)) findings.push(`its agent needs the parameter ${name}`);
   }
+  if (isFirst && findings.length === 0) findings.push(...await validate(resource, node));
   for (const action of ["start", "stop", "monitor"] as const) {
     const advised = metadata.timeouts[action] ?? 0;
     if (advised <= resource[`${action}Timeout`]) continue;
@@ -178,6 +192,21 @@ async function ofAgent(resource: OcfResource): Promise<string[]> {
     findings.push(`its agent advises ${key} = "${formatDuration(advised)}" or more`);
   }
   return findings;
+}
+
+async function validate(resource: OcfResource, node: string): Promise<string[]> {
+  const kind = new OcfKind(resource, {
+    node,
+    group: "",
+    log() {},
+    output() {},
+    volumes(name) {
+      throw new Error(`a check starts no volume ${name}`);
+    },
+    probeDuplicates: false,
+  });
+  const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));
+  return why === null ? [] : [why];
 }
 
 function isProgram(path: string): boolean {

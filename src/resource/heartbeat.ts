@@ -1,10 +1,12 @@
 /** Scripts of Heartbeat, run and judged as its own ResourceManager does. */
 
 import type { HeartbeatResource } from "../config/types.ts";
+import { AskingScriptKind } from "./asking_script.ts";
 import type { Health, ResourceContext } from "./kind.ts";
 import { pause } from "./process_group.ts";
 import { findProgram } from "./program.ts";
-import { type Outcome, type ScriptAction, ScriptKind } from "./script.ts";
+import type { Outcome, ScriptAction } from "./script.ts";
+import { StartMark } from "./start_mark.ts";
 
 /** Where Heartbeat looks for a script, in this order. */
 const DIRECTORIES = ["/etc/ha.d/resource.d", "/etc/init.d"];
@@ -21,20 +23,20 @@ const ENVIRONMENT = {
 };
 
 /** `"heartbeat:SCRIPT::ARG::ARG"`: runs `SCRIPT ARG ARG start`. */
-export class HeartbeatKind extends ScriptKind {
+export class HeartbeatKind extends AskingScriptKind {
   readonly #config: HeartbeatResource;
   protected readonly confirms: boolean;
+  protected override readonly asks: boolean;
+  /** Its status has said no by its exit code, to this run of the agent or an earlier one. */
+  #knowsCodes: boolean;
+  readonly #codesMark: StartMark;
 
   constructor(config: HeartbeatResource, context: ResourceContext) {
     super(config, context);
     this.#config = config;
-    this.confirms = config.monitorInterval > 0;
-  }
-
-  /** Heartbeat does not start what runs: its scripts need not bear that. */
-  override async start(signal: AbortSignal): Promise<void> {
-    if ((await this.look(signal, true)).state !== "running") return await super.start(signal);
-    this.context.log("info", `${this.#config.id} runs already, as its status says`);
+    this.confirms = this.asks = config.monitorInterval > 0;
+    this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir);
+    this.#knowsCodes = this.#codesMark.read() !== null;
   }
 
   protected command(action: string): readonly string[] {
@@ -53,19 +55,33 @@ export class HeartbeatKind extends ScriptKind {
   protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
     const said: string[] = [];
     // The words that count are English.
-    const { text } = await this.#script("status", { LC_ALL: "C" }, signal, (line, from) => {
+    const { code, text } = await this.#script("status", { LC_ALL: "C" }, signal, (line, from) => {
       if (from === "stdout") said.push(line);
     });
-    if (saysRunning(said.join("\n"))) return { state: "running" };
+    if (this.#meansRunning(said.join("\n"), code)) return { state: "running" };
     return { state: "stopped", reason: `its status does not say that it is running: ${text}` };
+  }
+
+  /**
+   * Words go first, as old scripts exit with 0 whatever they find. The exit code counts for one that says nothing
+   * and has shown that it knows others, and for `systemctl status`, whose lines of the log may hold any word.
+   */
+  #meansRunning(output: string, code: number): boolean {
+    if (/^\s*Active: /m.test(output)) return code === 0;
+    if (saysRunning(output)) return true;
+    if (code !== 0 && !this.#knowsCodes) {
+      this.#knowsCodes = true;
+      this.#codesMark.write({ epoch: 0, seen: [] });
+    }
+    return output === "" && code === 0 && this.#knowsCodes;
   }
 
   #script(
     action: string,
     environment: Readonly<Record<string, string>>,
     signal: AbortSignal,
-    onLine?: Parameters<ScriptKind["run"]>[3],
-  ): ReturnType<ScriptKind["run"]> {
+    onLine?: Parameters<HeartbeatKind["run"]>[3],
+  ): ReturnType<HeartbeatKind["run"]> {
     const all = { ...ENVIRONMENT, HA_CURHOST: this.context.node, ...environment };
     return this.run(action, all, signal, onLine);
   }

@@ -1,9 +1,10 @@
 /** Init scripts, as the Linux Standard Base wants them. */
 
 import type { LsbResource } from "../config/types.ts";
+import { AskingScriptKind } from "./asking_script.ts";
 import { DEAD, type Health, type ResourceContext, type StopResult } from "./kind.ts";
 import { OwnProcesses } from "./own_processes.ts";
-import { type Outcome, outcomeOf, type ScriptAction, ScriptKind } from "./script.ts";
+import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 
 /** What the exit codes of `status` mean. */
 const STATUS: Readonly<Record<number, string>> = {
@@ -25,22 +26,28 @@ const FAILURE: Readonly<Record<number, string>> = {
 };
 
 /** `"lsb:NAME"`: `start`, `stop` and `status` of an init script. */
-export class LsbKind extends ScriptKind {
+export class LsbKind extends AskingScriptKind {
   readonly #config: LsbResource;
   readonly #processes: OwnProcesses;
   protected readonly confirms: boolean;
+  protected override readonly asks: boolean;
 
   constructor(config: LsbResource, context: ResourceContext) {
     super(config, context);
     this.#config = config;
     this.#processes = new OwnProcesses(config.id, context);
-    this.confirms = config.monitorInterval > 0;
+    this.confirms = this.asks = config.monitorInterval > 0;
   }
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const result = await super.stop(signal, forced);
     this.#processes.stopped();
     return result;
+  }
+
+  protected override adopted(): void {
+    if (this.#processes.epoch === null) this.#processes.starting(this.context.epoch?.());
+    this.#processes.started();
   }
 
   protected command(action: string): readonly string[] {

@@ -1,6 +1,7 @@
 /** What a machine must have before a group can start there, as far as that shows without a start. */
-import type { ResourceConfig } from "../config/types.ts";
+import type { ContainerResource, ResourceConfig } from "../config/types.ts";
 import { findAccount } from "./account.ts";
+import { findEngine, inspect, whyUnfit } from "./container_engine.ts";
 import { findHeartbeatScript } from "./heartbeat.ts";
 import { usableInterface } from "./ip.ts";
 import { isWithin } from "./mount_table.ts";
@@ -44,6 +45,7 @@ async function checkResource(
       if (resource.user !== undefined) await findAccount(resource.user);
       return await checkPrograms([resource.command, resource.health], before);
     case "command":
+      if (resource.user !== undefined) await findAccount(resource.user);
       await checkPrograms([resource.start], before);
       return await checkPrograms([resource.stop, resource.status], [...before, resource]);
     case "lsb":
@@ -54,6 +56,8 @@ async function checkResource(
       return void findHeartbeatScript(resource);
     case "systemd":
       return await checkUnit(resource.unit);
+    case "container":
+      return await checkContainer(resource, before);
   }
 }
 
@@ -97,5 +101,19 @@ async function checkUnit(unit: string): Promise<void> {
   // A systemd that is slow to answer says nothing about the unit.
   const shown = await within(PATIENCE, (signal) => showUnit(unit, signal)).catch(() => null);
   const why = whyNoUnit(unit, shown?.LoadState ?? "");
+  if (why !== null) throw new Error(why);
+}
+
+async function checkContainer(
+  resource: ContainerResource,
+  before: readonly ResourceConfig[],
+): Promise<void> {
+  findEngine(resource);
+  // The group may start the engine, which a question would do here, too, by its socket.
+  if (before.some(mayBringAnything)) return;
+  const state = await within(PATIENCE, (signal) => inspect(resource, signal)).catch(() =>
+    undefined
+  );
+  const why = state === undefined ? null : whyUnfit(resource, state);
   if (why !== null) throw new Error(why);
 }

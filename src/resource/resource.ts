@@ -5,7 +5,7 @@
  *   deadlines, restarts, the ladder of a stop that fails;
  * - `group_runner.ts` carries its wishes out at the resources of one group and tells the agent;
  * - `ip.ts`, `mount.ts`, `process.ts`, `command.ts`, `volume.ts`, `systemd.ts`, `lsb.ts`,
- *   `heartbeat.ts`, `ocf.ts`: one file a kind, behind {@linkcode ResourceKind};
+ *   `heartbeat.ts`, `ocf.ts`, `container.ts`: one file a kind, behind {@linkcode ResourceKind};
  * - `guard/` lets nothing that they start run beyond the lease;
  * - `findings.ts` says what this machine lacks for them;
  * - `mount_table.ts`, `file_users.ts`: what is mounted, and who uses it;
@@ -16,6 +16,7 @@
 
 import type { ResourceConfig } from "../config/types.ts";
 import { CommandKind } from "./command.ts";
+import { ContainerKind } from "./container.ts";
 import { HeartbeatKind } from "./heartbeat.ts";
 import { IpKind } from "./ip.ts";
 import type { ResourceContext, ResourceKind } from "./kind.ts";
@@ -47,5 +48,7 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
       return new HeartbeatKind(config, context);
     case "ocf":
       return new OcfKind(config, context);
+    case "container":
+      return new ContainerKind(config, context);
   }
 }

@@ -17,6 +17,7 @@ export interface UnitState {
   readonly Result: string;
   readonly ExecMainCode: string;
   readonly ExecMainStatus: string;
+  readonly MainPID: string;
   readonly Type: string;
   readonly RemainAfterExit: string;
   readonly InvocationID: string;
@@ -42,6 +43,7 @@ const NOTHING: UnitState = {
   Result: "",
   ExecMainCode: "",
   ExecMainStatus: "",
+  MainPID: "0",
   Type: "",
   RemainAfterExit: "",
   InvocationID: "",

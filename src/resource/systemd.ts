@@ -1,6 +1,7 @@
 /** Units of systemd. */
 
 import type { SystemdResource } from "../config/types.ts";
+import { EndWatch } from "./end_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
 import { pause } from "./process_group.ts";
 import {
@@ -19,6 +20,8 @@ const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
 const SETTLE = 100;
 /** How often a unit is looked at, or KILLed, until it is down, in milliseconds. */
 const DOWN_INTERVAL = 200;
+/** For so long systemd may restart a unit again and again, however long one start may take, in milliseconds. */
+const RESTART_PATIENCE = 30_000;
 
 /** States of a unit of which nothing runs. */
 const DOWN: readonly string[] = ["inactive", "failed"];
@@ -31,24 +34,35 @@ export class SystemdKind implements ResourceKind {
   /** Since when monitors have found it on its way up, or restarted by systemd, and when last; null: not. */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = "0";
+  readonly #watch: EndWatch;
 
   constructor(config: SystemdResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.#watch = new EndWatch(this, config, context);
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const { unit } = this.#config;
+    const { id, unit } = this.#config;
+    const { guard, log } = this.#context;
+    let state = await showUnit(unit, signal);
+    if (guard !== undefined) await this.#tellGuard(state, signal);
+    // A job that waits may be a stop.
+    if (UP.includes(state.ActiveState) && !(Number(state.Job) > 0)) {
+      log("info", `${id} runs already, and is not started again`);
+    } else state = await this.#start(signal);
     this.#unsteady = null;
-    this.#restarts = "0";
+    this.#restarts = state.NRestarts;
+    this.#watch.begin(Number(state.MainPID));
+  }
+
+  async #start(signal: AbortSignal): Promise<UnitState> {
+    const { unit } = this.#config;
+    const { guard } = this.#context;
     // After a few failures systemd would refuse. It fails where the unit is not loaded yet.
     await systemctl(["reset-failed", "--", unit], signal);
-    const { guard } = this.#context;
-    if (guard !== undefined) {
-      await this.#tellGuard(await showUnit(unit, signal), signal);
-      // Those questions took their time.
-      await guard.admit(signal);
-    }
+    // Those questions took their time.
+    await guard?.admit(signal);
     const text = await this.#job("start", signal);
     let state = await showUnit(unit, signal);
     if (guard !== undefined) await this.#tellGuard(state, signal);
@@ -56,13 +70,14 @@ export class SystemdKind implements ResourceKind {
       await pause(SETTLE, signal);
       state = await showUnit(unit, signal);
     }
-    if (UP.includes(state.ActiveState)) return;
+    if (UP.includes(state.ActiveState)) return state;
     const says = await describe(unit, state);
     throw new Error(text === null || state.LoadState !== "loaded" ? says : `${says}; ${text}`);
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { unit } = this.#config;
+    this.#watch.end();
     if (!hasSystemd()) return { clean: true };
     if (forced) return await this.#kill(signal);
     const text = await this.#job("stop", signal);
@@ -83,15 +98,18 @@ export class SystemdKind implements ResourceKind {
 
   async monitor(signal: AbortSignal): Promise<Health> {
     const { unit, startTimeout } = this.#config;
+    const patience = Math.min(startTimeout, RESTART_PATIENCE);
     const state = await showUnit(unit, signal);
     const now = performance.now();
     const isUp = UP.includes(state.ActiveState);
-    if (isUp && now - (this.#unsteady?.last ?? now) >= startTimeout) this.#unsteady = null;
+    if (isUp) this.#watch.follow(Number(state.MainPID));
+    if (isUp && now - (this.#unsteady?.last ?? now) >= patience) this.#unsteady = null;
     if (state.ActiveState === "activating" || isUp && state.NRestarts !== this.#restarts) {
       // systemd may be restarting it by itself; but it must not do so for ever.
+      const limit = state.NRestarts === this.#restarts ? startTimeout : patience;
       this.#restarts = state.NRestarts;
       this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
-      if (now - this.#unsteady.since < startTimeout) return { state: "running" };
+      if (now - this.#unsteady.since < limit) return { state: "running" };
       const reason = `systemd restarts it again and again: ${await describe(unit, state)}`;
       return { state: "failed", reason };
     }

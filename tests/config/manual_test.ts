@@ -75,6 +75,7 @@ const RESOURCES: Readonly<Record<string, Value>> = {
   lsb: { script: '"/etc/init.d/nginx"' },
   heartbeat: { script: '"Filesystem"' },
   ocf: { agent: '"heartbeat:Dummy"' },
+  container: { name: '"site"' },
 };
 
 const EXPORT = { address: '"tcp://192.0.2.3:10809"', tls: '"none"', allow: '["192.0.2.0/24"]' };

@@ -3,11 +3,11 @@ import { bad } from "./sample.ts";
 // Mistakes in resources, and what the user reads about each.
 
 bad("resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
-  '33:3: groups.web.resources[2]: "volum" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; did you mean "volume"?',
+  '33:3: groups.web.resources[2]: "volum" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; did you mean "volume"?',
 ]);
 
 bad("resource that is an address only", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
-  '33:3: groups.web.resources[2]: "192.0.2.3/24" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; write "ip:192.0.2.3/24"',
+  '33:3: groups.web.resources[2]: "192.0.2.3/24" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write "ip:192.0.2.3/24"',
 ]);
 
 bad("resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
@@ -15,7 +15,7 @@ bad("resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
 ]);
 
 bad("table without a kind", [['"ip:192.0.2.3/24"', '{ address = "192.0.2.3/24" }']], [
-  '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf',
+  '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container',
 ]);
 
 bad("process and command in the one-line form", [[

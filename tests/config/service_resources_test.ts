@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import type { ResourceConfig } from "../../src/config/types.ts";
-import { bad, configOf, edited } from "./sample.ts";
+import { bad, configOf, edited, problemsOf } from "./sample.ts";
+
+const TIMES: Readonly<Record<string, readonly number[]>> = {
+  systemd: [300_000, 120_000, 5_000, 10_000],
+  ocf: [300_000, 120_000, 5_000, 120_000],
+};
 
 /** Registers a test: a resource, as written, is read as this one, times aside. */
 function good(written: string, expected: Partial<ResourceConfig>): void {
@@ -8,7 +13,7 @@ function good(written: string, expected: Partial<ResourceConfig>): void {
     const [read] = configOf(edited(['"ip:192.0.2.3/24"', written])).groups[0]!.resources.slice(2);
     const { startTimeout, stopTimeout, monitorInterval, monitorTimeout, ...rest } = read!;
     const times = [startTimeout, stopTimeout, monitorInterval, monitorTimeout];
-    assert.deepEqual(times, [30_000, 30_000, 5_000, 10_000]);
+    assert.deepEqual(times, TIMES[rest.kind] ?? [30_000, 30_000, 5_000, 10_000]);
     assert.deepEqual(rest, { restarts: 3, restartWindow: 300_000, ...expected });
   });
 }
@@ -58,6 +63,7 @@ good('"ocf:heartbeat:Dummy"', {
   name: "Dummy",
   parameters: {},
   checkLevel: 0,
+  advised: ["start", "stop", "monitor"],
 });
 good(
   '{ kind = "ocf", agent = "ocf:heartbeat:apache", name = "web", check_level = 10, ' +
@@ -70,6 +76,7 @@ good(
     name: "web",
     parameters: { port: "80", configfile: "/etc/a", testregex: "", on: "true" },
     checkLevel: 10,
+    advised: ["start", "stop", "monitor"],
   },
 );
 
@@ -119,8 +126,8 @@ refused('{ kind = "ocf", name = "x/y", agent = "heartbeat:Dummy", check_level = 
 
 // As they stand in haresources.
 refused('"Filesystem::/dev/sdb1::/srv::ext4", "apache2"', [
-  '3: groups.web.resources[2]: "Filesystem" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; a file system is a mount: write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
-  '40: groups.web.resources[3]: "apache2" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf; write "systemd:apache2" for a service',
+  '3: groups.web.resources[2]: "Filesystem" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; a file system is a mount: write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
+  '40: groups.web.resources[3]: "apache2" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write "systemd:apache2" for a service',
 ]);
 
 // systemd makes a unit of each init script, and Heartbeat runs init scripts, too.
@@ -142,3 +149,42 @@ for (const written of ["heartbeat:192.0.2.7/24/eth0", "heartbeat:IPaddr::192.0.2
     '3: groups.web.resources[2]: warning: an address of IPaddr stays when its node loses touch with the others, so that two nodes may have it for a while; "ip:ADDRESS/PREFIX" goes in time',
   ]);
 }
+
+good('"container:web"', { kind: "container", id: "container:web", name: "web" });
+good('{ kind = "container", name = "web", engine = "docker" }', {
+  kind: "container",
+  id: "container:web",
+  name: "web",
+  engine: "docker",
+});
+
+const problemsWith = (written: string) => problemsOf(edited(['"ip:192.0.2.3/24"', written])).join();
+
+Deno.test("configuration: an image is no container, and an engine is one of two or a path", () => {
+  assert.match(problemsWith('"container:nginx:1.27"'), /not the name of a container; make one/);
+  assert.match(problemsWith('"container:--all"'), /not the name of a container/);
+  assert.match(
+    problemsWith('{ kind = "container", name = "a", engine = "lxc" }'),
+    /"lxc" is no engine; write/,
+  );
+});
+
+Deno.test("configuration: a container that a command runs outside the group's cgroup is warned of", () => {
+  for (
+    const [isLoose, ...words] of [
+      [true, "/usr/bin/docker", "run", "-d", "web"],
+      [true, "podman", "--root", "/srv", "container", "run", "web"],
+      [true, "sh", "-c", "podman run a; podman run --cgroup-parent=$BASCULE_CGROUP b"],
+      [false, "sh", "-c", 'docker run \\\n --cgroup-parent "$BASCULE_CGROUP" web'],
+      [false, "podman", "run", "--cgroups=split", "web"],
+      [false, "docker", "exec", "web", "run", "it"],
+    ]
+  ) {
+    for (
+      const keys of ['kind = "process", command', 'kind = "command", stop = ["/bin/true"], start']
+    ) {
+      const said = problemsWith(`{ name = "box", ${keys} = ${JSON.stringify(words)} }`);
+      assert.match(said, isLoose ? /run starts a container outside .* "container:NAME"/ : /^$/);
+    }
+  }
+});

@@ -58,7 +58,10 @@ withDirectory(
   async (dir) => {
     const context = testContext();
     const kind = new CommandKind(
-      config({ start: sh(`seq 1000; ${untilHeard(dir)}`), status: sh("echo well") }),
+      config({
+        start: sh(`seq 1000; ${untilHeard(dir)}`),
+        status: sh(`[ -e ${dir}/heard ] && echo well`),
+      }),
       context,
     );
     const start = kind.start(never());

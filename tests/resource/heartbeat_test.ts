@@ -63,6 +63,24 @@ esac`,
   assert.deepEqual(actions.filter((action) => action !== "status"), ["start", "stop"]);
 });
 
+withDirectory(
+  "a status without words is judged by its exit code, in the next run too",
+  async (dir) => {
+    const config = script(
+      dir,
+      `case $1 in start) mkdir ${dir}/up ;; status) [ -e ${dir}/up ] ;; esac`,
+    );
+    const run = () => new HeartbeatKind(config, testContext({ runtimeDir: dir }));
+    await run().start(never());
+    assert.equal((await run().leftover(never())).state, "running");
+  },
+);
+
+withDirectory("words in the log that systemctl shows do not count", async (dir) => {
+  const config = script(dir, "echo '  Active: inactive (dead)'; echo Syntax OK; exit 3");
+  assert.equal((await new HeartbeatKind(config, testContext()).monitor(never())).state, "stopped");
+});
+
 withDirectory("a stop that fails is tried again", async (dir) => {
   const config = script(
     dir,

@@ -128,10 +128,9 @@ withDirectory("a start that fails says what its exit code means", async (dir) =>
 withDirectory("scripts that fail when nothing is left to do", async (dir) => {
   const { kind, context } = script(
     dir,
-    `start) [ ! -e $dir/up ] || { echo already; exit 1; }; touch $dir/up ;;
+    `start) touch $dir/up; echo already; exit 1 ;;
 stop) rm $dir/up ;; status) [ -e $dir/up ] || exit 3 ;;`,
   );
-  await kind.start(never());
   await kind.start(never());
   assert.match(
     context.lines.at(-1) ?? "",

@@ -107,7 +107,7 @@ packageTest("what the meta-data of an agent says against a configuration", async
 
 withAgent(
   "an agent finds the environment that the standard and practice give it",
-  "env | grep OCF_ | sort >$dir/$1",
+  "env | grep OCF_ | sort >$dir/$1; [ -e $dir/start ] || exit 7",
   async (dir) => {
     const parameters = { port: "80", motd: "two words" };
     const kind = new OcfKind(
@@ -182,6 +182,7 @@ withAgent("what exit codes of monitor mean", 'exit "$OCF_RESKEY_code"', async ()
     );
     const health = await kind.monitor(never());
     assert.equal(health.state, state, `exit code ${code}`);
+    assert.equal("hard" in health, code >= 2 && code <= 6, `exit code ${code}`);
     // What is worth a line is said once.
     await kind.monitor(never());
     const warnings = context.lines.filter((line) => line.startsWith("warning"));
@@ -202,6 +203,55 @@ withAgent(
   },
 );
 
+withAgent(
+  "timeouts and required parameters that the file leaves open are those of the meta-data",
+  `case $1 in meta-data) echo '<parameter name="port" required="1"><content default="8&amp;0"/>
+    <parameter name="other"><content default="its own"/><action name="start" timeout="2m"/>
+    <action name="stop" timeout="2m"/><action name="monitor" depth="0" timeout="20s"/>
+    <action name="monitor" depth="10" timeout="45s"/>' ;;
+  *) echo $1 $OCF_RESKEY_CRM_meta_timeout $OCF_RESKEY_port $OCF_RESKEY_other >>$dir/calls
+    [ $1 != monitor ] || exit 7 ;; esac`,
+  async (dir) => {
+    const open = {
+      startTimeout: 300_000,
+      monitorTimeout: 120_000,
+      advised: ["start", "monitor"],
+    } as const;
+    const kind = new OcfKind(config("Thing", { ...THING, ...open, checkLevel: 10 }), testContext());
+    await kind.start(never());
+    await kind.stop(never(), false);
+    const calls = await Deno.readTextFile(`${dir}/calls`);
+    assert.equal(calls, "monitor 45000 8&0\nstart 120000 8&0\nstop 5000 8&0\n");
+  },
+);
+
+// Breaks when validate-all decides: that of Debian's agent for nginx refuses Debian's nginx.conf.
+withAgent(
+  "validate-all speaks in a check and after a start that failed, and prevents none",
+  `case $1 in meta-data) echo '<action name="validate-all"/>' ;; monitor) exit 7 ;;
+  validate-all) echo ocf-exit-reason:no port >&2; exit 6 ;; start) [ -e $dir/well ] ;; esac`,
+  async (dir) => {
+    const thing = config("Thing", THING);
+    const why = /its parameters are wrong: no port \(exit code 6 of validate-all\)$/;
+    assert.match((await findingsOf(thing)).join(), why);
+    assert.deepEqual(await findingsOf(thing, [config("Filesystem")]), []);
+    await assert.rejects(new OcfKind(thing, testContext()).start(never()), why);
+    await Deno.writeTextFile(`${dir}/well`, "");
+    await new OcfKind(thing, testContext()).start(never());
+  },
+);
+
+packageTest("agents that serve only where they are promoted are refused", async (dir) => {
+  const stateful = config("Stateful", { parameters: { state: `${dir}/state` } });
+  const why = /is promotable: .* promotes nothing; run the plain service/;
+  await assert.rejects(new OcfKind(stateful, testContext()).start(never()), why);
+  const said = async (each: OcfResource) => (await findingsOf(each, [stateful])).join();
+  assert.match(await said(stateful), why);
+  assert.match(await said(config("pgsql", { parameters: { rep_mode: "sync" } })), why);
+  assert.doesNotMatch(await said(config("pgsql")), why);
+  assert.doesNotMatch(await said({ ...stateful, unpromoted: true }), why);
+});
+
 Deno.test("meta-data in the forms that agents write", () => {
   assert.deepEqual(
     parseMetadata(`<!-- <parameter name="old"/> --><parameters>
@@ -213,6 +263,7 @@ Deno.test("meta-data in the forms that agents write", () => {
       <action name="monitor" depth="10" timeout="60s"/><action name="reload"/>`),
     {
       parameters: [{ name: "port", required: true }, { name: "a>b", required: false }],
+      actions: ["start", "stop", "monitor", "reload"],
       timeouts: { start: 60_000, stop: 90_000, monitor: 20_000 },
     },
   );

@@ -1,32 +1,6 @@
-import assert from "node:assert/strict";
+import { systemdTest } from "./with_systemd.ts";
 
-const BESIDE = new URL("./with_systemd.sh", import.meta.url).pathname;
-const SCENARIOS = new URL("./systemd_scenarios.ts", import.meta.url).pathname;
-
-/** Runs a command beside a systemd of its own; nothing that it starts outlives it. */
-async function withSystemd(command: readonly string[]): Promise<{ code: number; said: string }> {
-  const { code, stdout, stderr } = await new Deno.Command("sh", {
-    args: [BESIDE, ...command],
-    stdin: "null",
-  }).output();
-  return { code, said: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
-}
-
-/** Why there is no systemd to be had; empty where there is. */
-const missing = await (async () => {
-  if (Deno.uid() !== 0) return "needs root";
-  return (await withSystemd(["true"])).code === 0 ? "" : "needs namespaces in which systemd starts";
-})();
-
-/** One of systemd_scenarios.ts. */
-function scenario(name: string): void {
-  if (missing !== "") return Deno.test.ignore(`not run here (${missing}): ${name}`, () => {});
-  Deno.test(name, async () => {
-    const command = [Deno.execPath(), "run", "-A", "--quiet", SCENARIOS, name];
-    const { code, said } = await withSystemd(["timeout", "60", ...command]);
-    assert.equal(code, 0, said);
-  });
-}
+const scenario = (name: string) => systemdTest(name, ["systemd_scenarios.ts", name], 60);
 
 scenario("started, watched and stopped; dots and instances in names");
 scenario("a failure says its exit code and the unit's last words");

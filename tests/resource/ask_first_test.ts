@@ -1,0 +1,69 @@
+/** What comes before a start where the status does not simply say yes or no: matrix_test.ts has those. */
+import assert from "node:assert/strict";
+import type { CommandResource } from "../../src/config/types.ts";
+import { CommandKind } from "../../src/resource/command.ts";
+import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
+
+/** The resource in a new run of the agent. */
+function run(dir: string, change: Partial<CommandResource> = {}, context = {}): CommandKind {
+  const [start, stop] = [sh("echo start >>calls"), sh("echo stop >>calls")];
+  const config = {
+    kind: "command",
+    id: "command:web",
+    ...TIMES,
+    start,
+    stop,
+    directory: dir,
+  } as const;
+  return new CommandKind({ ...config, ...change }, testContext({ runtimeDir: dir, ...context }));
+}
+
+const calls = (dir: string) => Deno.readTextFileSync(`${dir}/calls`).trim().split("\n");
+
+withDirectory(
+  "without a status, what any run has started is not started before its stop",
+  async (dir) => {
+    const first = run(dir);
+    for (let twice = 0; twice < 2; twice++) await first.start(never());
+    await run(dir).start(never());
+    await run(dir).stop(never(), false);
+    await run(dir).start(never());
+    assert.deepEqual(calls(dir), ["start", "stop", "start"]);
+  },
+);
+
+withDirectory(
+  "a start that an earlier run did not see to its end is ended first",
+  async (dir, ends) => {
+    const cut = assert.rejects(
+      run(dir, { start: sh("echo $$ >pid; exec sleep 60"), environment: { BASCULE_INSTANCE: dir } })
+        .start(never()),
+    );
+    const pid = ends(await numberIn(`${dir}/pid`));
+    const next = run(dir, { start: ["/no/such/start"], status: sh("exit 3") }, { instance: dir });
+    await assert.rejects(next.start(never()), /such\/start cannot be run/);
+    assert.ok(!lives(pid));
+    assert.deepEqual(calls(dir), ["stop"]);
+    await cut;
+  },
+);
+
+withDirectory("what is not well is stopped first, and not started if that fails", async (dir) => {
+  await run(dir, { status: sh("exit 4") }).start(never());
+  await assert.rejects(
+    run(dir, { status: sh("exit 4"), stop: sh("exit 9") }).start(never()),
+    /code 9/,
+  );
+  assert.deepEqual(calls(dir), ["stop", "start"]);
+});
+
+// Breaks when a status that only looks for trouble keeps a service from ever being started.
+withDirectory(
+  "a status that says yes after a stop, as of the sweep, prevents no start",
+  async (dir) => {
+    const kind = run(dir, { status: sh("true") });
+    await kind.stop(never(), false);
+    for (let twice = 0; twice < 2; twice++) await kind.start(never());
+    assert.deepEqual(calls(dir), ["stop", "stop", "start"]);
+  },
+);

@@ -1,0 +1,109 @@
+/** Containers against a stand-in for the engine's command line. The lab has Debian's podman. */
+import assert from "node:assert/strict";
+import type { ContainerResource } from "../../src/config/types.ts";
+import { ContainerKind } from "../../src/resource/container.ts";
+import { findingsOf } from "../../src/resource/findings.ts";
+import { Lacking } from "../../src/resource/lacking.ts";
+import {
+  eventually,
+  lives,
+  never,
+  numberIn,
+  testContext,
+  TIMES,
+  withDirectory,
+} from "./fixtures.ts";
+import { GuardedGroup, installLauncher } from "./guarded_group.ts";
+
+const ID = "0123456789abcdef";
+
+/** An engine with these cases; `is STATUS PID RESTART HEALTH` answers an inspection. */
+function engine(dir: string, cases: string): ContainerResource {
+  const text = `#!/bin/sh\ncd ${dir}\nis() { echo "${ID} $1 $2 0 restart=$3 health=$4"; }\n` +
+    `[ $1 = container ] || echo "$*" >>calls\ncase $1 in ${cases} esac\n`;
+  Deno.writeTextFileSync(`${dir}/engine`, text, { mode: 0o755 });
+  return { kind: "container", id: "container:web", ...TIMES, name: "web", engine: `${dir}/engine` };
+}
+
+/** A process that no script of the group has started, below one with this argument. */
+function shim(dir: string, argument: string): Deno.ChildProcess {
+  const args = ["-c", `sleep 60 & echo $! >${dir}/pid; wait`, argument];
+  return new Deno.Command("sh", { args, stdout: "null", stderr: "null" }).spawn();
+}
+
+withDirectory(
+  "a container has started when it is healthy, and gets time for its stop",
+  async (dir) => {
+    const config = engine(
+      dir,
+      `start) touch up ;; stop) rm up ;; container) if [ ! -e up ]; then is created 0
+      elif mkdir asked; then is running 0 no starting; else echo well >>calls; is running 0 no healthy; fi ;;`,
+    );
+    const kind = new ContainerKind(config, testContext());
+    await kind.start(never());
+    await kind.stop(never(), false);
+    assert.equal(Deno.readTextFileSync(`${dir}/calls`), "start web\nwell\nstop -t 4 web\n");
+  },
+);
+
+withDirectory(
+  "what keeps a container from running is told, waited for, and blocks no stop",
+  async (dir) => {
+    for (
+      const [answer, why] of [
+        [
+          "echo Error: No such container: web >&2; exit 1",
+          /no container web; make it with .* create/,
+        ],
+        ["is exited 0 always", /has --restart=always, .* --restart=no/],
+        ["echo Cannot connect >&2; exit 1", /does not say how it is: .*Cannot connect/],
+      ] as const
+    ) {
+      const config = engine(dir, `*) ${answer} ;;`);
+      const kind = new ContainerKind(config, testContext());
+      assert.match((await findingsOf(config)).join(), why);
+      await assert.rejects(kind.start(never()), Lacking);
+      await assert.rejects(kind.ready(never()), why);
+      assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    }
+  },
+);
+
+// Breaks when the pid of an engine on another machine is taken for one of this machine.
+withDirectory(
+  "without its engine a container gets KILL, and a stranger does not",
+  async (dir, ends) => {
+    for (const isOurs of [true, false]) {
+      await using _parent = shim(dir, isOurs ? ID : "another");
+      const pid = ends(await numberIn(`${dir}/pid`));
+      const config = engine(dir, `*) [ -e pid ] && is running ${pid} ;;`);
+      const kind = new ContainerKind(config, testContext());
+      await kind.start(never());
+      await Deno.remove(`${dir}/pid`);
+      assert.equal(await kind.stop(never(), true).then(() => true, () => false), isOurs);
+      assert.equal(lives(pid), !isOurs);
+    }
+  },
+);
+
+withDirectory("the guard freezes and ends a container that a daemon runs", async (dir, ends) => {
+  await installLauncher(dir);
+  await using _parent = shim(dir, ID);
+  const pid = ends(await numberIn(`${dir}/pid`));
+  const config = engine(
+    dir,
+    `container) [ -e /proc/${pid}/cwd ] && is running ${pid} || is exited 0 ;;`,
+  );
+  const group = new GuardedGroup(dir, [config]);
+  await group.start();
+  group.lease(false);
+  await eventually(
+    "it is frozen",
+    () => Deno.readTextFileSync(`/proc/${pid}/stat`).includes(") T "),
+  );
+  group.guard.stopping(true);
+  await eventually("its end", () => !lives(pid));
+  await group.stop(true);
+  group.runner.close();
+  await group.guard.gone();
+});

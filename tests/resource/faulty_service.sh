@@ -1,0 +1,73 @@
+#!/bin/sh
+# A service with the fault that the file `fault` beside it names. It is a program for the foreground (run), an
+# init script, a script of Heartbeat, an OCF agent, and a stand-in for the command line of a container engine.
+# All processes of the service work in the directory `alive`.
+dir=${0%/*} id=0123456789abcdef
+read -r fault <"$dir/fault"
+
+lives() {
+  { read -r pid <"$dir/pid" && read -r _ _ state _ <"/proc/$pid/stat"; } 2>/dev/null && [ "$state" != Z ]
+}
+
+begin() {
+  echo >>"$dir/starts"
+  case $fault in
+  'start fails') exit 1 ;;
+  'start hangs') cd "$dir/alive" && exec sleep 300 ;;
+  'start lies') exit 0 ;;
+  esac
+}
+
+serve() {
+  cd "$dir/alive" || exit
+  trap 'kill $!; wait; exit' TERM
+  case $fault in
+  'ignores TERM') trap '' TERM ;;
+  'double fork') (setsid sleep 300 &) ;;
+  esac
+  if [ "$fault" = 'prints without end' ]; then timeout 300 yes "$(printf %01000d 0)" & else sleep 300 & fi
+  # In a container $$ is 1.
+  read -r pid _ </proc/self/stat && echo "$pid" >"$dir/pid"
+  wait
+}
+
+# 0: it runs, 3: it does not, 4: it is not well. Faults begin when the file `armed` is there.
+status() {
+  lives || return 3
+  [ -e "$dir/armed" ] || return 0
+  case $fault in
+  'monitor fails once') rm "$dir/armed" && return 4 ;;
+  'monitor fails always') return 4 ;;
+  'monitor hangs') sleep 300 ;;
+  esac
+}
+
+case $1 in
+run) begin && serve ;;
+serve) serve ;;
+start)
+  begin
+  # With a name it is a container, whose processes end with the first one.
+  setsid ${2:+unshare --pid --fork} "$0" serve $id &
+  until lives; do sleep 0.02; done
+  ;;
+stop)
+  lives || exit 0
+  [ "$fault" != 'stop fails' ] || exit 1
+  [ "$fault" != 'stop hangs' ] || sleep 300
+  kill "$pid"
+  if [ "$2 $fault" = '-t ignores TERM' ]; then sleep "$3" && kill -KILL "$pid"; fi
+  while lives; do sleep 0.1; done
+  ;;
+kill) lives && kill -KILL "$pid" ;;
+status) status && echo running ;;
+monitor) status || exit $(($? == 3 ? 7 : 1)) ;;
+container)
+  status
+  case $? in
+  0) echo "$id running $pid 0 restart=no health=" ;;
+  3) echo "$id exited 0 137 restart=no health=" ;;
+  4) echo "$id running $pid 0 restart=no health=unhealthy" ;;
+  esac
+  ;;
+esac

@@ -1,0 +1,134 @@
+/**
+ * Gives one service one fault under each kind, and prints what became of it. To be run beside a systemd of its own.
+ *
+ * Usage: matrix_cells.ts '[[FAULT, [KIND, …]], …]'
+ */
+import assert from "node:assert/strict";
+import { printLine } from "../../src/cli/output.ts";
+import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
+import { GroupRunner } from "../../src/resource/group_runner.ts";
+import { pause } from "../../src/resource/process_group.ts";
+import { createResource } from "../../src/resource/resource.ts";
+import { configOf, edited } from "../config/sample.ts";
+import { never, testContext } from "./fixtures.ts";
+
+const SCRIPT = new URL("faulty_service.sh", import.meta.url);
+const OCF_ROOT = "/run/matrix";
+/** The limits that a fault has to run into; all others are long. */
+const SHORT: Readonly<Record<string, readonly string[]>> = {
+  "start hangs": ["start"],
+  "start lies": ["start"],
+  "stop fails": ["stop"],
+  "stop hangs": ["stop"],
+  "ignores TERM": ["stop"],
+  "monitor fails always": ["start"],
+  "monitor hangs": ["start", "stop", "monitor"],
+};
+/** Kinds that need no monitor in turn to see an end. */
+const AT_ONCE = ["process", "systemd", "container"];
+
+function resourceOf(kind: string, fault: string, name: string, dir: string): ResourceConfig {
+  const call = (action: string) => `["${dir}/service", "${action}"]`;
+  const keys = {
+    process: `name = "${name}", command = ${call("run")}, health = ${call("status")}`,
+    command: `name = "${name}", ${["start", "stop", "status"].map((it) => `${it} = ${call(it)}`)}`,
+    systemd: `unit = "${name}"`,
+    lsb: `script = "${dir}/service"`,
+    heartbeat: `script = "service", directory = "${dir}"`,
+    ocf: `agent = "${name}:service"`,
+    container: `name = "${name}", engine = "${dir}/service"`,
+  }[kind];
+  const limits = ["start", "stop", "monitor"]
+    .map((each) => `${each}_timeout = "${SHORT[fault]?.includes(each) ? 6 : 60}s"`);
+  const interval = fault === "killed" && AT_ONCE.includes(kind) ? "1h" : "200ms";
+  const table =
+    `{ kind = "${kind}", ${keys}, ${limits}, restarts = 1, monitor_interval = "${interval}" }`;
+  return configOf(edited(['"ip:192.0.2.3/24"', table])).groups[0]!.resources.at(-1)!;
+}
+
+function install(fault: string, name: string): string {
+  const dir = `${OCF_ROOT}/resource.d/${name}`;
+  Deno.mkdirSync(`${dir}/alive`, { recursive: true });
+  Deno.writeTextFileSync(`${dir}/fault`, `${fault}\n`);
+  Deno.writeTextFileSync(`${dir}/starts`, "");
+  if (fault !== "program missing") {
+    Deno.writeFileSync(`${dir}/service`, Deno.readFileSync(SCRIPT), { mode: 0o755 });
+  }
+  Deno.writeTextFileSync(
+    `/etc/systemd/system/${name}.service`,
+    `[Service]\nType=forking\nPIDFile=${dir}/pid\nExecStart=${dir}/service start\n` +
+      `ExecStop=${dir}/service stop\nStandardOutput=null\n`,
+  );
+  return dir;
+}
+
+function processesOf(dir: string): number[] {
+  return [...Deno.readDirSync("/proc")].map(({ name }) => Number(name)).filter((pid) => {
+    try {
+      return Deno.readLinkSync(`/proc/${pid}/cwd`) === `${dir}/alive`;
+    } catch {
+      return false;
+    }
+  });
+}
+
+function killAll(dir: string): void {
+  new Deno.Command("sh", { args: ["-c", `kill -KILL ${processesOf(dir).join(" ")}`] }).outputSync();
+}
+
+/** Starts the group, lets the fault work, and stops the group. */
+async function cell(kind: string, fault: string): Promise<string> {
+  const name = `${kind}-${fault.replaceAll(" ", "-")}`;
+  const dir = install(fault, name);
+  const resources: readonly ResourceConfig[] = [resourceOf(kind, fault, name, dir)];
+  const context = testContext({ instance: dir, runtimeDir: dir, group: name, output() {} });
+  if (fault === "runs already") await createResource(resources[0]!, context).start(never());
+  const said: string[] = [];
+  const runner = new GroupRunner({ name, resources } as GroupConfig, context, {
+    started: () => said.push("started"),
+    startFailed: () => said.push("failed"),
+    failed: () => said.push("given up"),
+    stopped: (_, clean) => said.push("stopped", clean ? "clean" : "unclean"),
+    mended() {},
+    note: ({ rule, text }) => said.push(rule, text),
+  });
+  const until = async (...words: string[]) => {
+    for (let turn = 0; !words.some((word) => said.includes(word)); turn++) {
+      assert.ok(turn < 4_500, `${name}: not ${words}: ${said.join("\n")}`);
+      await pause(20);
+    }
+  };
+  runner.start({ version: 1, epoch: 1, owner: null, volumes: {} });
+  await until("started", "failed");
+  if (said.includes("started")) {
+    said.length = 0;
+    Deno.writeTextFileSync(`${dir}/armed`, "");
+    if (fault === "killed") killAll(dir);
+    if (/killed|once/.test(fault)) await until("resource-start", "given up");
+    else if (/monitor|lies/.test(fault)) await until("given up");
+    else if (fault === "prints without end") await pause(1_000);
+  }
+  runner.stop({ epoch: 1, forced: false });
+  await until("stopped");
+  runner.close();
+  const isLeft = processesOf(dir).length > 0;
+  if (isLeft) killAll(dir);
+  const starts = Deno.readTextFileSync(`${dir}/starts`).length;
+  return isLeft ? "left" : wordFor(said, starts);
+}
+
+function wordFor(said: readonly string[], starts: number): string {
+  if (said.includes("unclean")) return "unclean";
+  if (said.includes("failed")) return "failed";
+  if (said.includes("given up")) return "given up";
+  if (said.includes("resource-forcedStop")) return "forced";
+  if (starts === 2 && said.includes("restart")) return "restarted";
+  return starts === 1 ? "well" : `${starts} starts`;
+}
+
+Deno.env.set("OCF_ROOT", OCF_ROOT);
+for (const [fault, kinds] of JSON.parse(Deno.args[0]!) as [string, string[]][]) {
+  const words = await Promise.all(kinds.map((kind) => cell(kind, fault)));
+  printLine(`${fault}: ${words.join(", ")}`);
+}
+Deno.exit();
