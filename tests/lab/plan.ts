@@ -9,6 +9,8 @@ export const VIRTUAL_ADDRESS = "10.89.0.10";
 /** Programs start slowly where no processor helps. */
 const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +
   'monitor_interval = "1m"';
+/** An agent in real time leaves little of a starved processor to a dozen services. */
+const MODEST = 'keepalive = "3s"\nrealtime = false';
 
 /** A cluster with one volume, mounted on /srv by group web. */
 export interface Plan {
@@ -54,12 +56,14 @@ export const PLAIN: Plan = {
 };
 
 /** The one file of all nodes. */
-export function configuration({ sizeMiB, deadtime, resources, device, ownAddress }: Plan): string {
+export function configuration(
+  { sizeMiB, deadtime, resources, device, ownAddress, installed }: Plan,
+): string {
   return `
 [cluster]
 name = "lab"
 key_file = "/etc/bascule/key"
-keepalive = "1s"
+${installed ? MODEST : 'keepalive = "1s"'}
 deadtime = "${deadtime}s"
 quorum = "majority"
 [nodes.serveur-a]

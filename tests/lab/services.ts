@@ -46,9 +46,11 @@ export const SERVICES = {
   },
   apache: {
     files: {
-      "/etc/apache2/ports.conf": "ServerName lab\nListen 81\nAlias /word /srv/www/word\n" +
+      "/etc/apache2/ports.conf": "ServerName lab\nAlias /word /srv/www/word\n" +
         "<Directory /srv/www>\nRequire all granted\n</Directory>\n",
     },
+    // Its agent does not follow the Include.
+    setUp: "echo Listen 81 >>/etc/apache2/apache2.conf",
     client: web(81),
   },
   postgres: {

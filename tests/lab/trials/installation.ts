@@ -12,6 +12,11 @@ const HERE = [
   ["192.0.2.", "10.89.0."],
   ["198.51.100.", "10.89.1."],
   ["/dev/vg0/data", "/dev/vdc"],
+  // The one line more: an emulated machine stands still for longer than the deadtime that init writes.
+  [
+    "bascule config push",
+    `sed -i 's/^deadtime.*/deadtime = "15s"/; s/^keepalive.*/keepalive = "1s"/' /etc/bascule/bascule.toml\nbascule config push`,
+  ],
 ] as const;
 
 /** What the manual takes for granted: root gets from the first server to the others, and nginx runs. */

@@ -30,7 +30,7 @@ function planOf(services: readonly Service[], resources: readonly string[]): Pla
     type: "ext4",
     sizeMiB: 128,
     memoryMiB: 1024,
-    deadtime: 15,
+    deadtime: 20,
     resources,
     files: Object.assign({ "/etc/seed": SEED }, ...services.map(({ files }) => files)),
     packages: [],
@@ -167,6 +167,7 @@ const OCF = takeovers("ocf", "twelve OCF agents", [
   agent("pgsql", {
     pgctl: "/usr/lib/postgresql/15/bin/pg_ctl",
     psql: "/usr/lib/postgresql/15/bin/psql",
+    socketdir: "/var/run/postgresql",
     pgdata: "/srv/db",
     config: "/etc/postgresql/15/main/postgresql.conf",
   }),
