@@ -159,8 +159,8 @@ export class Descriptor {
       this.lastSending = slot;
     }
     const iovec = this.block!.address + IOVEC;
-    words.fill(0, 0, 14);
-    words[4] = iovec % TWO_32;
+    for (let word = 0; word < 14; word++) words[word] = 0;
+    words[4] = iovec;
     words[5] = iovec / TWO_32;
     words[6] = pieces;
     return pieces;

@@ -11,7 +11,7 @@ import { ERRNO } from "./errno.ts";
 import { check, lastErrno, libc, negErrno, OsError } from "./libc.ts";
 import { MAX_IO_LENGTH, type Slab } from "./memory.ts";
 import { Message } from "./message.ts";
-import { DoneQueue, KIND, NO_SLOT, OpTable } from "./op_table.ts";
+import { DoneQueue, empty, KIND, NO_SLOT, OpTable } from "./op_table.ts";
 
 const F_GETFL = 3;
 const F_SETFL = 4;
@@ -351,7 +351,7 @@ export abstract class BaseEngine implements Engine {
       descriptor.listed = false;
       if (descriptor.outgoing.head !== NO_SLOT) this.startSends(descriptor);
     }
-    list.length = 0;
+    empty(list);
   }
 
   #descriptor(fd: number): Descriptor {

@@ -152,7 +152,8 @@ export class IoUring {
 
   /** Entries written and not yet taken by the kernel. */
   get unsubmitted(): number {
-    return (this.#tail - Atomics.load(this.#rings, this.#sqHead)) >>> 0;
+    // The kernel moves the head only within a call of this thread.
+    return (this.#tail - this.#rings[this.#sqHead]!) >>> 0;
   }
 
   /** Completions that can be read without a system call. */

@@ -17,7 +17,7 @@ import { isCached } from "./files.ts";
 import { IoUring } from "./io_uring.ts";
 import { FSYNC_DATASYNC, OP } from "./io_uring_abi.ts";
 import { check, libc, negErrno, OsError } from "./libc.ts";
-import { KIND, NO_SLOT } from "./op_table.ts";
+import { empty, KIND, NO_SLOT } from "./op_table.ts";
 import { SpinWait } from "./spin_wait.ts";
 
 const SOCK_CLOEXEC = 0o2000000;
@@ -247,7 +247,7 @@ class IoUringEngine extends BaseEngine {
       if (count > 0) ops.done[slot] = count;
       this.#issue(slot);
     }
-    slots.length = 0;
+    empty(slots);
   }
 
   /**
@@ -293,7 +293,7 @@ class IoUringEngine extends BaseEngine {
       if (count > 0) ops.done[slot] = count;
       this.#issue(slot);
     }
-    slots.length = 0;
+    empty(slots);
   }
 
   /** Sends what the socket takes now. False: nothing. */

@@ -21,7 +21,8 @@ export function setPiece(
   length: number,
 ): void {
   const at = first + index * PIECE_WORDS;
-  words[at] = address % TWO_32;
+  // A store takes it modulo 2^32; `%` would be a call of fmod(3).
+  words[at] = address;
   words[at + 1] = address / TWO_32;
   words[at + 2] = length;
   words[at + 3] = 0;
@@ -39,7 +40,7 @@ export class Message {
   constructor() {
     this.address = this.#slab.address;
     this.pieces = this.address + PIECES;
-    this.#words[4] = this.pieces % TWO_32;
+    this.#words[4] = this.pieces;
     this.#words[5] = this.pieces / TWO_32;
     this.#words[6] = 2;
   }

@@ -212,3 +212,8 @@ export class DoneQueue {
     return count;
   }
 }
+
+/** Unlike `length = 0`, this calls nothing of V8's runtime, and the list keeps its memory for the next turn. */
+export function empty(list: unknown[]): void {
+  while (list.length > 0) list.pop();
+}

@@ -16,7 +16,7 @@
  * 28     4   payload bytes: as length for WRITE and DATA, JSON bytes for control; for RESYNC, SUMS and
  *            DIFFERS a head (block_frames.ts), for RESYNC followed by `length` bytes of data; else 0
  * 32     4   CRC-32 of the payload, 0 without payload
- * 36    24   zero
+ * 36    24   zero, but for a proof on the way: frame_proofs.ts
  * 60     4   CRC-32 of bytes 0..59
  * ```
  *
@@ -67,8 +67,8 @@ const MAGIC = 0x42535250;
 const HIGH = 0x1_0000_0000;
 const CRC_AT = 60;
 const RESERVED_FROM = 36;
-const CHECKED = new Uint8Array(CRC_AT);
-const CHECKED_VIEW = new DataView(CHECKED.buffer);
+/** What each byte does to a CRC-32 whose register is zero. */
+const CRC_STEPS = Int32Array.from({ length: 256 }, (_, n) => ~crc32(Uint8Array.of(n), 0xffff_ffff));
 
 /** What a data frame is about. Who is given one reads it at once: it is filled anew for the next frame. */
 export interface DataHeader {
@@ -162,7 +162,7 @@ export function encodeHeader(
   view.setUint32(at + 8, session);
   view.setUint32(at + 12, seq);
   view.setUint32(at + 16, Math.floor(offset / HIGH));
-  view.setUint32(at + 20, offset % HIGH);
+  view.setUint32(at + 20, offset >>> 0);
   view.setUint32(at + 24, length);
   view.setUint32(at + 28, payload);
   view.setUint32(at + 32, payloadCrc);
@@ -228,10 +228,13 @@ export function decodeHeader(
     : undefined;
 }
 
-/** Copied to one place: a view of each header's own would be garbage for every frame. */
+/** For so few bytes the call of zlib costs more than the sum. */
 function headerChecksum(view: DataView, at: number): number {
-  for (let i = 0; i < CRC_AT; i += 4) CHECKED_VIEW.setUint32(i, view.getUint32(at + i));
-  return crc32(CHECKED);
+  let crc = -1;
+  for (let i = 0; i < CRC_AT; i++) {
+    crc = CRC_STEPS[(crc ^ view.getUint8(at + i)) & 255]! ^ crc >>> 8;
+  }
+  return ~crc >>> 0;
 }
 
 /**

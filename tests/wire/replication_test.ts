@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { crc32 } from "node:zlib";
 import { MAX_HEAD_BYTES } from "../../src/wire/block_frames.ts";
 import { type ControlMessage, FrameKind } from "../../src/wire/link_frames.ts";
 import {
@@ -219,4 +220,14 @@ Deno.test("the longest DIRTY list fits a control frame, an odd or longer one is 
     );
     assert.equal(decodeControl(payload, payloadChecksum(payload)).message, undefined);
   }
+});
+
+Deno.test("a header's checksum is zlib's CRC-32, as every release has it", () => {
+  const bytes = new Uint8Array(64);
+  const view = new DataView(bytes.buffer);
+  fc.assert(fc.property(fc.nat(), fc.maxSafeNat(), (seq, offset) => {
+    encodeHeader(view, 0, new FrameHeader().of(FrameKind.Write, 7, seq, offset, 512), 512, seq);
+    assert.equal(view.getBigUint64(16), BigInt(offset));
+    assert.equal(view.getUint32(60), crc32(bytes.subarray(0, 60)));
+  }));
 });
