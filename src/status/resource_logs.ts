@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import type { Note } from "../cluster/protocol/messages.ts";
 import { fileNameOf } from "../resource/output/file_name.ts";
+import { leaveOutlets } from "../resource/output/outlet.ts";
 import { pause } from "../resource/process_group.ts";
 
 /** Size of a file, in bytes. */
@@ -77,8 +78,10 @@ export class ResourceLogs {
     return log.shown <= SHOWN.lines;
   }
 
-  /** Resolves when all is written, or the disk has had so many milliseconds for it. */
+  /** For the end of a run. Resolves when all is written, or the disk has had so many milliseconds for it. */
   async flush(patience = LAST_WAIT): Promise<void> {
+    // What was read after the last write would be lost.
+    leaveOutlets();
     const over = new AbortController();
     this.#hurry.abort();
     await Promise.race([this.#writing, pause(patience, over.signal)]);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
+import { leaveOutlets } from "../../src/resource/output/outlet.ts";
 
 /** A context that writes down what it is told. */
 export interface TestContext extends Omit<ResourceContext, "guard"> {
@@ -112,6 +113,7 @@ export function withDirectory(
       });
     } finally {
       for (const pid of pids) if (lives(pid)) Deno.kill(pid, "SIGKILL");
+      leaveOutlets();
       await Deno.remove(dir, { recursive: true });
     }
   });

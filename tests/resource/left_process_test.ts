@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { identityOf } from "../../src/os/process.ts";
-import { readOn } from "../../src/resource/output/outlet.ts";
+import { leaveOutlets, readOn } from "../../src/resource/output/outlet.ts";
 import { PidNote } from "../../src/resource/pid_note.ts";
 import { ID, newRun } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
@@ -87,8 +87,13 @@ withDirectory("a script's daemon prints on, and the next run reads all", async (
   await say(dir, said.join("\n"));
   const { context } = newRun(dir);
   assert.deepEqual(readOn(context, ID), readOn(context, ID));
+  await readOn(context, ID)[0]!.drained();
+  leaveOutlets();
+  await say(dir, "between two runs");
+  assert.equal(context.lines.length, said.length + 1);
+  readOn(context, ID);
   await Deno.writeTextFile(`${dir}/end`, "");
   await eventually("its outlet is gone", () => readOn(context, ID).length === 0);
-  const all = [...said, "aside", "no space"];
+  const all = [...said, "aside", "between two runs", "aside", "no space"];
   assert.deepEqual(context.lines, all.map((line) => `output ${ID}: ${line}`));
 });

@@ -55,6 +55,11 @@ export function readOn(context: Context, id: string): Outlet[] {
   }
 }
 
+/** This run ends: what is printed from now on waits for the next. */
+export function leaveOutlets(): void {
+  for (const outlet of beingRead.values()) outlet.close();
+}
+
 /** A new outlet, and the end to hand to a child and then close. Null: none can be made. */
 export function makeOutlet(place: OutletPlace): { outlet: Outlet; inlet: Fifo } | null {
   const path = `${place.directory}/${place.prefix}${crypto.randomUUID().slice(-12)}`;
@@ -101,6 +106,16 @@ export class Outlet {
     return promise;
   }
 
+  /** Passes on what it has read, and reads no more. */
+  close(): void {
+    if (beingRead.get(this.#path) !== this) return;
+    beingRead.delete(this.#path);
+    clearTimeout(this.#timer);
+    this.#fifo.close();
+    this.#pass([...this.#waiting.splice(0), ...this.#lines.takeRest()]);
+    this.#drained?.resolve();
+  }
+
   #look(): void {
     clearTimeout(this.#timer);
     if (this.#waiting.length === 0) {
@@ -119,8 +134,7 @@ export class Outlet {
     this.#drained = null;
     this.#rest = Math.min(2 * this.#rest, LONGEST_REST);
     if (!isOver) return this.#lookLater();
-    beingRead.delete(this.#path);
-    this.#fifo.close();
+    this.close();
     try {
       Deno.removeSync(this.#path);
     } catch {
@@ -134,6 +148,6 @@ export class Outlet {
 
   #lookLater(): void {
     this.#timer = setTimeout(() => this.#look(), this.#rest);
-    Deno.unrefTimer(this.#timer);
+    if (this.#drained === null) Deno.unrefTimer(this.#timer);
   }
 }
