@@ -10,6 +10,7 @@ import { checkCommand } from "./check.ts";
 import { type Command, commandFamily } from "./command.ts";
 import { configKeyCommand } from "./config_key.ts";
 import { configPushCommand } from "./config_push.ts";
+import { configRotateKeyCommand } from "./config_rotate_key.ts";
 import { configReceiveCommand } from "./copy/receive.ts";
 import { demoCommand } from "./demo.ts";
 import { drillCommand } from "./drill.ts";
@@ -17,6 +18,7 @@ import { eventsCommand } from "./events.ts";
 import { explainCommand } from "./explain.ts";
 import { importCommand } from "./import.ts";
 import { initCommand } from "./init/init.ts";
+import { logsCommand } from "./logs.ts";
 import { maintenanceCommand } from "./maintenance.ts";
 import {
   cleanupCommand,
@@ -50,6 +52,7 @@ export const commands: readonly Command[] = [
   statusCommand,
   explainCommand,
   eventsCommand,
+  logsCommand,
   reportCommand,
   standbyCommand,
   unstandbyCommand,
@@ -61,6 +64,7 @@ export const commands: readonly Command[] = [
   maintenanceCommand,
   commandFamily("config", message`Manage what the nodes of a cluster share.`, [
     configKeyCommand,
+    configRotateKeyCommand,
     configPushCommand,
     configReceiveCommand,
   ]),

@@ -132,7 +132,7 @@ export const LIFE_RULES = {
 /** What the resources of a group do. */
 export const RESOURCE_RULES = {
   "resource": news("What a resource says of itself."),
-  "output": news("What a program of a resource has printed. Only the log has it."),
+  "output": news("What a program of a resource has printed: see `bascule logs`."),
   "resource-start": news("A resource is up."),
   "resource-stop": news("A resource is stopped."),
   "resource-forcedStop": soon(

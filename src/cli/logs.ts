@@ -1,0 +1,130 @@
+/**
+ * `bascule logs`: what the programs of a group have printed on this node, whether or not an agent runs.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional, withDefault } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { integer, string } from "@optique/core/valueparser";
+import type { Config, ResourceConfig } from "../config/types.ts";
+import { pause } from "../resource/process_group.ts";
+import { type LogLine, LogReader } from "../status/log_reader.ts";
+import { formatTime, harmless, isOutputRead } from "../status/logging.ts";
+import { defineCommand } from "./command.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { groupName } from "./names.ts";
+import { reasonOf } from "./new_file.ts";
+import { type GlobalOptions, openConfig } from "./options.ts";
+import { printError, printLine } from "./output.ts";
+
+/** Time between two looks while following, in milliseconds. */
+const FOLLOW_INTERVAL = 200;
+
+/** The command `logs`. */
+export const logsCommand = defineCommand(
+  "logs",
+  message`Show what the programs and scripts of a group have printed on this node.`,
+  object({
+    group: argument(groupName, { description: message`The group.` }),
+    resource: optional(argument(string({ metavar: "RESOURCE" }), {
+      description: message`Only this one, as status names it, or without its kind; default: all.`,
+    })),
+    last: withDefault(
+      option("--last", integer({ metavar: "N", min: 0 }), {
+        description: message`How many lines to show.`,
+      }),
+      100,
+    ),
+    follow: option("-f", "--follow", {
+      description: message`Go on with what is printed from now, until interrupted.`,
+    }),
+    json: option("--json", { description: message`For programs: one entry a line.` }),
+  }),
+  runLogs,
+);
+
+interface LogsOptions extends GlobalOptions {
+  readonly group: string;
+  readonly resource: string | undefined;
+  readonly last: number;
+  readonly follow: boolean;
+  readonly json: boolean;
+}
+
+/** Exit code 0, also when nothing was printed; 2 for a name that the configuration does not have. */
+async function runLogs(options: LogsOptions): Promise<number> {
+  const { group, last, follow, json } = options;
+  const config = openConfig(options);
+  const { state } = config.paths;
+  const resources = chosen(config, options);
+  const readers = resources.map(({ id }) => new LogReader(state, group, id));
+  const print = (lines: readonly LogLine[]) => {
+    for (const line of lines) printLine(json ? JSON.stringify(line) : formatLogLine(line));
+  };
+  try {
+    const lines = newLines(readers, state);
+    print(lines.slice(Math.max(0, lines.length - last)));
+    for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
+    if (lines.length === 0) {
+      const who = options.resource ?? group;
+      printError(`${who} has printed nothing on this node; bascule status says where it runs`);
+    }
+    while (follow && isOutputRead()) {
+      await pause(FOLLOW_INTERVAL);
+      print(newLines(readers, state));
+    }
+    return EXIT.done;
+  } finally {
+    for (const reader of readers) reader.close();
+  }
+}
+
+function chosen(
+  { file, groups }: Config,
+  { group, resource }: LogsOptions,
+): readonly ResourceConfig[] {
+  const unknown = (what: string, known: readonly string[]) => {
+    const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
+    return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
+  };
+  const all = groups.find(({ name }) => name === group)?.resources;
+  if (all === undefined) {
+    throw unknown(
+      `there is no group ${group}`,
+      groups.map(({ name }) => name),
+    );
+  }
+  if (resource === undefined) return all;
+  const named = all.filter(({ id, kind }) => id === resource || id === `${kind}:${resource}`);
+  if (named.length > 0) return named;
+  throw unknown(`${group} has no resource ${resource}`, all.map(({ id }) => id));
+}
+
+/** By the clock; but each resource keeps its order where that was set back. */
+function newLines(readers: readonly LogReader[], state: string): LogLine[] {
+  try {
+    return readers.flatMap((reader) => {
+      let at = 0;
+      return reader.read().map((line) => ({ line, at: at = Math.max(at, Date.parse(line.time)) }));
+    }).sort((a, b) => a.at - b.at).map(({ line }) => line);
+  } catch (error) {
+    const mend = error instanceof Deno.errors.PermissionDenied
+      ? "become root"
+      : "mend that, or give --state-dir";
+    throw new CommandError(`${state}/logs cannot be read: ${reasonOf(error)}; ${mend}`);
+  }
+}
+
+function formatLogLine({ time, resource, text }: LogLine): string {
+  return `${formatTime(new Date(time))} ${resource} ${text.split("\t").map(harmless).join("\t")}`;
+}
+
+function keptElsewhere(resource: ResourceConfig): string[] {
+  const what = `what ${resource.id} prints is kept by`;
+  if (resource.kind === "systemd") return [`${what} systemd: journalctl -u ${resource.unit}`];
+  return resource.kind === "container"
+    ? [`${what} its engine: see podman logs or docker logs`]
+    : [];
+}

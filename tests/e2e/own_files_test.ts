@@ -1,0 +1,92 @@
+/** What is in files on each node: logs, scripts, the key. One cluster, since its start takes longest. */
+import assert from "node:assert/strict";
+import { shellLine } from "../../src/cli/shell_line.ts";
+import { sh } from "../shell.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
+import { blocks, Ledger } from "./ledger.ts";
+import { e2eTest, must } from "./network.ts";
+import { withOwnFiles } from "./own_files.ts";
+
+const SERVICE = '{ kind = "process", name = "chatty", command = ["sh", "ETC/serve"] }';
+
+e2eTest(
+  "logs are kept apart, scripts compared, and the key rotated under writes",
+  ["ssh", "sshd"],
+  () =>
+    withCluster({ resources: [SERVICE] }, async (cluster) => {
+      const ssh = await withOwnFiles(cluster);
+      await sh(
+        cluster.network.directory,
+        `echo 'exec sleep 3000' >beta/etc/serve
+      echo 'seq -f "GET /%g" 5000; exec tail -s 0.1 -f $0.says' >alpha/etc/serve; touch alpha/etc/serve.says`,
+      );
+      await cluster.start();
+      await showsLogs(cluster);
+      assert.match(
+        await must(cluster.witness.command("status")),
+        /serve DIFFERS \(alpha: \w{12}, beta: \w{12}\)/,
+      );
+      await sh(cluster.network.directory, "cp alpha/etc/serve beta/etc");
+      await refusesRotation(cluster, ssh);
+      await rotates(cluster, ssh);
+      await cluster.until(
+        "the scripts are the same",
+        async () => !(await must(cluster.witness.command("status"))).includes("DIFFERS"),
+      );
+    }),
+);
+
+async function showsLogs(cluster: Cluster): Promise<void> {
+  const { alpha } = cluster;
+  const logs = (...more: string[]) => alpha.command("logs", "web", ...more);
+  let all = "";
+  await cluster.until(
+    "the last line",
+    async () => (all = await must(logs("--last=9999"))).includes("GET /5000"),
+  );
+  assert.equal(all.match(/^[-\d]+ [:.\d]+ process:chatty GET/gm)?.length, 5000);
+  assert.equal(alpha.log.match(/GET/g)?.length, 100);
+  assert.ok(!JSON.stringify(alpha.journal()).includes("GET"));
+  // It ends with its reader.
+  const follow = `${shellLine(...logs("chatty", "-f", "--json", "--last=1"))} |
+    (read first; echo later >>${alpha.directory}/etc/serve.says; grep -m1 later)`;
+  const { resource, text } = JSON.parse(await must(["sh", "-c", follow]));
+  assert.deepEqual([resource, text], ["process:chatty", "later"]);
+  const wrong = await alpha.bascule("logs", "web", "chaty");
+  assert.equal(wrong.code, 2);
+  assert.match(wrong.stderr, /web has no resource chaty; name one of .*process:chatty/);
+}
+
+async function refusesRotation({ alpha, network }: Cluster, ssh: string): Promise<void> {
+  const files = "find */etc -type f -exec md5sum {} + | sort";
+  const before = await sh(network.directory, `chmod 644 witness/etc/key; ${files}`);
+  const { code, stderr } = await alpha.bascule("config", "rotate-key", ssh);
+  assert.equal(code, 1);
+  assert.match(stderr, /^witness: .*chmod 600 it\nno key has changed/);
+  assert.equal(await sh(network.directory, `chmod 600 witness/etc/key; ${files}`), before);
+}
+
+async function rotates(cluster: Cluster, ssh: string): Promise<void> {
+  const { alpha, beta, nodes, network } = cluster;
+  const epoch = await cluster.epoch(alpha);
+  const [ledger, nbd] = [new Ledger(), await alpha.nbd()];
+  let isOver = false;
+  const rotation = beta.bascule("config", "rotate-key", ssh).finally(() => isOver = true);
+  while (!isOver) await ledger.writeAll(nbd, blocks(0, 8));
+  const { code, stderr } = await rotation;
+  assert.equal(code, 0, stderr);
+  await ledger.verify(nbd);
+  nbd.close();
+  assert.ok(await cluster.sameData());
+  const onDisks = await sh(network.directory, "grep -rh '^[0-9]' */etc | uniq -c");
+  assert.match(onDisks, /^ *3 2 \w{64}\n$/);
+  assert.deepEqual((await alpha.status())?.keys, { alpha: [2], beta: [2], witness: [2] });
+  assert.equal(await cluster.epoch(alpha), epoch);
+  const troubles = ["peer-dead", "frames-refused", "keys-refused"];
+  assert.deepEqual(
+    nodes.flatMap((node) => node.journal()).filter(({ rule }) => troubles.includes(rule)),
+    [],
+  );
+  for (const what of ["disconnect", "connect"]) await must(beta.command("volume", what, "data"));
+  await cluster.waitInSync(alpha);
+}
