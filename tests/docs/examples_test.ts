@@ -28,7 +28,11 @@ Deno.test("the program takes every command line in the manual's blocks", () => {
   const call =
     /(?:^|\| |^ssh \S+ )(?:bascule |npx -y deno@2 task (?:run |(?=simulate|demo)))([^#>|&\n]+)/gm;
   const lines = blocksIn("sh").flatMap(({ page, text }) =>
-    [...text.matchAll(call)].map(([, line]) => ({ page, line, mistake: mistakeIn(line!) }))
+    [...text.replaceAll("\\\n", " ").matchAll(call)].map(([, line]) => ({
+      page,
+      line,
+      mistake: mistakeIn(line!),
+    }))
   );
   assert.ok(lines.length >= 50, `${lines.length} lines`);
   assert.deepEqual(lines.filter(({ mistake }) => mistake), []);
