@@ -33,15 +33,20 @@ export class AskFirst {
     this.#last = this.#done.read() ? "done" : this.#begun.read() ? "cut" : "none";
   }
 
+  /** Whether there was a start that no stop has followed. */
+  get isOpen(): boolean {
+    return this.#last !== "none";
+  }
+
   /** Adopts what runs; ends what neither runs nor is stopped; starts the rest. Gives whether it has adopted. */
   async start(steps: Steps, signal: AbortSignal): Promise<boolean> {
     const { id } = this.#config;
     const { log, instance } = this.#context;
     const { state, dead, reason } = await this.#ask(steps, signal);
-    const own = this.#last !== "none";
+    const own = this.isOpen;
     // 1 is also how test and pgrep say no.
     if (state === "failed" && (own || dead !== true)) {
-      log("info", `${id} is stopped before its start, as something of it may run: ${reason}`);
+      log("info", `${id} may run, and has to be stopped before its start: ${reason}`);
       // Its script may still be at work.
       if (this.#last === "cut" && instance !== undefined) await endMarked(id, instance);
       await steps.clear(own);

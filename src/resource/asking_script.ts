@@ -2,7 +2,7 @@
 
 import type { ResourceBase } from "../config/types.ts";
 import { AskFirst } from "./ask_first.ts";
-import type { ResourceContext, StopResult } from "./kind.ts";
+import type { Health, ResourceContext, StopResult } from "./kind.ts";
 import { ScriptKind } from "./script.ts";
 import { hasSystemd, showUnit } from "./systemctl.ts";
 
@@ -29,6 +29,13 @@ export abstract class AskingScriptKind extends ScriptKind {
 
   override stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     return this.#starts.stop(() => super.stop(signal, forced));
+  }
+
+  /** Without a stop the next start would take it for running. */
+  override async leftover(signal: AbortSignal): Promise<Health> {
+    const health = await super.leftover(signal);
+    if (health.state !== "stopped" || this.asks || !this.#starts.isOpen) return health;
+    return { state: "failed", reason: "an earlier run started it, and did not stop it" };
   }
 
   /** It was found running. */

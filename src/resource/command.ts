@@ -27,8 +27,8 @@ export class CommandKind implements ResourceKind {
   readonly #processes: OwnProcesses;
   /** A start may have left something to stop. */
   #begun = false;
-  /** A stop came last. Its word is taken, so what its status calls running then may be ending. */
-  #wasStopped = false;
+  /** The last stop has failed: one more would only use up the time of a start. */
+  #withstood = false;
   readonly #starts: AskFirst;
 
   constructor(config: CommandResource, context: ResourceContext) {
@@ -41,27 +41,26 @@ export class CommandKind implements ResourceKind {
   async start(signal: AbortSignal): Promise<void> {
     const adopted = await this.#starts.start({
       look: this.#config.status && ((limit) => this.#probe(limit)),
-      clear: (own) =>
-        this.#end(signal, false).catch((error) => {
-          // Commands keep to no standard: status and stop may both fail since nothing runs.
-          if (own || signal.aborted) throw error;
-        }),
+      clear: async (own) => {
+        if (own) await this.#end(signal, false);
+        // Commands keep to no standard: status and stop may both fail since nothing runs.
+        else if (!this.#withstood) await this.#end(signal, false).catch(() => {});
+      },
       start: () => this.#start(signal),
     }, signal);
     if (!adopted) return;
     this.#begun = true;
-    if (this.#processes.epoch === null) this.#processes.starting(this.#context.epoch?.());
     this.#processes.started();
   }
 
+  /** Some statuses only look for trouble, and say yes where nothing runs: by their word it would never start. */
   async #probe(signal: AbortSignal): Promise<Health> {
     const health = await this.leftover(signal);
-    if (health.state !== "running" || !this.#wasStopped) return health;
-    return { state: "failed", reason: "its status says that it runs, though it was stopped" };
+    if (health.state !== "running" || this.#processes.epoch !== null) return health;
+    return { state: "failed", reason: "its status says so, and the agent has not started it" };
   }
 
   async #start(signal: AbortSignal): Promise<void> {
-    this.#wasStopped = false;
     const begun = this.#begun;
     this.#begun = true;
     this.#processes.starting(this.#context.epoch?.());
@@ -89,6 +88,7 @@ export class CommandKind implements ResourceKind {
 
   /** A forced stop asks `status` first: the command that was KILLed may have done its work. */
   async #end(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    this.#withstood = true;
     if (!forced) await this.#stop(signal, forced);
     else {
       const killed = await stopOrKill(this.#config, this.#context, signal, async (each) => {
@@ -99,7 +99,7 @@ export class CommandKind implements ResourceKind {
     }
     await this.#endRest(signal, forced);
     this.#processes.stopped();
-    this.#wasStopped = true;
+    this.#withstood = false;
     this.#begun = false;
     return { clean: true };
   }

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
 import { CommandKind } from "../../src/resource/command.ts";
+import { LsbKind } from "../../src/resource/lsb.ts";
+import { stopStrays } from "../../src/resource/sweep.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
 /** The resource in a new run of the agent. */
@@ -59,11 +61,25 @@ withDirectory("what is not well is stopped first, and not started if that fails"
 
 // Breaks when a status that only looks for trouble keeps a service from ever being started.
 withDirectory(
-  "a status that says yes after a stop, as of the sweep, prevents no start",
+  "a status that always says yes prevents no start",
   async (dir) => {
     const kind = run(dir, { status: sh("true") });
-    await kind.stop(never(), false);
     for (let twice = 0; twice < 2; twice++) await kind.start(never());
-    assert.deepEqual(calls(dir), ["stop", "stop", "start"]);
+    assert.deepEqual(calls(dir), ["stop", "start"]);
+  },
+);
+
+withDirectory(
+  "a script whose status is not trusted is adopted, but not after a sweep",
+  async (dir) => {
+    const config = { kind: "lsb", id: "lsb:web", ...TIMES, script: `${dir}/web` } as const;
+    const text = `#!/bin/sh\n[ $1 != status ] || exit 3\necho $1 >>${dir}/calls\n`;
+    await Deno.writeTextFile(config.script, text, { mode: 0o755 });
+    const next = () => new LsbKind(config, testContext({ runtimeDir: dir }));
+    for (let twice = 0; twice < 2; twice++) await next().start(never());
+    const kind = next();
+    await stopStrays([{ config, kind }], dir);
+    await kind.start(never());
+    assert.deepEqual(calls(dir), ["start", "stop", "start"]);
   },
 );

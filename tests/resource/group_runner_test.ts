@@ -356,8 +356,8 @@ withDirectory(
     ]);
     const sweep = runner.sweep(dir);
     runner.start(record(4));
-    await eventually("the start", () => told.length > 1);
-    assert.deepEqual(told, ["command:web: up", "started 4"]);
+    await eventually("the start", () => told.length > 2);
+    assert.deepEqual(told.slice(1), ["command:web: up", "started 4"]);
     assert.match(
       (await sweep).failed.join(),
       /^command:web: .* was killed after \d+\.\d s/,
