@@ -15,7 +15,7 @@ const HERE = [
   // The one line more: an emulated machine stands still for longer than the deadtime that init writes.
   [
     "bascule config push",
-    `sed -i 's/^deadtime.*/deadtime = "15s"/; s/^keepalive.*/keepalive = "1s"/' /etc/bascule/bascule.toml\nbascule config push`,
+    `sed -i 's/^deadtime.*/deadtime = "30s"/; s/^keepalive.*/keepalive = "1s"/' /etc/bascule/bascule.toml\nbascule config push`,
   ],
 ] as const;
 
@@ -52,6 +52,17 @@ async function serves(lab: Lab, word: string): Promise<void> {
   await lab.until("nginx serves from the volume", async () => (await get()).stdout === `${word}\n`);
 }
 
+/** As an upgrade does it. */
+async function reinstall(lab: Lab): Promise<void> {
+  const owner = await lab.owner();
+  const pids = () => owner.must("systemctl show --property MainPID bascule nginx");
+  const [before, log] = [await pids(), await lab.logFromNow(owner)];
+  await owner.must("dpkg --install /usr/local/bin/bascule_*.deb");
+  await lab.waitForOwner(owner);
+  assert.match(await log(), /systemd:nginx runs already/);
+  assert.equal(await pids(), before);
+}
+
 /** The package, `bascule init`, and a reboot. */
 export const INSTALLATION: readonly Trial[] = [{
   name: "installation",
@@ -73,6 +84,8 @@ export const INSTALLATION: readonly Trial[] = [{
       await serves(lab, word);
     });
     await lab.waitInSync();
+    await reinstall(lab);
+    await serves(lab, word);
     return { "from apt install to the first page": typed, "reboot": rebooted };
   },
 }];
