@@ -207,6 +207,7 @@ const FLOORS: Readonly<Record<string, readonly string[]>> = {
   "src/volume": [
     "types.ts",
     "join_state.ts",
+    "last_flush.ts",
     "pace.ts",
     "tags.ts",
     "task_queue.ts",

@@ -11,6 +11,7 @@ import type { Geometry } from "./disk/layout.ts";
 import { RegionLock } from "./disk/region_lock.ts";
 import { BitmapWriter, SuperblockWriter, type WriteMetadata } from "./disk/writer.ts";
 import { countedIn, type JoinEvent, type JoinState, OUT, stepJoin } from "./join_state.ts";
+import { LastFlush } from "./last_flush.ts";
 import { Pace } from "./pace.ts";
 import { Parting } from "./parting.ts";
 import { Callbacks } from "./tags.ts";
@@ -59,6 +60,7 @@ export class VolumeContext {
   readonly parting: Parting;
   /** When a write was answered last in this run; 0: never. */
   wroteAt = 0;
+  readonly lastFlush = new LastFlush();
   /** Of the frame that is being sent. */
   readonly header = new FrameHeader();
   readonly callbacks = new Callbacks();
@@ -226,6 +228,7 @@ export class VolumeContext {
     const { joining } = this;
     if (joining !== null && !others.includes(joining)) others.push(joining);
     this.others = others;
+    this.lastFlush.outdate();
     this.changed = true;
   }
 

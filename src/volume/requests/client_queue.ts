@@ -225,10 +225,12 @@ export class Requests {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void {
+    const { lastFlush, now, wroteAt } = this.#context;
+    if (kind === RequestKind.Flush && !lastFlush.beginFlush(now - wroteAt)) return this.answer(id);
     const op = this.#table.acquire(kind as number as OpKind, id, offset, length);
     if (op === null) throw new Error("clients used up the operations kept for the volume itself");
     op.fua = fua;
-    op.startedAt = this.#context.now;
+    op.startedAt = now;
     op.buffer = buffer;
     op.bufferOffset = bufferOffset;
     if (op.kind === OpKind.Flush || this.#table.enter(op)) this.#start(op);

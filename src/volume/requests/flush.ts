@@ -44,6 +44,7 @@ export class FlushPath {
   start(op: Op): void {
     op.state = OpState.Running;
     op.asOf = this.#log.clock;
+    op.covers = this.#context.lastFlush.changes;
     if (op.ofClient) this.#context.io.began?.(op.request);
     this.#flushHere(op);
     this.resume(op);
@@ -136,6 +137,7 @@ export class FlushPath {
       this.#table.free(op);
       done();
     } else {
+      this.#context.lastFlush.succeeded(op.covers);
       this.#requests.finish(op);
     }
   }

@@ -95,6 +95,8 @@ export class Op {
   source: Source = Source.Disk;
   /** Value of the activity log's clock when a flush began; which walk over blocks began it. */
   asOf = 0;
+  /** Of a FLUSH: see `LastFlush.changes`. */
+  covers = 0;
   /** When a client's request began, milliseconds. */
   startedAt = 0;
   /** The blocks that it is about, where these are not the whole range. */

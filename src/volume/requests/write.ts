@@ -66,6 +66,9 @@ export class WritePath {
 
   /** A write, TRIM or ZERO whose turn has come. */
   start(op: Op): void {
+    const { lastFlush, init } = this.#context;
+    // Under protocol A no write waits for the replica unless its client says so.
+    if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.holdsAll) op.fua = true;
     op.chunkOffset = 0;
     this.#startChunk(op);
   }
@@ -251,8 +254,10 @@ export class WritePath {
   #chunkDone(op: Op): void {
     if (this.#context.detach === Detach.No) this.#log.release(op);
     op.chunkOffset += op.chunkLength;
-    if (op.chunkOffset < op.length) this.#startChunk(op);
-    else this.#requests.finish(op);
+    if (op.chunkOffset < op.length) return this.#startChunk(op);
+    // Unlike FUA, a FLUSH waits for a member that is being resynced.
+    if (!op.fua || !this.#link.holdsAll) this.#context.lastFlush.outdate();
+    this.#requests.finish(op);
   }
 
   #answerEarly(op: Op): void {
@@ -264,6 +269,7 @@ export class WritePath {
     if (this.#asyncBytes + op.length > ASYNC_BYTES) return;
     this.#asyncBytes += op.length;
     op.answered = true;
+    this.#context.lastFlush.outdate();
     this.#requests.answer(op.request);
   }
 

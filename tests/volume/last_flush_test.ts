@@ -1,0 +1,115 @@
+/** Which FLUSH is answered without asking a disk, and which never is. */
+import assert from "node:assert/strict";
+import { RequestKind } from "../../src/volume/types.ts";
+import type { WorldOptions } from "./harness.ts";
+import { Pair } from "./pair.ts";
+
+/** Whether a FLUSH is answered before anything else happens. It succeeds in any case. */
+function isAtOnce(pair: Pair, node = 0): boolean {
+  const flush = pair.world.request(node, RequestKind.Flush);
+  const atOnce = flush.answered !== null;
+  pair.settle(100);
+  assert.equal(flush.answered, 0);
+  return atOnce;
+}
+
+function flushed(options: WorldOptions = {}): Pair {
+  const pair = Pair.settled(options);
+  pair.world.request(0, RequestKind.Write, 1);
+  pair.settle(100);
+  assert.deepEqual([isAtOnce(pair), isAtOnce(pair)], [false, true]);
+  return pair;
+}
+
+function assertStable({ world }: Pair, block: number, value: number): void {
+  assert.deepEqual(world.nodes.map(({ disk }) => disk.stable.get(block)), [value, value]);
+}
+
+Deno.test("a FLUSH goes to the disks after each kind of change, and not after a read", () => {
+  const pair = flushed();
+  const changes = [
+    RequestKind.Write,
+    RequestKind.Trim,
+    RequestKind.Zero,
+    RequestKind.ZeroAllocated,
+  ];
+  for (const kind of [...changes, RequestKind.Read]) {
+    pair.world.request(0, kind, 1);
+    pair.settle(100);
+    assert.equal(isAtOnce(pair), kind === RequestKind.Read);
+  }
+});
+
+Deno.test("a FLUSH that is under way stands for no other, nor for a write beside it", () => {
+  // Breaks when a FLUSH is taken to cover what was answered before its end.
+  const pair = flushed();
+  pair.world.request(0, RequestKind.Write, 2);
+  pair.settle(100);
+  const { value } = pair.world.request(0, RequestKind.Write, 3);
+  pair.world.request(0, RequestKind.Flush);
+  assert.deepEqual([isAtOnce(pair), isAtOnce(pair), isAtOnce(pair)], [false, false, true]);
+  assertStable(pair, 3, value);
+});
+
+Deno.test("under protocol A a FLUSH waits for a write that is answered and on its way", () => {
+  const pair = flushed({ protocol: "A" });
+  pair.world.diskMay = (node) => node === 0;
+  const write = pair.world.request(0, RequestKind.Write, 2);
+  pair.settle(100);
+  assert.equal(write.answered, 0);
+  pair.world.diskMay = () => true;
+  assert.equal(isAtOnce(pair), false);
+  assertStable(pair, 2, write.value);
+});
+
+Deno.test("the first FLUSH of a new Primary, and after a replica's return, goes to the disks", () => {
+  const pair = flushed();
+  pair.fail(0, true);
+  pair.take(1);
+  pair.settle(2000, [1]);
+  assert.deepEqual([isAtOnce(pair, 1), isAtOnce(pair, 1)], [false, true]);
+  pair.restart(0, true);
+  pair.settle(10_000);
+  assert.equal(pair.cluster.register.upToDate.length, 2);
+  assert.equal(isAtOnce(pair, 1), false);
+});
+
+Deno.test("a frozen volume answers no FLUSH, and any number of them at the thaw", () => {
+  const pair = flushed();
+  pair.world.nodes[0].volume!.lease(0, 0);
+  const flushes = Array.from({ length: 5000 }, () => pair.world.request(0, RequestKind.Flush));
+  assert.ok(flushes.every(({ answered }) => answered === null));
+  pair.settle(100);
+  assert.ok(flushes.every(({ answered }) => answered === 0));
+});
+
+/** So many writes, then a FLUSH: was that at once? They are stable at its answer. */
+function commit(pair: Pair, writes = 1, pause = 10): boolean {
+  const values = Array.from({ length: writes }, (_, block) => {
+    const write = pair.world.request(0, RequestKind.Write, block);
+    pair.settle(pause);
+    assert.equal(write.answered, 0);
+    return write.value;
+  });
+  const flush = pair.world.request(0, RequestKind.Flush);
+  const atOnce = flush.answered !== null;
+  if (!atOnce) pair.settle(10);
+  assert.equal(flush.answered, 0);
+  values.forEach((value, block) => assertStable(pair, block, value));
+  return atOnce;
+}
+
+Deno.test("a client that flushes behind each write gets both in one round trip, while it does", () => {
+  const pair = flushed();
+  const atOnce = Array.from({ length: 20 }, () => commit(pair));
+  assert.deepEqual(atOnce, atOnce.map((_, n) => n >= 8));
+  // Breaks when the FUA of the first write is taken to cover the second.
+  assert.deepEqual([commit(pair, 2), commit(pair)], [false, true]);
+  assert.deepEqual([commit(pair, 2), commit(pair, 3), commit(pair)], [false, false, false]);
+});
+
+Deno.test("no write waits for a FLUSH that comes much later, nor for any under protocol A", () => {
+  for (const [pair, pause] of [[flushed(), 100], [flushed({ protocol: "A" }), 10]] as const) {
+    for (let n = 0; n < 12; n++) assert.equal(commit(pair, 1, pause), false);
+  }
+});
