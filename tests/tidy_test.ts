@@ -11,7 +11,7 @@ const IMPORTS = SOURCES.flatMap(importsOf);
 
 const PURE = ["journal", "cluster", "volume", "nbd", "wire"];
 const isPure = (path: string) =>
-  PURE.some((folder) => path.startsWith(`src/${folder}/`)) ||
+  [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
   /^src\/config\/(resource_)?types\.ts$/.test(path);
 
 /**

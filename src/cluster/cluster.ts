@@ -31,6 +31,7 @@ import { updateLease } from "./groups/lease.ts";
 import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
 import { driveMissedPush } from "./groups/missed_push.ts";
+import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
 import { driveCommands, handleCommand } from "./operator/commands.ts";
@@ -53,12 +54,12 @@ import { beginShutdown, driveShutdown } from "./shutdown.ts";
 import {
   type ClusterInit,
   type ClusterState,
+  configureGroups,
   emit,
   forgetSendingTimes,
-  groupRegister,
   note,
 } from "./state/cluster_state.ts";
-import { createGroup, type Group, volumesOf } from "./state/group_state.ts";
+import type { Group } from "./state/group_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
 import { createMembership } from "./state/peer_state.ts";
 import { createRegister, type Outcome, type Register } from "./state/register_state.ts";
@@ -67,7 +68,7 @@ import { driveFencing, handleFenced } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
 import { askNowAndThen, votesOf } from "./voters/seen_votes.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
-import { handleCrashLoop, handleSwept } from "./groups/adoption.ts";
+import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
 import { forgetHold, handleHoldKept } from "./register/windows.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
@@ -147,12 +148,8 @@ function createRegisters({ config, now, left = {} }: ClusterInit, pause: number)
   const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
   const groups = new Map<string, Group>();
   const epochs = new Map(Object.entries(left));
-  for (const group of config.groups) {
-    const name = groupRegister(group.name);
-    registers.set(name, createRegister(name));
-    groups.set(group.name, createGroup(group, volumesOf(group, config.volumes), name));
-    groups.get(group.name)!.left = epochs.get(group.name) ?? null;
-  }
+  configureGroups({ groups, registers }, config);
+  for (const [name, group] of groups) group.left = epochs.get(name) ?? null;
   registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
   return { registers, groups };
 }
@@ -182,6 +179,8 @@ export function step(state: ClusterState, now: number, event: ClusterEvent): Clu
   if (gap > state.timing.lease) handlePause(state, gap);
   handleEvent(state, event);
   tickMembership(state);
+  // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
+  if (state.urgent && awaitsAdoption(state)) sendHeartbeat(state);
   settle(state);
   if (heartbeatDue(state)) {
     sendHeartbeat(state);
@@ -360,6 +359,7 @@ function drive(state: ClusterState): void {
     driveRead(state, state.registers.get(group.register)!);
     driveGroup(state, group);
   }
+  driveLeaving(state);
   driveFencing(state);
   driveCommands(state);
   forgetHold(state);

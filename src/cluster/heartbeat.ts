@@ -3,6 +3,7 @@ import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./group
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
 import { statedPush } from "./groups/missed_push.ts";
+import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
 import { nextBetween } from "./protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
@@ -10,7 +11,6 @@ import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { noteParted } from "./register/reunion.ts";
 import { broadcast, type ClusterState, note } from "./state/cluster_state.ts";
-import { isStarting } from "./state/group_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
@@ -32,7 +32,6 @@ export function heartbeatDue(state: ClusterState): boolean {
 /** Sends a heartbeat; the own voter grants what it asks in the same moment. */
 export function sendHeartbeat(state: ClusterState): void {
   const asks = leaseAsks(state);
-  const starting = [...state.groups.values()].filter(isStarting).map(({ config }) => config.name);
   const heartbeat: Heartbeat = {
     type: "HEARTBEAT",
     heard: heardFrames(state),
@@ -53,7 +52,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...(ownEra(state) > 0 ? { era: ownEra(state) } : {}),
     phase: state.phase,
     replicas: ownReplicas(state),
-    ...(starting.length === 0 ? {} : { starting }),
+    ...statedGroups(state),
     failed: statedFailures(state),
     reach: state.reach,
     ...statedVotes(state),

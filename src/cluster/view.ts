@@ -1,6 +1,8 @@
 /** The core as plain data, for `status`, the web page and tests. */
 import { gatherFacts, isComingUp, ownReplicas, statedUnready } from "./groups/facts.ts";
 import { ownerLostSince } from "./groups/lease.ts";
+import { withTies } from "./groups/places.ts";
+import { says } from "./groups/whereabouts.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
 import type { Decision } from "./protocol/decision.ts";
@@ -298,7 +300,7 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
     failures,
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
     unready,
-    candidates: rankCandidates(facts),
+    candidates: rankCandidates(withTies(state, group, facts)),
   };
 }
 
@@ -334,6 +336,7 @@ function groupStateOf(
     case "starting":
     case "running":
       if (isFrozen(group, now)) return "frozen";
+      if (group.bare) return group.phase === "running" ? "stopped" : "stopping";
       return group.part === null ? group.phase : "starting";
     case "stopping":
     case "releasing":
@@ -343,6 +346,9 @@ function groupStateOf(
       if (taking) return "taking";
       const owned = record !== null && record.owner !== null &&
         record.owner.node !== state.self.node && ownerLostSince(state, group, record) === null;
+      if (owned && record.stopped) {
+        return says(state, record.owner.node, "volumesOnly", group) ? "stopped" : "stopping";
+      }
       if (owned) return isComingUp(state, group, record) ? "starting" : "running";
       if (mayServeUnheard(state, group, record)) return "unknown";
       return group.failed || hasFailedEverywhere(state, group) ? "failed" : "stopped";

@@ -6,7 +6,8 @@
  */
 
 import { formatNetwork } from "./address.ts";
-import type { Config } from "./types.ts";
+import { firstChanged, keepsVolumes } from "./resource_changes.ts";
+import type { Config, GroupConfig } from "./types.ts";
 
 /** Each as one line: key, what it was, what it becomes. */
 export interface Differences {
@@ -16,6 +17,8 @@ export interface Differences {
   readonly restart: readonly string[];
   /** Not to be changed in a running cluster; each with the mend. */
   readonly refused: readonly string[];
+  /** Absent where no resources differ. */
+  readonly groups?: readonly GroupChange[];
 }
 
 /** How a change is taken over, or why it cannot be. */
@@ -41,7 +44,15 @@ const CLUSTER: Readonly<Record<string, Way>> = {
 };
 
 /** Keys of a group that a running agent takes over. */
-const GROUP_LIVE = ["prefer", "failback", "failureTimeout", "ping"];
+const GROUP_LIVE = [
+  "prefer",
+  "failback",
+  "failureTimeout",
+  "ping",
+  "after",
+  "togetherWith",
+  "neverWith",
+];
 
 const SHRINKS =
   "a volume only grows; correct the file. If it has not grown to that size yet, restart " +
@@ -69,17 +80,13 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     const grows = sizeIn(next, name) > sizeIn(running, name);
     add(grows ? "live" : { refused: SHRINKS }, text);
   });
-  named("groups", running.groups, next.groups, (name, part, text) => {
-    if (part !== "candidates") return add(GROUP_LIVE.includes(part) ? "live" : "restart", text);
-    const runs = (config: Config) =>
-      config.groups.find((group) => group.name === name)?.candidates.includes(node) ?? false;
-    add(runs(running) === runs(next) ? "live" : "restart", text);
-  });
+  groupsDiffer(running, next, node, add);
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
   if (next.nodes.every(({ name }) => name !== node)) {
     found.restart.push(`nodes.${node}: it is this node, and it is not named any more`);
   }
-  return found;
+  const groups = next.groups.flatMap((group) => changeOf(running, group));
+  return groups.length === 0 ? found : { ...found, groups };
 }
 
 /**
@@ -95,6 +102,61 @@ function wayOfReplicas(running: Config, next: Config, volume: string, node: stri
   );
   const isSame = JSON.stringify(was) === JSON.stringify(is) && before.length === after.length;
   return isSame && !givesUp ? "live" : "restart";
+}
+
+function groupsDiffer(
+  running: Config,
+  next: Config,
+  node: string,
+  add: (way: Way, text: string) => void,
+): void {
+  named("groups", running.groups, next.groups, (name, part, text) => {
+    const [was, is] = [running, next].map(({ groups }) =>
+      groups.find((each) => each.name === name)
+    );
+    const liveIf = (holds: boolean) => add(holds ? "live" : "restart", text);
+    if (is === undefined) return add("restart", text);
+    if (was === undefined) {
+      // Only an agent that may run a group opens the watchdog, at its start.
+      const isFirst = is.candidates.includes(node) &&
+        running.groups.every(({ candidates }) => !candidates.includes(node));
+      if (isFirst && running.cluster.watchdog !== undefined) return add("restart", text);
+      const isOpen = (volume: string) => running.volumes.some((each) => each.name === volume);
+      return liveIf(is.resources.every((each) => each.kind !== "volume" || isOpen(each.volume)));
+    }
+    if (part === "candidates") {
+      return liveIf(was.candidates.includes(node) === is.candidates.includes(node));
+    }
+    liveIf(
+      part === "resources" ? keepsVolumes(was.resources, is.resources) : GROUP_LIVE.includes(part),
+    );
+  });
+}
+
+/** What a push does to the resources of a group where it runs; each list by ids, in the order of the file. */
+export interface GroupChange {
+  readonly group: string;
+  readonly isNew: boolean;
+  readonly keeps: readonly string[];
+  readonly stops: readonly string[];
+  readonly restarts: readonly string[];
+  readonly starts: readonly string[];
+}
+
+function changeOf(running: Config, { name, resources }: GroupConfig): GroupChange[] {
+  const old = running.groups.find((each) => each.name === name)?.resources;
+  const from = firstChanged(old ?? [], resources);
+  if (from === null) return [];
+  const before = (old ?? []).slice(from).map(({ id }) => id);
+  const after = resources.slice(from).map(({ id }) => id);
+  return [{
+    group: name,
+    isNew: old === undefined,
+    keeps: resources.slice(0, from).map(({ id }) => id),
+    stops: before.filter((id) => !after.includes(id)),
+    restarts: after.filter((id) => before.includes(id)),
+    starts: after.filter((id) => !before.includes(id)),
+  }];
 }
 
 /** `[status]` as it is written. */

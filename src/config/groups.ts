@@ -5,6 +5,7 @@
  */
 
 import type { Claims } from "./claims.ts";
+import { readTies, tieGroups, type WrittenTie } from "./group_ties.ts";
 import { checkInterfaces } from "./interfaces.ts";
 import { checkPlainName } from "./names.ts";
 import type { NodeSet } from "./nodes.ts";
@@ -73,8 +74,9 @@ function durationOr(
 /** Reads all groups and checks them against nodes, volumes and each other. */
 export function readGroups(groups: TomlTable | undefined, context: GroupContext): GroupConfig[] {
   const good: GroupConfig[] = [];
+  const ties: WrittenTie[] = [];
   for (const [name, entry] of groups?.entries ?? []) {
-    const group = readGroup(name, entry, context);
+    const group = readGroup(name, entry, context, ties);
     if (group !== undefined) good.push(group);
   }
   for (const [name, { at }] of context.volumes.declared) {
@@ -85,13 +87,14 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
       );
     }
   }
-  return good;
+  return tieGroups(good, [...groups?.entries.keys() ?? []], ties, context.problems);
 }
 
 function readGroup(
   name: string,
   entry: TomlEntry,
   context: GroupContext,
+  ties: WrittenTie[],
 ): GroupConfig | undefined {
   const { problems } = context;
   checkPlainName(name, entry.at, problems);
@@ -102,6 +105,7 @@ function readGroup(
     const back = reader.optional("failback", failback);
     const forget = reader.optional("failure_timeout", failureTimeout);
     const ping = reader.optional("ping", pingTargets);
+    ties.push(...readTies(name, reader));
     const stopFailure = reader.optional("on_stop_failure", choice(["block", "self-fence"]));
     if (stopFailure?.value === "self-fence" && !context.hasWatchdog) {
       const mend = 'add watchdog = "/dev/watchdog0" to [cluster]';

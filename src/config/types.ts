@@ -310,6 +310,12 @@ export interface GroupConfig {
   readonly onStopFailure?: "self-fence";
   /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */
   readonly ping: readonly string[];
+  /** Groups that start before it and stop after it. Like the next two it is absent, never empty. */
+  readonly after?: readonly string[];
+  /** Groups on whose node it runs. */
+  readonly togetherWith?: readonly string[];
+  /** Groups to which it leaves their node. */
+  readonly neverWith?: readonly string[];
   /** Started in this order, stopped in reverse. */
   readonly resources: readonly ResourceConfig[];
   /** Nodes that may run the group: not a witness, and a replica of every volume of the group. */

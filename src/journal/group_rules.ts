@@ -50,6 +50,17 @@ export const DECISION_RULES = {
     "Mend one of the reasons. After a failure `bascule cleanup` lets the group be tried at once.",
   ),
   "moved": news("An operator moved the group."),
+  "operator-stop": news(
+    "An operator stopped the group: until `bascule start` only its volumes are served.",
+  ),
+  "operator-start": news("An operator started the group that was stopped."),
+  "after": news("The group waits for those that it stands `after`, which are on their way up."),
+  "out-of-order": soon(
+    "The group starts though one that it stands `after` does not run.",
+    "`bascule explain` says why that one does not.",
+  ),
+  "makes-room": news("The group leaves its node, as `together_with` or `never_with` asks."),
+  "awaits-room": news("The group waits until one that it is tied to has left its node."),
   "standby": news("The node is in standby, and its groups go elsewhere."),
   "failback": news("The group goes back to a preferred node."),
   "failback-soon": news("A preferred node is back; the group goes there after a while."),

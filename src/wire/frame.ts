@@ -12,7 +12,7 @@
  * ```
  * offset size
  *  0     4   magic "BSCL"
- *  4     2   protocol version, 1 so far
+ *  4     2   protocol version, 1 or 2
  *  6     2   n: bytes of the node name, 1..255
  *  8     4   key id
  * 12     8   cluster: first 8 bytes of SHA-256(cluster name)
@@ -37,7 +37,7 @@ import { name, ShapeError } from "./shape.ts";
 /** Largest datagram in bytes; below the 65 507 that UDP over IPv4 carries. */
 export const MAX_DATAGRAM = 60 * 1024;
 /** Newest version of the protocol that this codec reads and writes; a frame says its own. */
-export const FRAME_VERSION = 1;
+export const FRAME_VERSION = 2;
 
 const MAGIC = 0x4253434c;
 const HEADER_BYTES = 40;

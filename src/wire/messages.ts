@@ -75,6 +75,8 @@ const groupRecord = shapeOf<GroupRecord>()(object({
   wanted: optional(name),
   cleanups: optional(count),
   lineage: optional(id),
+  stopped: optional(flag),
+  last: optional(name),
 }, "refuse"));
 
 const voters = list(object({ node: name, voterId: name }, "refuse"));
@@ -155,6 +157,9 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   phase: oneOf("starting", "running", "stopping"),
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),
+  leaving: optional(list(name)),
+  volumesOnly: optional(list(name)),
+  cutOff: optional(flag),
   failed: map(name, groupFailure),
   reach: map(name, flag),
   unfit: optional(text(0, TEXT_MAX)),

@@ -29,7 +29,7 @@ import { checkVoterLogRecord } from "./messages.ts";
 import { ShapeError } from "./shape.ts";
 
 const MAGIC = 0x4253564c;
-const VERSION = 1;
+const VERSION = 2;
 const CHECKSUM_BYTES = 16;
 const HEADER_FIELDS = 20;
 const HEADER_BYTES = HEADER_FIELDS + CHECKSUM_BYTES;
@@ -41,6 +41,7 @@ export const MARK_BYTES = 16;
 
 /** Where a log ends and the checksum that the next record continues. */
 export interface LogState {
+  readonly version: number;
   readonly generation: number;
   /** Bytes. */
   readonly length: number;
@@ -70,10 +71,20 @@ export interface LogReading {
   readonly state?: LogState;
 }
 
+/**
+ * The oldest version of the log that may hold these records. A program that does not know their keys would take
+ * them for damage, and put the log aside.
+ */
+export function logVersionFor(records: readonly VoterLogRecord[]): number {
+  const values = records.flatMap((each) => each.kind === "accept" ? [each.proposal.value] : []);
+  return values.some((value) => "stopped" in value || "last" in value) ? 2 : 1;
+}
+
 /** A whole new log that holds `records`, as an atomic rewrite puts it into place. */
 export function writeLog(
   generation: number,
   records: readonly VoterLogRecord[],
+  version = logVersionFor(records),
 ): { readonly bytes: Uint8Array; readonly state: LogState } {
   if (!Number.isInteger(generation) || generation < 1 || generation > 0xffff_ffff) {
     throw new Error(`a voter log's generation is 1 to 2^32 - 1, not ${generation}`);
@@ -83,7 +94,7 @@ export function writeLog(
   const bytes = new Uint8Array(total);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, MAGIC);
-  view.setUint32(4, VERSION);
+  view.setUint32(4, version);
   view.setUint32(8, generation);
   view.setBigUint64(12, BigInt(total));
   let checksum = checksumOf(bytes.subarray(0, HEADER_FIELDS));
@@ -95,7 +106,7 @@ export function writeLog(
     at += record.length;
     checksum = record.slice(record.length - CHECKSUM_BYTES);
   }
-  return { bytes, state: { generation, length: total, checksum } };
+  return { bytes, state: { version, generation, length: total, checksum } };
 }
 
 /** The bytes that append one record, and the state after them. */
@@ -107,7 +118,7 @@ export function appendRecord(
   return {
     bytes,
     state: {
-      generation: state.generation,
+      ...state,
       length: state.length + bytes.length,
       checksum: bytes.slice(bytes.length - CHECKSUM_BYTES),
     },
@@ -121,13 +132,13 @@ export function appendRecord(
 export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   const header = readHeader(bytes);
   if (typeof header === "string") return bad("lost", header);
-  if (header.version !== VERSION) {
+  if (header.version < 1 || header.version > VERSION) {
     return bad(
       "foreign",
-      `version ${header.version} of the voter log, this executable reads ${VERSION}`,
+      `version ${header.version} of the voter log, this executable reads 1 to ${VERSION}`,
     );
   }
-  const { records, state, damage } = readRecords(bytes, header.generation);
+  const { records, state, damage } = readRecords(bytes, header);
   const answered = answeredLength(header, mark, records.length);
   if (typeof answered === "string") return { ...bad("lost", answered), records };
   const validLength = state.length;
@@ -199,7 +210,7 @@ function readHeader(bytes: Uint8Array): Header | string {
 
 function readRecords(
   bytes: Uint8Array,
-  generation: number,
+  { version, generation }: Header,
 ): { records: VoterLogRecord[]; state: LogState; damage: string } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const records: VoterLogRecord[] = [];
@@ -227,7 +238,7 @@ function readRecords(
       at = end;
     }
   }
-  return { records, state: { generation, length: at, checksum }, damage };
+  return { records, state: { version, generation, length: at, checksum }, damage };
 }
 
 /** The length below which everything must be good, or why that cannot be known. */

@@ -34,9 +34,9 @@ function rules(world: World, node: string): string[] {
   return world.node(node).notes.map(({ rule }) => rule);
 }
 
-/** The node runs a program that speaks version 2 as well. */
+/** The node runs a program that speaks version 3 as well. */
 function upgrade(world: World, name: string): void {
-  world.node(name).speaks = { least: 1, newest: 2 };
+  world.node(name).speaks = { least: 1, newest: 3 };
   world.crash(name);
   world.start(name);
   world.run(3 * DEADTIME);
@@ -287,12 +287,12 @@ Deno.test("a rolling upgrade: the new version is in force when the last node spe
     assert.deepEqual(inForce(), [1, 1, 1]);
     upgrade(world, name);
   }
-  world.until("two is in force", () => inForce().every((version) => version === 2), 2 * DEADTIME);
+  world.until("3 is in force", () => inForce().every((version) => version === 3), 2 * DEADTIME);
   world.until("it runs", () => world.owner() !== null, 10 * DEADTIME);
-  assert.ok(world.recorded.slice(-50).every(({ frame }) => frame.protocol === 2));
+  assert.ok(world.recorded.slice(-50).every(({ frame }) => frame.protocol === 3));
   world.node("w").speaks = { least: 1, newest: 1 };
   world.crash("w");
-  assert.throws(() => world.start("w"), /speaks version 2 .* install the newer program again/);
+  assert.throws(() => world.start("w"), /speaks version 3 .* install the newer program again/);
 });
 
 Deno.test("the version is not raised while a node is silent, and an unreadable one is said by name", () => {
@@ -302,14 +302,14 @@ Deno.test("the version is not raised while a node is silent, and an unreadable o
   world.run(10 * DEADTIME);
   assert.equal(world.view("a").protocol.inForce, 1);
   // A program that speaks only what is not in force yet is not understood by the others.
-  world.node("w").speaks = { least: 3, newest: 3 };
+  world.node("w").speaks = { least: 4, newest: 4 };
   world.node("w").voterLog = [];
   world.start("w");
   world.run(2 * DEADTIME);
   assert.ok(world.view("a").frames.otherProtocol > 0);
   const said = world.node("a").notes.filter(({ rule }) => rule === "other-protocol");
   assert.equal(said.length, 1);
-  assert.match(said[0]!.text, /w writes version 3 .* upgrade a/);
+  assert.match(said[0]!.text, /w writes version 4 .* upgrade a/);
 });
 
 Deno.test("an agent that was started with another deadtime is not heard, and all say why", () => {
@@ -412,14 +412,14 @@ Deno.test("a node whose program is too old for the protocol in force does not be
   // Breaks when a voter is admitted that refuses every frame of the others.
   const world = settled();
   for (const name of ["w", "b", "a"]) upgrade(world, name);
-  world.until("two is in force", () => world.view("a").protocol.inForce === 2, 4 * DEADTIME);
+  world.until("3 is in force", () => world.view("a").protocol.inForce === 3, 4 * DEADTIME);
   world.addNode("v", SWAPPED);
   world.start("v");
   world.copy(SWAPPED, ["a", "b"]);
   push(world, SWAPPED, 1);
   world.run(10 * DEADTIME);
   assert.equal(voters(world), "a b w");
-  world.node("v").speaks = { least: 1, newest: 2 };
+  world.node("v").speaks = { least: 1, newest: 3 };
   world.crash("v");
   world.start("v");
   world.until("it has joined", () => voters(world) === "a b v", 10 * DEADTIME);

@@ -58,15 +58,33 @@ Deno.test("a node that is not named any more is told so", () => {
   assert.deepEqual(restart, ["nodes.w: it is this node, and it is not named any more"]);
 });
 
-Deno.test("resources, volumes and new groups need a restart", () => {
-  const { restart, refused, live } = differences([
-    ['  "ip:192.0.2.3/24",\n', '  "ip:192.0.2.4/24",\n'],
+Deno.test("resources behind the volumes change live; a volume, and what is before it, by a restart", () => {
+  const { restart, live, groups } = differences([
+    ["ip:192.0.2.3/24", "ip:192.0.2.4/24"],
     ['"20GiB"', '"20GiB"\nprotocol = "B"'],
   ]);
-  assert.deepEqual([live, refused], [[], []]);
-  assert.equal(restart.length, 2);
-  assert.match(restart[0]!, /^volumes\.data\.protocol was "C", becomes "B"$/);
-  assert.match(restart[1]!, /^groups\.web\.resources was /);
+  assert.deepEqual(restart, ['volumes.data.protocol was "C", becomes "B"']);
+  assert.match(live.join(), /^groups\.web\.resources was /);
+  const { keeps, stops, starts } = groups![0]!;
+  assert.deepEqual([keeps[0], stops, starts], ["volume:data", ["ip:192.0.2.3/24"], [
+    "ip:192.0.2.4/24",
+  ]]);
+  const before = differences([['"volume:data",', '"ip:192.0.2.4/24", "volume:data",']]);
+  assert.match(before.restart.join(), /^groups\.web\.resources was /);
+});
+
+Deno.test("a new group and its ties come live, and go by a restart", () => {
+  const more: Edit = [
+    "[groups.web]",
+    '[groups.db]\nresources = ["ip:192.0.2.4/24"]\n[groups.web]\nafter = ["db"]',
+  ];
+  const { live, restart } = differences([more]);
+  assert.deepEqual([live, restart], [[
+    'groups.web.after was not set, becomes ["db"]',
+    "groups.db is new",
+  ], []]);
+  const back = diffConfigs(configOf(edited(more)), configOf(edited()), "a");
+  assert.deepEqual(back.restart, ["groups.db is taken out"]);
 });
 
 Deno.test("the status port is opened, moved and closed by the running agents", () => {

@@ -82,7 +82,7 @@ Deno.test("foreign frames are told apart by what is wrong with them", () => {
   assert.equal(refusal(datagram, new Map([[8, KEY]])), "key");
   assert.equal(refusal(datagram, new Map([[7, OTHER_KEY]])), "hmac");
   assert.equal(refusal(sealBody("{}", (view) => view.setUint32(0, 0x42534d4c))), "magic");
-  assert.equal(refusal(sealBody("{}", (view) => view.setUint16(4, 2))), "version");
+  assert.equal(refusal(sealBody("{}", (view) => view.setUint16(4, 3))), "version");
 });
 
 Deno.test("a frame under the second of two keys is taken", () => {

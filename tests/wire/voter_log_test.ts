@@ -146,12 +146,12 @@ Deno.test("records of an older log left in the file do not continue a newer one"
 Deno.test("another version's log is left alone, but only if its header is sound", async () => {
   const { createHash } = await import("node:crypto");
   const { bytes } = writeLog(1, RECORDS);
-  new DataView(bytes.buffer).setUint32(4, 2);
+  new DataView(bytes.buffer).setUint32(4, 3);
   assert.equal(readLog(bytes, null).verdict, "lost");
   bytes.set(createHash("sha256").update(bytes.subarray(0, 20)).digest().subarray(0, 16), 20);
   const reading = readLog(bytes, null);
   assert.equal(reading.verdict, "foreign");
-  assert.match(reading.detail, /version 2/);
+  assert.match(reading.detail, /version 3/);
 });
 
 Deno.test("noise is never a log and never throws", () => {

@@ -8,9 +8,13 @@ import { dropLease } from "./lease.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { sweepLeft } from "./adoption.ts";
 
+/** The reason of a failure after which something of the group may still run. */
+export const UNCLEAN_STOP = "it did not stop in order";
+
 /** Stops the group in order; the release follows when it stopped clean. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   const { name } = group.config;
+  group.leaving = null;
   sweepLeft(state, group, reason);
   // What an earlier run left has to be gone before the release: a stop waits for that.
   if (group.phase === "taken" && group.left === null) {
@@ -26,13 +30,6 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
     group: name,
   });
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: false });
-}
-
-/** The agent was told to stop. */
-export function stopForShutdown(state: ClusterState, group: Group): void {
-  if (group.phase === "taken" || group.phase === "starting" || group.phase === "running") {
-    beginStop(state, group, "the agent shuts down");
-  }
 }
 
 /** A newer epoch is known chosen, or the own one ended: nothing of it may go on. */
@@ -53,6 +50,7 @@ export function endByForce(state: ClusterState, group: Group): void {
   // Stopping takes its time; the addresses are another node's already.
   if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
   group.forced = true;
+  group.leaving = null;
   dropLease(state, group);
   group.requests.length = 0;
   if (!started) return endLife(state, group, "deposed-idle", `${name} was not running here`);
@@ -65,6 +63,7 @@ export function endLife(state: ClusterState, group: Group, rule: Rule, text: str
   group.phase = "idle";
   group.underMark = false;
   group.part = null;
+  group.bare = false;
   group.forced = false;
   group.heldFailure = null;
   group.requests.length = 0;
@@ -81,7 +80,7 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
   if (!clean) {
     // Not released: the others take it when the lease has run out, as from a dead owner. Without a
     // lease a volume cannot be drained; that says nothing against this node.
-    if (group.frozenSince === null) markFailed(state, group, "it did not stop in order", Infinity);
+    if (group.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
     return endLife(state, group, "ended", `${name} was stopped by force and is not released`);
   }
   if (group.afterStop === "idle") return endLife(state, group, "ended", `${name} has stopped`);

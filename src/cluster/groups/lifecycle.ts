@@ -2,23 +2,18 @@
  * The life of one group on this node, driven by its known-chosen record and nothing else: heartbeats
  * and requests only say when to look.
  */
-import { decide, decideByStanding } from "../ownership/decide.ts";
 import { sameRun } from "../protocol/ballot.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { refusalEnds } from "../register/windows.ts";
 import { electorateFor } from "../register/electorate.ts";
-import { isForgotten } from "../register/era.ts";
-import { acceptedCluster } from "../register/own_voter.ts";
 import { abandonGathering, goOn, isFree, needsRead, startChange } from "../register/proposer.ts";
-import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
-import { type Group, isAdoptable, isServing, markedRecord } from "../state/group_state.ts";
+import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
 import type { Change, Outcome, Register } from "../state/register_state.ts";
 import { watchNodes } from "./calm.ts";
 import { disownCopies } from "./disown_copies.ts";
-import { gatherStanding, withNodes } from "./facts.ts";
 import { clearFailure, markFailed } from "./failures.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, clearVotes, holdsLease, updateLease } from "./lease.ts";
@@ -26,14 +21,12 @@ import { holdFailure } from "./maintenance.ts";
 import { recallTake } from "./recall_take.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
 import { reviewLeft, sweepLeft } from "./adoption.ts";
-import {
-  beginStop,
-  depose,
-  endByForce,
-  endLife,
-  handleStopped,
-  stopForShutdown,
-} from "./ending.ts";
+import { beginStop, depose, endByForce, endLife, handleStopped } from "./ending.ts";
+import { hasRivalHere, isPlaced } from "./places.ts";
+import { noteStartWithout, retryWithEarlier } from "./start_order.ts";
+import { leave } from "./stop_order.ts";
+import { decideWithTies } from "./tied_decision.ts";
+import { startUnderMark } from "./under_mark.ts";
 
 /** Brings a group forward as far as what is known allows. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -41,13 +34,14 @@ export function driveGroup(state: ClusterState, group: Group): void {
   disownCopies(state, group);
   reviewLeft(state, group);
   followRecord(state, group);
+  retryWithEarlier(state, group);
   clearFailure(state, group);
   warmUpAhead(state, group);
   endHold(state, group);
   watchNodes(state, group);
   updateLease(state, group);
-  if (group.phase === "taken" && holdsLease(state, group)) beginStart(state, group);
-  if (state.shutdown) stopForShutdown(state, group);
+  if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
+  if (state.shutdown) leave(state, group, "the agent shuts down");
   const register = state.registers.get(group.register)!;
   if (group.frozenSince !== null && readAgain(state, group)) register.wantRead = true;
   if (startUnderMark(state, group)) return;
@@ -86,10 +80,9 @@ function warmUpAhead(state: ClusterState, group: Group): void {
 
 function decideNow(state: ClusterState, group: Group): Decision {
   // Until the stop has come to its end the group's way is settled.
-  if (group.phase === "stopping" || group.phase === "releasing") return group.decision;
+  if (isLeaving(group)) return group.decision;
   if (state.restart === "parked") return group.decision;
-  const standing = gatherStanding(state, group);
-  const decision = decideByStanding(standing) ?? decide(withNodes(state, group, standing));
+  const decision = decideWithTies(state, group);
   group.decision = decision;
   const first = decision.waitsFor;
   if (first === undefined) {
@@ -110,8 +103,10 @@ function decideNow(state: ClusterState, group: Group): Decision {
     note(state, level, why.rule, why.text, why.known, { group: group.config.name });
     if (action === "take") warnOfLoss(state, group);
   }
-  if (action === "release" && group.phase === "running" && holdsLease(state, group)) {
-    beginStop(state, group, why.text);
+  // A start comes to its end first, unless it is a stop that was asked for.
+  const mayLeave = group.phase !== "starting" || why.rule === "operator-stop";
+  if (action === "release" && mayLeave && holdsLease(state, group)) {
+    leave(state, group, why.text);
   }
   return decision;
 }
@@ -144,7 +139,7 @@ function gatherForRelease(state: ClusterState, group: Group, register: Register)
   const electorate = electorateFor(state, group.register);
   if (electorate === null) return;
   group.gathered = true;
-  const change = releaseChange(record);
+  const change = releaseChange(group, record);
   const { epoch } = group;
   const mayAccept = () => group.phase === "releasing" && group.epoch === epoch;
   startChange(state, register, electorate, { ...change, mayAccept });
@@ -160,7 +155,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
     return null;
   }
   if (phase === "releasing") {
-    return record === null ? null : releaseChange(record);
+    return record === null ? null : releaseChange(group, record);
   }
   if (isServing(group) && !group.underMark) {
     return record === null ? null : nextMemberChange(state, group, record);
@@ -234,7 +229,9 @@ function partOf(state: ClusterState, group: Group, record: GroupRecord): readonl
     return own === "" || record.volumes[name]?.upToDate.includes(own);
   });
   // Who may not run the group took it to bring its data to another node, unless a person wanted it here.
-  const isBarred = group.failed !== null || knownCluster(state)?.standby.includes(state.self.node);
+  const isBarred = group.failed !== null ||
+    knownCluster(state)?.standby.includes(state.self.node) ||
+    isPlaced(state, group) && group.decision.leaves !== undefined;
   if (isBarred && !isAdoptable(group) && !isPromoted(state, group) && part.length > 0) return part;
   return part.length === 0 || part.length === group.volumes.length ? null : part;
 }
@@ -247,66 +244,37 @@ function moveOn(state: ClusterState, group: Group, record: GroupRecord): void {
   beginStart(state, group);
 }
 
+/** The lease is there. A stopped group without volumes, or one whose rival stays, is released again. */
+function startTaken(state: ClusterState, group: Group): void {
+  if (group.leaving !== null) return;
+  if (group.part === null && knownGroup(state, group)?.stopped) {
+    if (group.volumes.length === 0) return;
+    group.bare = true;
+    group.part = group.volumes.map(({ name }) => name);
+  }
+  if (group.part === null && !isAdoptable(group)) {
+    if (hasRivalHere(state, group)) return;
+    noteStartWithout(state, group);
+  }
+  beginStart(state, group);
+}
+
 function beginStart(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group)!;
   group.phase = "starting";
   const { part } = group;
-  const what = part === null ? "starts here" : `is here for a resync of ${part.join(", ")} only,`;
+  const purpose = group.bare ? "the export" : "a resync";
+  const what = part === null ? "starts here" : `is here for ${purpose} of ${part.join(", ")} only,`;
   const text = `${group.config.name} ${what} in epoch ${group.epoch}`;
   note(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
     group: group.config.name,
   });
-  if (part !== null) sweepLeft(state, group, "it is here for a resync only");
+  if (part !== null) {
+    sweepLeft(state, group, group.bare ? "an operator stopped it" : "it is here for a resync only");
+  }
   if (isAdoptable(group)) group.left = null;
   const start = { type: "start", group: group.config.name, record } as const;
   emit(state, part === null ? start : { ...start, part });
-}
-
-/**
- * No quorum answers, but the superblocks say that nobody else could have taken the group since an
- * earlier run of this agent served it alone: it is served on, in the marked epoch.
- */
-function startUnderMark(state: ClusterState, group: Group): boolean {
-  const { self, now, startedAt, timing } = state;
-  const [first] = group.volumes;
-  const epoch = first && state.replicas.get(first.name)?.sole;
-  if (group.phase !== "idle" || !epoch || epoch <= group.epoch) return false;
-  // Without a quorum what the own voter accepted last says best whether somebody works here.
-  const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
-  const barred = state.unfit !== null || group.failed !== null;
-  const adopts = group.left === epoch;
-  const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
-  if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;
-  const register = state.registers.get(group.register)!;
-  const record = knownGroup(state, group);
-  if (register.doubt || register.attempt || hasQuorum(state)) return false;
-  if (isForgotten(state, group.register)) return false;
-  if (record && (record.epoch !== epoch || record.owner?.node !== self.node)) return false;
-  const marked = group.volumes.every(({ name }) => {
-    const replica = state.replicas.get(name);
-    // Whoever raised its epoch has written to it since.
-    return replica?.sole === epoch && replica.epoch <= epoch;
-  });
-  if (!marked) return false;
-  if (adopts) group.left = null;
-  else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
-  group.epoch = epoch;
-  group.since = now;
-  group.underMark = true;
-  group.forced = false;
-  group.phase = "starting";
-  const reports = Object.fromEntries(
-    group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
-  );
-  const text = `No quorum answers, but only the replicas here can be up to date: ` +
-    `${group.config.name} is served on in epoch ${epoch}`;
-  note(state, "warning", "sole", text, { epoch, votes: countVotes(state).votes }, {
-    group: group.config.name,
-  });
-  updateLease(state, group);
-  const started = record ?? markedRecord(self, epoch, reports);
-  emit(state, { type: "start", group: group.config.name, record: started });
-  return true;
 }
 
 /** A frozen owner reads now and then: the newer epoch it waits for may never be told to it. */
@@ -346,6 +314,7 @@ export function runnerAnswered(
     case "started":
       if (group.phase !== "starting") return;
       group.phase = "running";
+      if (group.ties.isTied) state.urgent = true;
       if (group.part !== null) return;
       note(state, "info", "running", `${name} runs here`, { epoch: group.epoch }, { group: name });
       return;

@@ -122,6 +122,7 @@ export function takeChange(
       ...(keepsWish ? { wanted: base.wanted } : {}),
       ...(base?.cleanups === undefined ? {} : { cleanups: base.cleanups }),
       ...(lineage === undefined ? {} : { lineage }),
+      ...(base?.stopped && { stopped: true }),
     };
     const proposal: Proposal = takes ? { value, takes } : { value };
     return { proposal, mints };
@@ -141,8 +142,14 @@ export function plainChange(
 }
 
 /** RELEASE, after the group was stopped, drained and flushed, and its volumes are Secondary. */
-export function releaseChange(base: GroupRecord): Change {
-  return plainChange("release", base, { owner: null });
+export function releaseChange({ decision: { why } }: Group, base: GroupRecord): Change {
+  const { wanted, ...rest } = base;
+  const last = base.owner?.node;
+  // An earlier move would bring it back, against the one for which it makes room.
+  const kept = why.rule === "makes-room" && wanted === last ? rest : base;
+  const stays = last !== undefined &&
+    (why.rule === "operator-stop" || why.rule === "operator-start");
+  return plainChange("release", kept, { owner: null, ...(stays && { last }) });
 }
 
 /**

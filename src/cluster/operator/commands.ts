@@ -3,8 +3,9 @@
  * any node, survives restarts, and the node that it concerns acts on what was chosen.
  */
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
+import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
-import { factsOf, JOINING, rankCandidates } from "../ownership/candidates.ts";
+import { factsOf, JOINING, rankCandidates, type Ranked } from "../ownership/candidates.ts";
 import type { ClusterRecord, GroupRecord } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
@@ -18,6 +19,7 @@ import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/
 import { confirmOff, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { isCurrent } from "./progress.ts";
+import { stopOrStart } from "./stop.ts";
 
 /** A file that was copied just before a push is seen within this time, in milliseconds. */
 const COPY_PATIENCE = 3000;
@@ -47,6 +49,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     emptied: null,
     proposed: false,
     noQuorumSince: null,
+    hopeAt: state.now,
     cleanups: null,
     wants: null,
     waitsFor: null,
@@ -58,9 +61,9 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
 /** Groups that a command stops at one node and starts at another. */
 function movedBy({ groups }: ClusterState, command: OperatorCommand): Group[] {
   if (command.type === "standby") return [...groups.values()];
-  if (command.type !== "move" && command.type !== "promote") return [];
-  const group = groups.get(command.group);
-  return group === undefined ? [] : [group];
+  if (!("group" in command) || command.type === "unmove" || command.type === "cleanup") return [];
+  const { placed = [], earlier = [] } = groups.get(command.group)?.ties ?? {};
+  return [...new Set([...placed, ...earlier])].flatMap((name) => groups.get(name) ?? []);
 }
 
 /** Brings every pending command forward. */
@@ -133,6 +136,9 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
       return push(state, pending, command.hash);
     case "cleanup":
       return withGroup(state, command.group, (group) => cleanup(state, pending, group));
+    case "stop":
+    case "start":
+      return withGroup(state, command.group, (group) => stopOrStart(state, pending, group));
     case "hold":
       return hold(state, pending);
     case "confirmOff":
@@ -187,8 +193,10 @@ function emptied(state: ClusterState, pending: PendingCommand, node: string): Pr
 
 /** Whether a node is starting the group, or will: one can run it. */
 function comesUp(state: ClusterState, group: Group): boolean {
-  return runsAt(state, group) === null &&
-    rankCandidates(gatherFacts(state, group)).some(({ against }) => against === null);
+  return runsAt(state, group) === null && !knownGroup(state, group)?.stopped &&
+    rankCandidates(withTies(state, group, gatherFacts(state, group))).some(({ against }) =>
+      against === null
+    );
 }
 
 function maintenance(state: ClusterState, pending: PendingCommand, on: boolean): Progress {
@@ -262,11 +270,12 @@ function move(
       `the cluster is in maintenance, nothing moves; end it with "bascule maintenance off"`;
     return refuse(state, pending, error);
   }
-  if (record === null) {
-    return { done: true, error: `${name} has never been started; it can be moved when it runs` };
+  if (record === null || record.stopped && group.volumes.length === 0) {
+    const is = record === null ? "has never been started" : "is stopped";
+    return { done: true, error: `${name} ${is}; it can be moved when it runs` };
   }
   if (pending.target === null) {
-    const ranked = rankCandidates(gatherFacts(state, group));
+    const ranked = rankTargets(state, group);
     const owner = record.owner?.node;
     const chosen = to === undefined
       ? ranked.find(({ node, against }) => node !== owner && against === null)
@@ -295,8 +304,7 @@ function move(
   }
   const { target } = pending;
   if (!pending.recorded && record.wanted !== target) {
-    const change = plainChange("move", record, { wanted: target });
-    return { register: group.register, change };
+    return { register: group.register, change: plainChange("move", record, { wanted: target }) };
   }
   pending.recorded = true;
   const { failed = null, phase = null } = factsOf(gatherFacts(state, group), target) ?? {};
@@ -316,6 +324,16 @@ function move(
     return { done: true, error: `${name} ${since} since: that counts` };
   }
   return runsAt(state, group) === target ? { done: true } : "waiting";
+}
+
+/** Partners go along and rivals make room, but none of them is left without a node for a move. */
+function rankTargets(state: ClusterState, group: Group): Ranked[] {
+  return rankCandidates(gatherFacts(state, group)).map((ranked) => {
+    if (ranked.against !== null || !isPlaced(state, group)) return ranked;
+    const places = placesAround(state, group, { wanted: ranked.node });
+    const tie = tieAgainst(group, ranked.node, (name) => places.get(name));
+    return { ...ranked, against: tie && `${tie}, and that cannot change now` };
+  });
 }
 
 function unmove(state: ClusterState, pending: PendingCommand, group: Group): Progress {

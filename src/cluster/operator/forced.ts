@@ -139,7 +139,7 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
       group.config.candidates.join(", ")
     }`;
   }
-  if (isServing(group) && group.frozenSince === null && group.part === null) {
+  if (isServing(group) && group.frozenSince === null && (group.part === null || group.bare)) {
     return `${name} runs here already`;
   }
   const own = ownReplicas(state);

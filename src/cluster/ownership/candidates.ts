@@ -39,9 +39,9 @@ export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranke
   return ranked.toSorted((a, b) => score(b) - score(a));
 }
 
-/** The operator's choice, then `prefer`, then the other candidates in file order. */
+/** The operator's choice, where it was stopped, `prefer`, then the other candidates in file order. */
 function candidateOrder(group: GroupConfig, record: GroupRecord | null): string[] {
-  const wanted = record?.wanted === undefined ? [] : [record.wanted];
+  const wanted = [record?.wanted, record?.last].filter((node) => node !== undefined);
   const all = [...wanted, ...group.prefer, ...group.candidates];
   return all.filter((node, index) =>
     group.candidates.includes(node) && all.indexOf(node) === index
@@ -80,7 +80,7 @@ export function nodeObjection(facts: NodeFacts): string | null {
     const again = againIn === undefined ? "" : `; again in ${Math.ceil(againIn / 1000)} s`;
     return `failed the group${times} (${reason}${again})`;
   }
-  return null;
+  return facts.tie ?? null;
 }
 
 /** Says what keeps each candidate from running the group, and the way out where there is one. */

@@ -19,6 +19,7 @@ import { firstTake } from "./first_take.ts";
 import type { NodeFacts, OwnershipInput, Standing } from "./input.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
+import { followStop, staysStopped } from "./stopped.ts";
 
 const IN_MAINTENANCE = none(
   "maintenance",
@@ -34,7 +35,8 @@ export function decide(input: OwnershipInput): Decision {
   return record === null ? firstTake(input) : decideAsCandidate(input, record);
 }
 
-function isOwner({ record, self, serving }: Standing): boolean {
+/** Whether the record names this run, and it serves the group. */
+export function isOwner({ record, self, serving }: Standing): boolean {
   return serving && record !== null && sameRun(record.owner, self);
 }
 
@@ -47,7 +49,11 @@ export function decideByStanding(input: Standing): Decision | null {
     return wait("no-quorum", "No majority of voters is heard: nothing is taken or moved");
   }
   if (input.maintenance && !input.adopts) return IN_MAINTENANCE;
+  // From an owner that is lost even a stopped group is taken: only that proves its end.
+  const isAtRest = input.volumes.length === 0 && input.record?.owner === null;
+  if (input.record?.stopped && isAtRest) return staysStopped(input);
   if (isOwner(input) || input.freeFor !== null) return null;
+  if (input.record?.stopped) return staysStopped(input);
   const owner = input.record?.owner?.node ?? "nobody";
   return none("owned", `${owner} owns the group and may hold its lease`, { owner });
 }
@@ -60,6 +66,8 @@ function decideAsOwner(input: OwnershipInput): Decision {
   const others = ranked.filter(({ node, against }) => node !== self.node && against === null);
   const best = others[0]?.node;
   if (input.part !== null) return keepPart(input, record!, input.part, best);
+  const followed = followStop(input);
+  if (followed !== null) return followed;
   if (own.standby) {
     const text = best === undefined
       ? `${self.node} is in standby, and no other node can run the group: it stops`
@@ -70,6 +78,8 @@ function decideAsOwner(input: OwnershipInput): Decision {
   if (wanted !== undefined && wanted !== self.node && best === wanted) {
     return release("moved", `An operator moved the group to ${wanted}`, wanted);
   }
+  // Somebody may be working on its volumes.
+  if (input.bare) return staysStopped(input);
   const better = connectivity(input, own, others);
   if (better !== null) return better;
   const bestRank = ranked.findIndex(({ node }) => node === best);
@@ -77,6 +87,11 @@ function decideAsOwner(input: OwnershipInput): Decision {
     const back = failback(input, best);
     if (back !== null) return back;
   }
+  return serving(input);
+}
+
+/** The owner keeps the group. */
+export function serving({ self, record }: Standing): Decision {
   return none("serving", `${self.node} owns and serves the group`, { epoch: record?.epoch ?? 0 });
 }
 

@@ -34,6 +34,8 @@ export interface NodeFacts {
   readonly oldFile: boolean;
   /** A peer that is not among the voters: it learns late of a release, or not at all. */
   readonly joining?: true;
+  /** Which other group keeps this one off the node, as the end of a sentence about it. */
+  readonly tie?: string;
   /** By volume. */
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
 }
@@ -61,6 +63,8 @@ export interface Standing {
   readonly adopts?: boolean;
   /** The volumes that it took the group for; null: all. See `resync_first.ts`. */
   readonly part: readonly string[] | null;
+  /** It serves all volumes and nothing else, see `stopped.ts`; that counts as no part. */
+  readonly bare?: boolean;
   /** Only replicas here are up to date, durably so: nobody else can take the group. */
   readonly sole: boolean;
   /** Milliseconds for which the group has had no owner that may still hold a lease; null: it has. */

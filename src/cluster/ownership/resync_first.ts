@@ -62,7 +62,7 @@ export function resyncsFirst(
  * Whether the node can serve volumes to another one, be it able to run their group or not. Where a stop came
  * to no end, something may still write.
  */
-function hasVolumes({ unfit: _unfit, ...facts }: NodeFacts): boolean {
+function hasVolumes({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean {
   const { failed } = facts;
   return (failed === null || failed.againIn !== undefined || failed.released === true) &&
     nodeObjection({ ...facts, standby: false, oldFile: false, failed: null }) === null;

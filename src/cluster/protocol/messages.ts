@@ -6,6 +6,7 @@
  * @module
  */
 import type { ConfigHints } from "./config_hints.ts";
+import type { GroupHints } from "./group_hints.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
@@ -48,6 +49,10 @@ export interface GroupRecord {
   readonly cleanups?: number;
   /** Of the group's data since its last forced promotion; before one, the cluster's. */
   readonly lineage?: string;
+  /** Since version 2. An operator has stopped it: an owner starts nothing but its volumes. */
+  readonly stopped?: boolean;
+  /** Since version 2. The node that released it for a stop or a start: it goes before `prefer` at the next take. */
+  readonly last?: string;
 }
 
 /** A voter is a node with the random id of its state; lost state means another id. */
@@ -159,7 +164,7 @@ export interface SeenVotes {
 }
 
 /** HEARTBEAT. Sent every keepalive on every link, and at once when something changed. */
-export interface Heartbeat extends ConfigHints {
+export interface Heartbeat extends ConfigHints, GroupHints {
   readonly type: "HEARTBEAT";
   /** Newest frame heard of each peer. */
   readonly heard: Readonly<Record<string, { readonly incarnation: number; readonly seq: number }>>;
@@ -187,8 +192,6 @@ export interface Heartbeat extends ConfigHints {
   readonly era?: number;
   readonly phase: AgentPhase;
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
-  /** Own groups that are on their way up: whoever asked for a move waits for its end. */
-  readonly starting?: readonly string[];
   /** Groups that may not run here for now. */
   readonly failed: Readonly<Record<string, GroupFailure>>;
   /** By ping target: whether it answers this node; those that were not measured yet are left out. */

@@ -7,6 +7,8 @@ export type OperatorCommand =
   /** What a move asked for ends: from now on the group may go back by itself. */
   | { readonly type: "unmove"; readonly group: string }
   | { readonly type: "cleanup"; readonly group: string }
+  /** Nothing of the group but its volumes runs anywhere, from a `stop` until a `start`. */
+  | { readonly type: "stop" | "start"; readonly group: string }
   | { readonly type: "maintenance"; readonly on: boolean }
   /** Put the configuration with this hash, which every heard node must have, into the record. */
   | { readonly type: "push"; readonly hash: string }

@@ -15,7 +15,13 @@ export class UnfitProgram extends Error {
 }
 
 /** What this program speaks. */
-export const SPOKEN: ProtocolRange = { least: 1, newest: 1 };
+export const SPOKEN: ProtocolRange = { least: 1, newest: 2 };
+
+/**
+ * The version whose records can say that a group is stopped. It brings nothing else, so the first stop raises it and
+ * not the leader: until then a node can go back to an older program.
+ */
+export const WITH_STOPS = 2;
 
 /** The version of a record: those of the first version do not say it. */
 export function protocolOf(record: ClusterRecord | null): number {

@@ -1,4 +1,5 @@
 /** State of the core as one tree of plain objects, and the few ways every part may act on it. */
+import { tiesOf } from "../../config/ties/ties.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
 import type {
   AgentPhase,
@@ -21,10 +22,10 @@ import { protocolOf } from "../protocol/versions.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import type { Acceptor } from "./acceptor_state.ts";
 import type { PendingCommand } from "./command_state.ts";
-import type { Group } from "./group_state.ts";
+import { createGroup, type Group, volumesOf } from "./group_state.ts";
 import type { Fencing, Pair } from "./pair_state.ts";
 import type { Membership } from "./peer_state.ts";
-import type { Outcome, Register } from "./register_state.ts";
+import { createRegister, type Outcome, type Register } from "./register_state.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** What the core needs to know at the start of an agent. */
@@ -208,6 +209,24 @@ export function forgetSendingTimes(state: ClusterState): void {
 /** The register of a group. */
 export function groupRegister(group: string): RegisterName {
   return `group:${group}`;
+}
+
+/** Gives each group what a configuration says of it; one that is new gets its register. */
+export function configureGroups(
+  { groups, registers }: Pick<ClusterState, "groups" | "registers">,
+  all: Config,
+): void {
+  for (const config of all.groups) {
+    const register = groupRegister(config.name);
+    const volumes = volumesOf(config, all.volumes);
+    const ties = tiesOf(all.groups, config.name);
+    const group = groups.get(config.name);
+    if (group !== undefined) Object.assign(group, { config, volumes, ties });
+    else {
+      registers.set(register, createRegister(register));
+      groups.set(config.name, createGroup(config, volumes, register, ties));
+    }
+  }
 }
 
 /** The known-chosen record of the cluster; null if there is none or it is not known yet. */

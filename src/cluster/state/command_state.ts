@@ -21,6 +21,8 @@ export interface PendingCommand {
   proposed: boolean;
   /** Since when no majority is heard; null: one is. */
   noQuorumSince: number | null;
+  /** For `stop` and `start`: when a node last had the group, or could take it. */
+  hopeAt: number;
   /** For `cleanup`: the count that its record must reach. */
   cleanups: number | null;
   /** The register that it is about to change; null: it waits for others, or for a read. */

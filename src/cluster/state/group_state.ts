@@ -1,4 +1,6 @@
 /** What this node remembers of one group. */
+import type { Places } from "../../config/ties/placement.ts";
+import type { Ties } from "../../config/ties/ties.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type { GroupRecord, NodeRun, RegisterName } from "../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
@@ -35,6 +37,7 @@ export interface SeenGrant {
 export interface Group {
   config: GroupConfig;
   volumes: readonly VolumeConfig[];
+  ties: Ties;
   readonly register: RegisterName;
   phase: GroupPhase;
   /** Of the present life, or of the last one. No life ever continues an earlier one's. */
@@ -46,6 +49,16 @@ export interface Group {
    * synchronizes them to a node that has the rest, see `ownership/resync_first.ts`.
    */
   part: readonly string[] | null;
+  /** The part is all its volumes, because an operator has stopped it, see `ownership/stopped.ts`. */
+  bare: boolean;
+  /** Why it stops as soon as the groups after it have; null: it waits for no such turn. */
+  leaving: string | null;
+  /** Since when its take waits for earlier groups, and when one of them could last come. */
+  turn: { readonly since: number; hopeAt: number } | null;
+  /** It has failed here, and a group that it stands after does not run. */
+  lacksEarlier: boolean;
+  /** The last results of `groups/places.ts`, each with what it was computed from. */
+  readonly plans: Partial<Record<"actual" | "supposed", { key: string; places: Places }>>;
   /** The present stop was ordered by a newer epoch. */
   forced: boolean;
   /** Promises for the release were asked for during the present stop. */
@@ -117,15 +130,22 @@ export function createGroup(
   config: GroupConfig,
   volumes: readonly VolumeConfig[],
   register: RegisterName,
+  ties: Ties,
 ): Group {
   return {
     config,
     volumes,
+    ties,
     register,
     phase: "idle",
     epoch: 0,
     underMark: false,
     part: null,
+    bare: false,
+    leaving: null,
+    turn: null,
+    lacksEarlier: false,
+    plans: {},
     forced: false,
     gathered: false,
     afterStop: "releasing",
@@ -187,6 +207,11 @@ export function isAdoptable({ left }: Group): boolean {
 /** Whether it is this node's and does not run yet. */
 export function isStarting({ phase }: Group): boolean {
   return phase === "taken" || phase === "starting";
+}
+
+/** Whether it is this node's and on its way down. */
+export function isLeaving({ phase, leaving }: Group): boolean {
+  return leaving !== null || phase === "stopping" || phase === "releasing";
 }
 
 /** Phases in which the group's lease is asked for. */

@@ -11,8 +11,14 @@ import type { ClusterRecord, Voter } from "../protocol/messages.ts";
 import { unfitFor } from "../protocol/versions.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { majorityOf } from "../register/quorum.ts";
-import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
-import { volumesOf } from "../state/group_state.ts";
+import {
+  type ClusterState,
+  configureGroups,
+  emit,
+  knownCluster,
+  knownGroup,
+  note,
+} from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 
@@ -70,10 +76,7 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
     const peer = state.membership.peers.get(name);
     if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
   }
-  for (const group of state.groups.values()) {
-    group.config = config.groups.find(({ name }) => name === group.config.name) ?? group.config;
-    group.volumes = volumesOf(group.config, config.volumes);
-  }
+  configureGroups(state, config);
   state.urgent = true;
   emit(state, { type: "config", config: state.config });
 }

@@ -1,6 +1,6 @@
 /** The step to the next version of the cluster protocol, once every node speaks it. */
 import type { ClusterRecord } from "../protocol/messages.ts";
-import { protocolOf } from "../protocol/versions.ts";
+import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
@@ -16,11 +16,38 @@ export function raiseProtocol(state: ClusterState, record: ClusterRecord): Chang
     if (!isAlive(peer) || peer.heartbeat === null) return null;
     newest = Math.min(newest, peer.heartbeat.speaks.newest);
   }
-  if (newest <= inForce) return null;
-  const text =
-    `Every node speaks version ${newest} of the cluster protocol: it is in force from now`;
-  note(state, "info", "protocol-raised", text, { before: inForce, now: newest });
-  const value: ClusterRecord = { ...record, version: record.version + 1, protocol: newest };
-  const draft = () => ({ proposal: { value }, mints: [] });
+  return newest > Math.max(inForce, WITH_STOPS) ? protocolChange(state, record, newest) : null;
+}
+
+/** The change that brings a version into force. */
+export function protocolChange(
+  state: ClusterState,
+  record: ClusterRecord,
+  protocol: number,
+): Change {
+  const draft = () => {
+    const text =
+      `Every node speaks version ${protocol} of the cluster protocol: it is in force from now`;
+    note(state, "info", "protocol-raised", text, { before: protocolOf(record), now: protocol });
+    return { proposal: { value: { ...record, version: record.version + 1, protocol } }, mints: [] };
+  };
   return { purpose: "raise-protocol", baseVersion: record.version, draft };
+}
+
+/** Who would be shut out by a version, as each said last, with the mend; null: nobody. */
+export function againstProtocol(
+  state: ClusterState,
+  { voters }: ClusterRecord,
+  protocol: number,
+): string | null {
+  const { self, speaks, config, membership: { peers } } = state;
+  const nodes = new Set([
+    ...config.nodes.map(({ name }) => name),
+    ...voters.map(({ node }) => node),
+  ]);
+  return [...nodes].flatMap((node) => {
+    const spoken = node === self.node ? speaks : peers.get(node)?.heartbeat?.speaks;
+    if (spoken === undefined) return [`${node} has not been heard and may be too old, start it`];
+    return spoken.newest < protocol ? [`${node} is too old, upgrade it`] : [];
+  }).join("; ") || null;
 }

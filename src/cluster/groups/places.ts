@@ -1,0 +1,92 @@
+/** `together_with` and `never_with`: brings what is known to `config/ties/placement.ts`, and its result to decisions. */
+import { factsOf, nodeObjection } from "../ownership/candidates.ts";
+import type { OwnershipInput } from "../ownership/input.ts";
+import { type Claim, place, type Places } from "../../config/ties/placement.ts";
+import { sameRun } from "../protocol/ballot.ts";
+import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { gatherFacts } from "./facts.ts";
+import { ableNodes, groupsNamed, holderOf, says } from "./whereabouts.ts";
+
+/** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
+export function isPlaced(state: ClusterState, group: Group): boolean {
+  return group.ties.placed.length > 1 && !knownGroup(state, group)?.stopped;
+}
+
+/** The node on which more than the volumes of a group may run. */
+export function occupiedBy(state: ClusterState, group: Group): string | undefined {
+  const node = holderOf(state, group);
+  return node === null || says(state, node, "volumesOnly", group) ? undefined : node;
+}
+
+/** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
+export function placesAround(state: ClusterState, group: Group, supposed?: Partial<Claim>): Places {
+  const claims = groupsNamed(state, group.ties.placed).map((each) => ({
+    ...claimOf(state, each),
+    ...(each === group && supposed),
+  })).sort((a, b) => Number(b.isFixed) - Number(a.isFixed));
+  const key = JSON.stringify(claims);
+  const slot = supposed === undefined ? "actual" : "supposed";
+  if (group.plans[slot]?.key !== key) group.plans[slot] = { key, places: place(claims) };
+  return group.plans[slot].places;
+}
+
+function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed: boolean } {
+  const { config: { name }, ties: { partners, rivals } } = group;
+  const input = gatherFacts(state, group);
+  const { record } = input;
+  const claim = { name, partners, rivals, isFixed: false, wanted: record?.wanted };
+  if (record?.stopped || isUnread(state, group)) return { ...claim, nodes: [] };
+  const able = ableNodes(state, input);
+  const at = occupiedBy(state, group);
+  if (at === undefined) return { ...claim, nodes: able };
+  const facts = factsOf(input, at);
+  // Its node would not come to the same result, or has yet to adopt it.
+  if (!facts?.alive || !facts.sameConfig || !sameRun(record?.owner, facts)) {
+    return { ...claim, nodes: [at], at, isFixed: true };
+  }
+  const leaves = says(state, at, "leaving", group);
+  // An owner needs no replica that could take, and no newer file.
+  const mayStay = !leaves && nodeObjection({ ...facts, oldFile: false }) === null;
+  const wanted = claim.wanted === at ? undefined : claim.wanted;
+  return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
+}
+
+/** Whether nothing is known of its record yet. */
+export function isUnread(state: ClusterState, group: Group): boolean {
+  return state.registers.get(group.register)!.known === null;
+}
+
+/** Which other group keeps this one off a node, as the end of a sentence about the node; null: none. */
+export function tieAgainst(
+  { config, ties }: Group,
+  node: string,
+  placeOf: (group: string) => string | undefined,
+): string | null {
+  const rival = ties.rivals.find((name) => placeOf(name) === node);
+  if (rival !== undefined) return `is the place of ${rival} (never_with)`;
+  const partner = ties.partners.find((name) =>
+    name !== config.name && (placeOf(name) ?? node) !== node
+  );
+  return partner === undefined ? null : `is not the place of ${partner} (together_with)`;
+}
+
+/** The facts, with what other groups have against each node. */
+export function withTies(state: ClusterState, group: Group, input: OwnershipInput): OwnershipInput {
+  // One that no node can take has no place yet, and may need a resync to any of them.
+  if (!isPlaced(state, group) || ableNodes(state, input).length === 0) return input;
+  const places = placesAround(state, group);
+  const nodes = input.nodes.map((facts) => {
+    const tie = tieAgainst(group, facts.node, (name) => places.get(name));
+    return tie === null ? facts : { ...facts, tie };
+  });
+  return { ...input, nodes };
+}
+
+/** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
+export function hasRivalHere(state: ClusterState, { ties }: Group): boolean {
+  return groupsNamed(state, ties.rivals).some(({ phase, part, left }) =>
+    left !== null ||
+    part === null && (phase === "starting" || phase === "running" || phase === "stopping")
+  );
+}

@@ -1,0 +1,82 @@
+/** `after`, at a start: a group waits for those that are on their way up, and not for those that cannot come. */
+import { wait } from "../ownership/decision.ts";
+import { resyncsFirst } from "../ownership/resync_first.ts";
+import type { Decision } from "../protocol/decision.ts";
+import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { isAlive } from "../state/peer_state.ts";
+import { gatherFacts, runsAt } from "./facts.ts";
+import { failureMended } from "./failures.ts";
+import { isUnread, occupiedBy, withTies } from "./places.ts";
+import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./whereabouts.ts";
+
+/** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
+export function isUp(state: ClusterState, group: Group): boolean {
+  const node = occupiedBy(state, group);
+  if (node === undefined) return false;
+  const peer = state.membership.peers.get(node);
+  if (peer !== undefined && !isAlive(peer)) return isHeardByOthers(state, group, node);
+  return runsAt(state, group) === node && !says(state, node, "leaving", group);
+}
+
+/** Whether a group is somewhere, or some node can take it, or has yet to say whether it can. */
+export function canCome(state: ClusterState, group: Group): boolean {
+  if (isUnread(state, group) || holderOf(state, group) !== null) return true;
+  const input = withTies(state, group, gatherFacts(state, group));
+  return ableNodes(state, input).length > 0 ||
+    input.record !== null &&
+      resyncsFirst(input, input.record, group.config.candidates).length > 0 ||
+    input.nodes.some(({ node, alive, replicas }) =>
+      alive && group.config.candidates.includes(node) &&
+      group.volumes.some(({ name }) => replicas[name] === undefined)
+    );
+}
+
+/** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
+export function timeFor(groups: readonly Group[]): number {
+  return groups.flatMap(({ config: { resources, candidates } }) =>
+    resources.map((each) => (each.startTimeout + each.stopTimeout) * candidates.length)
+  ).reduce((sum, time) => sum + time, 0);
+}
+
+/** The wait of a group that could be taken now; null: it is its turn. */
+export function awaitEarlier(state: ClusterState, group: Group): Decision | null {
+  const { now, timing: { deadtime } } = state;
+  const earlier = groupsNamed(state, group.ties.earlier);
+  const missing = earlier.filter((each) =>
+    !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
+  );
+  if (missing.length === 0) return null;
+  const turn = group.turn ??= { since: now, hopeAt: now };
+  if (missing.some((each) => canCome(state, each))) turn.hopeAt = now;
+  // Between two owners it may look for a moment as if no node could.
+  if (now - turn.hopeAt >= deadtime) return null;
+  if (now - turn.since >= 10 * deadtime + timeFor(earlier)) return null;
+  const names = missing.map(({ config }) => config.name).join(", ");
+  return wait("after", `The group starts after ${names}`, { after: names });
+}
+
+/** Whether the node of `earlier` spoke last when it still had `later`: what has ended the one may end the other. */
+function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
+  const peer = state.membership.peers.get(holderOf(state, earlier) ?? "");
+  return peer !== undefined && isAlive(peer) &&
+    peer.heartbeat?.asks[later.config.name] !== undefined;
+}
+
+/** Says so if a group starts out of order. */
+export function noteStartWithout(state: ClusterState, group: Group): void {
+  const names = groupsNamed(state, group.ties.earlier).filter((each) => !isUp(state, each))
+    .map(({ config }) => config.name).join(", ");
+  if (names === "") return;
+  const { name } = group.config;
+  const text = `${name} starts without ${names}, which it stands after`;
+  note(state, "warning", "out-of-order", text, { after: names }, { group: name });
+}
+
+/** A group may have failed for the lack of an earlier one: it gets another try when that is back. */
+export function retryWithEarlier(state: ClusterState, group: Group): void {
+  const lacked = group.lacksEarlier;
+  group.lacksEarlier = group.failed !== null &&
+    groupsNamed(state, group.ties.earlier).some((each) => !isUp(state, each));
+  if (lacked && !group.lacksEarlier) failureMended(state, group.config.name);
+}

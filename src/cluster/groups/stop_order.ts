@@ -1,0 +1,43 @@
+/** `after`, at a stop: of groups that leave a node together, the later ones go first. */
+import type { Decision } from "../protocol/decision.ts";
+import { type ClusterState, note } from "../state/cluster_state.ts";
+import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
+import { beginStop } from "./ending.ts";
+import { decideWithTies } from "./tied_decision.ts";
+
+/** A planned stop. It is not taken back: other groups, on other nodes too, act on it. */
+export function leave(state: ClusterState, group: Group, reason: string): void {
+  if (!isStaying(group)) return;
+  if (!group.ties.isTied) return beginStop(state, group, reason);
+  group.leaving = reason;
+  state.urgent = true;
+}
+
+function isStaying(group: Group): boolean {
+  return group.leaving === null && (isStarting(group) || group.phase === "running");
+}
+
+/** Stops the groups whose turn it is. */
+export function driveLeaving(state: ClusterState): void {
+  const groups = [...state.groups.values()];
+  if (groups.every(({ leaving }) => leaving === null)) return;
+  // Those that go for the same cause may not have been asked yet, or still start.
+  for (const group of groups) {
+    if (group.ties.isTied && isStaying(group)) join(state, group, decideWithTies(state, group));
+  }
+  const due = groups.filter(({ leaving, config: { name } }) =>
+    leaving !== null &&
+    !groups.some((later) =>
+      later.ties.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
+    )
+  );
+  for (const group of due) beginStop(state, group, group.leaving!);
+}
+
+function join(state: ClusterState, group: Group, decision: Decision): void {
+  if (decision.action !== "release") return;
+  const { rule, text, known } = decision.why;
+  group.decision = decision;
+  note(state, "info", rule, text, known, { group: group.config.name });
+  leave(state, group, text);
+}

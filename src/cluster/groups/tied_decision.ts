@@ -1,0 +1,80 @@
+/** The decision about a group, with what its ties to other groups make of it. */
+import { factsOf, objection } from "../ownership/candidates.ts";
+import { decide, decideByStanding, isOwner, serving } from "../ownership/decide.ts";
+import { release, wait } from "../ownership/decision.ts";
+import type { OwnershipInput } from "../ownership/input.ts";
+import type { Decision } from "../protocol/decision.ts";
+import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { gatherStanding, withNodes } from "./facts.ts";
+import { isPlaced, isUnread, occupiedBy, placesAround, tieAgainst, withTies } from "./places.ts";
+import { awaitEarlier } from "./start_order.ts";
+import { groupsNamed } from "./whereabouts.ts";
+
+/** Decides for this node. What runs already, left by an earlier run or under a mark, is taken whatever the ties. */
+export function decideWithTies(state: ClusterState, group: Group): Decision {
+  const standing = gatherStanding(state, group);
+  const settled = decideByStanding(standing);
+  if (settled !== null || standing.serving) group.turn = null;
+  if (settled !== null) return settled;
+  const input = withNodes(state, group, standing);
+  const isExempt = input.adopts || group.underMark || input.record?.stopped || input.bare;
+  if (!group.ties.isTied || isExempt) return decide(input);
+  if (!isOwner(input)) return asCandidate(state, group, input);
+  const hasPlace = input.part === null && isPlaced(state, group);
+  return hasPlace ? asOwner(state, group, input) : decide(withTies(state, group, input));
+}
+
+function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): Decision {
+  const tied = withTies(state, group, input);
+  const decision = decide(tied);
+  if (decision.to === undefined) group.turn = null;
+  // Who takes it in spite of an objection does so for a resync only.
+  if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
+    return decision;
+  }
+  return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group) ?? decision;
+}
+
+/** Who has to make room does so first. */
+function awaitRoom(state: ClusterState, group: Group, node: string): Decision | null {
+  const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
+  // A new group's register may stay unread for as long as a voter is away.
+  if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
+    return wait("unread", `The record of ${unread.config.name} has not been read yet`);
+  }
+  const against = tieAgainst(group, node, (name) => occupiedBy(state, state.groups.get(name)!));
+  if (against === null) return null;
+  return wait("awaits-room", `The group goes to ${node}, which for now ${against}`, { to: node });
+}
+
+function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Decision {
+  const { node } = state.self;
+  const own = decide(input);
+  const places = placesAround(state, group);
+  const to = places.get(group.config.name);
+  if (to === node) {
+    return own.to !== undefined && !mayLead(state, group, own.to) ? serving(input) : own;
+  }
+  if (own.action === "release" && own.to === to) return own;
+  const goes = to === undefined ? "stops, and has no other place" : `goes to ${to}`;
+  if (own.why.rule === "standby") {
+    return release("standby", `${node} is in standby: the group ${goes}`, to);
+  }
+  const against = tieAgainst(group, node, (name) => places.get(name));
+  // During a push each of two partners would take the other for the one that cannot move.
+  const isEarly = groupsNamed(state, group.ties.partners).some((each) =>
+    factsOf(input, occupiedBy(state, each) ?? node)?.sameConfig === false
+  );
+  if (against === null || isEarly) return serving(input);
+  return release("makes-room", `${node} ${against}: the group ${goes}`, to);
+}
+
+/** For failback and ping targets only the first of partners moves, with all of them, and drives no rival away. */
+function mayLead(state: ClusterState, group: Group, to: string): boolean {
+  const { config: { name }, ties } = group;
+  const isPinned = groupsNamed(state, ties.partners).some((each) =>
+    each !== group && knownGroup(state, each)?.wanted === state.self.node
+  );
+  return !isPinned && placesAround(state, group, { leaves: true }).get(name) === to;
+}

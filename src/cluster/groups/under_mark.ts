@@ -1,0 +1,70 @@
+/** The one start that rests on no quorum: under the `sole` mark of an earlier run. */
+import { isForgotten } from "../register/era.ts";
+import { acceptedCluster } from "../register/own_voter.ts";
+import { countVotes, hasQuorum } from "../register/quorum.ts";
+import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
+import { type Group, markedRecord } from "../state/group_state.ts";
+import { sweepLeft } from "./adoption.ts";
+import { updateLease } from "./lease.ts";
+import { hasRivalHere } from "./places.ts";
+import { groupsNamed } from "./whereabouts.ts";
+
+/**
+ * No quorum answers, but the superblocks say that nobody else could have taken the group since an
+ * earlier run of this agent served it alone: it is served on, in the marked epoch.
+ */
+export function startUnderMark(state: ClusterState, group: Group): boolean {
+  const { self, now, startedAt, timing } = state;
+  const [first] = group.volumes;
+  const epoch = first && state.replicas.get(first.name)?.sole;
+  if (group.phase !== "idle" || !epoch || epoch <= group.epoch) return false;
+  // Without a quorum what the own voter accepted last says best whether somebody works here.
+  const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
+  const barred = state.unfit !== null || group.failed !== null;
+  const adopts = group.left === epoch;
+  const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
+  if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;
+  const register = state.registers.get(group.register)!;
+  const record = knownGroup(state, group);
+  if (register.doubt || register.attempt || hasQuorum(state)) return false;
+  if (isForgotten(state, group.register)) return false;
+  if (record && (record.epoch !== epoch || record.owner?.node !== self.node)) return false;
+  const marked = group.volumes.every(({ name }) => {
+    const replica = state.replicas.get(name);
+    // Whoever raised its epoch has written to it since.
+    return replica?.sole === epoch && replica.epoch <= epoch;
+  });
+  if (!marked || isStopped(state, group)) return false;
+  if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
+  if (adopts) group.left = null;
+  else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
+  group.epoch = epoch;
+  group.since = now;
+  group.underMark = true;
+  group.forced = false;
+  group.phase = "starting";
+  const reports = Object.fromEntries(
+    group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
+  );
+  const text = `No quorum answers, but only the replicas here can be up to date: ` +
+    `${group.config.name} is served on in epoch ${epoch}`;
+  note(state, "warning", "sole", text, { epoch, votes: countVotes(state).votes }, {
+    group: group.config.name,
+  });
+  updateLease(state, group);
+  const started = record ?? markedRecord(self, epoch, reports);
+  emit(state, { type: "start", group: group.config.name, record: started });
+  return true;
+}
+
+function isStopped(state: ClusterState, group: Group): boolean {
+  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value ?? {};
+  return "stopped" in accepted || knownGroup(state, group)?.stopped === true;
+}
+
+/** Without a quorum only those can come that have a mark here, too. */
+function awaitsEarlier(state: ClusterState, { ties }: Group): boolean {
+  return groupsNamed(state, ties.earlier).some((each) =>
+    startUnderMark(state, each) || each.phase === "starting"
+  );
+}

@@ -1,0 +1,91 @@
+/** `stop` and `start` of a group. The word stands in the group's own record, so no take can miss it. */
+import { UNCLEAN_STOP } from "../groups/ending.ts";
+import { gatherFacts, runsAt } from "../groups/facts.ts";
+import { plainChange } from "../groups/record_changes.ts";
+import { canCome, isUp } from "../groups/start_order.ts";
+import { says } from "../groups/whereabouts.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
+import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
+import type { PendingCommand, Progress } from "../state/command_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
+import { isCurrent } from "./progress.ts";
+
+/** Records the word, and waits until it is carried out. */
+export function stopOrStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
+  const { name } = group.config;
+  const stops = pending.command.type === "stop";
+  const cluster = knownCluster(state);
+  const record = knownGroup(state, group);
+  if (!isCurrent(state, "cluster", pending) || cluster === null) return "waiting";
+  if (!isCurrent(state, group.register, pending)) return "waiting";
+  if (record === null) return refuse(`${name} has never been started: ${group.decision.why.text}`);
+  const { stopped = false, ...rest } = record;
+  if (stopped === stops) {
+    pending.recorded = true;
+    return stops ? awaitStop(state, pending, group, record) : awaitStart(state, pending, group);
+  }
+  if (pending.recorded) {
+    return refuse(`${name} was ${stopped ? "stopped" : "started"} since: that counts`);
+  }
+  if (cluster.maintenance) {
+    return refuse(
+      `the cluster is in maintenance, nothing starts or stops; end it with "bascule maintenance off"`,
+    );
+  }
+  if (protocolOf(cluster) < WITH_STOPS) {
+    const against = againstProtocol(state, cluster, WITH_STOPS);
+    return against === null
+      ? { register: "cluster", change: protocolChange(state, cluster, WITH_STOPS) }
+      : refuse(
+        `a stop needs version ${WITH_STOPS} of the cluster protocol on every node: ${against}`,
+      );
+  }
+  const change = plainChange(pending.command.type, rest, stops ? { stopped: true } : {});
+  return { register: group.register, change };
+}
+
+function awaitStop(
+  state: ClusterState,
+  pending: PendingCommand,
+  group: Group,
+  { owner }: GroupRecord,
+): Progress {
+  const { name } = group.config;
+  const stuck = gatherFacts(state, group).nodes.find(({ failed }) =>
+    failed?.reason === UNCLEAN_STOP
+  );
+  if (stuck !== undefined) {
+    return refuse(
+      `the stop is recorded, but ${name} did not stop in order on ${stuck.node}: end what is left ` +
+        `there, then say "bascule cleanup ${name}"`,
+    );
+  }
+  pending.waitsFor = owner === null
+    ? `a node to serve the volumes`
+    : `${name} to stop on ${owner.node}`;
+  const isDone = owner === null
+    ? group.volumes.length === 0 || isHopeless(state, pending, group)
+    : runsAt(state, group) !== null && says(state, owner.node, "volumesOnly", group);
+  return isDone ? { done: true } : "waiting";
+}
+
+function awaitStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
+  const { config: { name }, decision: { why } } = group;
+  if (isUp(state, group)) return { done: true };
+  pending.waitsFor = `${name} to run`;
+  return isHopeless(state, pending, group)
+    ? refuse(`${name} may start, and does not run. ${why.text}`)
+    : "waiting";
+}
+
+/** Whether no node can take the group, for longer than it may seem so between two owners. */
+function isHopeless(state: ClusterState, pending: PendingCommand, group: Group): boolean {
+  if (canCome(state, group)) pending.hopeAt = state.now;
+  return state.now - pending.hopeAt >= state.timing.deadtime;
+}
+
+function refuse(error: string): Progress {
+  return { done: true, error };
+}

@@ -1,0 +1,13 @@
+/** What a HEARTBEAT says about the groups of its sender, for those that wait for them. */
+
+/** Those keys of a HEARTBEAT. Empty lists are left out. */
+export interface GroupHints {
+  /** Own groups that are on their way up: whoever asked for a move waits for its end. */
+  readonly starting?: readonly string[];
+  /** Own groups with ties that stop, or wait for their turn to. */
+  readonly leaving?: readonly string[];
+  /** Own groups of which only volumes are started: for a resync, or since an operator stopped them. */
+  readonly volumesOnly?: readonly string[];
+  /** It hears no quorum, so no place is kept for it. Only said where groups have ties. */
+  readonly cutOff?: boolean;
+}

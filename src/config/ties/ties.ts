@@ -1,0 +1,58 @@
+/** What `after`, `together_with` and `never_with` of all groups mean for one of them. */
+import type { GroupConfig } from "../types.ts";
+
+/** Names of groups. */
+export interface Ties {
+  /** Those that it stands after, at any distance. */
+  readonly earlier: readonly string[];
+  /** Those that run on its node if they run at all, at any distance; itself too. */
+  readonly partners: readonly string[];
+  /** Those that never run on its node, whichever of the two says so. */
+  readonly rivals: readonly string[];
+  /** All whose places depend on each other, itself too; the more important first. */
+  readonly placed: readonly string[];
+  /** Whether it names another group, or is named. */
+  readonly isTied: boolean;
+}
+
+/** The ties of one of these groups. */
+export function tiesOf(groups: readonly GroupConfig[], name: string): Ties {
+  type Key = "after" | "togetherWith" | "neverWith";
+  const named = (key: Key, by: string) => groups.find((each) => each.name === by)?.[key] ?? [];
+  const either = (key: Key, of: string) => [
+    ...named(key, of),
+    ...groups.filter((each) => each[key]?.includes(of)).map((each) => each.name),
+  ];
+  const placed = reach([name], (of) => [...either("togetherWith", of), ...either("neverWith", of)]);
+  return {
+    earlier: reach(named("after", name), (of) => named("after", of)),
+    partners: reach([name], (of) => either("togetherWith", of)),
+    rivals: [...new Set(either("neverWith", name))],
+    placed: byImportance(
+      groups.map((each) => each.name).filter((each) => placed.includes(each)),
+      (by) => [...named("togetherWith", by), ...named("neverWith", by)],
+    ),
+    isTied: placed.length > 1 || either("after", name).length > 0,
+  };
+}
+
+type Next = (name: string) => readonly string[];
+
+function reach(from: readonly string[], next: Next): string[] {
+  const found = new Set(from);
+  for (const name of found) for (const each of next(name)) found.add(each);
+  return [...found];
+}
+
+/** A group goes before those that name it. Where they name each other, or not at all, the file decides. */
+function byImportance(names: readonly string[], named: Next): string[] {
+  const above = new Map(names.map((name) => [name, reach([name], named)]));
+  const sorted: string[] = [];
+  const isNext = (name: string) =>
+    !sorted.includes(name) &&
+    above.get(name)!.every((each) => sorted.includes(each) || above.get(each)?.includes(name));
+  for (let next = names.find(isNext); next !== undefined; next = names.find(isNext)) {
+    sorted.push(next);
+  }
+  return sorted;
+}

@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
+import { configOf, edited } from "./sample.ts";
+
+/** The sample with the groups g0, g1, …, each with one of these lines. */
+function withGroups(lines: readonly string[]): string {
+  return edited() +
+    lines.map((line, n) => `\n[groups.g${n}]\n${line}\nresources = ["ip:192.0.2.${100 + n}/24"]\n`)
+      .join("");
+}
+
+Deno.test("ties are read, also mutual ones; empty lists leave the hash as it is", () => {
+  const { groups: [, first] } = configOf(withGroups([
+    'after = ["web", "g1"]\ntogether_with = ["web"]\nnever_with = ["g1"]',
+    'never_with = ["g0"]',
+  ]));
+  assert.deepEqual([first!.after, first!.togetherWith, first!.neverWith], [["web", "g1"], ["web"], [
+    "g1",
+  ]]);
+  assert.equal(configOf(withGroups(["after = []"])).hash, configOf(withGroups([""])).hash);
+});
+
+Deno.test("ties that cannot be kept are refused once, at the name that does it", () => {
+  const together = 'together_with = ["web"]';
+  const cases: [string[], RegExp][] = [
+    [['after = ["wbe"]'], /g0\.after.*there is no group .*the groups are web, g0/],
+    [['never_with = ["g0"]'], /g0 is this group itself/],
+    [['after = ["web", "web"]'], /web is named twice/],
+    [
+      ['after = ["g1"]', 'after = ["g2"]', 'after = ["g0"]'],
+      /g2\.after.*g2 after g0 after g1 after g2 is a circle/,
+    ],
+    [[together, `${together}\nnever_with = ["g0"]`], /g1\.never_with.*parts g0 and g1/],
+    [
+      ['never_with = ["web"]', 'never_with = ["web", "g0"]'],
+      /could never all run \(web on a or b;/,
+    ],
+    [Array(8).fill(together), /g7.*tie 9 groups/],
+  ];
+  for (const [lines, said] of cases) {
+    const { problems } = parseConfig(withGroups(lines), "bascule.toml");
+    const errors = problems.filter(({ severity }) => severity === "error");
+    assert.equal(errors.length, 1, JSON.stringify(errors));
+    assert.match(JSON.stringify(errors[0]), said);
+  }
+});
