@@ -66,13 +66,17 @@ export class Agent {
       },
       persist: (records) => this.#persist(records),
     }, () => machine.now);
-    for (const group of config.groups) {
-      if (!group.candidates.includes(machine.name)) continue;
-      this.groups.set(group.name, new GroupShell(this, group));
-    }
+    this.#addGroups(config);
     for (const volume of config.volumes) {
       const disk = machine.disks.get(volume.name);
       if (disk !== undefined) this.volumes.set(volume.name, new VolumeShell(this, volume, disk));
+    }
+  }
+
+  #addGroups({ groups }: Config): void {
+    for (const group of groups) {
+      if (!group.candidates.includes(this.machine.name) || this.groups.has(group.name)) continue;
+      this.groups.set(group.name, new GroupShell(this, group));
     }
   }
 
@@ -195,6 +199,7 @@ export class Agent {
     voterLog.push(record);
     world.registers.persisted(voterId, record);
     if (world.survivors === null) world.bearers.look();
+    world.order.look();
   }
 
   /** What the core takes for chosen has to be so. */
@@ -258,7 +263,7 @@ export class Agent {
         for (const group of this.groups.values()) group.hold(effect.on);
         return;
       case "config":
-        return;
+        return this.#addGroups(effect.config);
       case "shutdownDone":
         return this.#close();
       case "note":

@@ -103,7 +103,33 @@ function simulatedGroups(
     ])
   );
   if (runnerNames.length > 2) groups.push(group("aux", runnerNames, services("aux")));
-  return groups;
+  return tied(groups, options, (name) => group(name, runnerNames, services(name)));
+}
+
+function tied(
+  groups: readonly GroupConfig[],
+  { ties }: Options,
+  make: (name: string) => GroupConfig,
+): GroupConfig[] {
+  const all = new Map(groups.map((group) => [group.name, group]));
+  for (const tie of ties.split(",").filter(Boolean)) {
+    const [name, key, other] = tie.split(":") as [
+      string,
+      "after" | "togetherWith" | "neverWith",
+      string,
+    ];
+    if (!all.has(other)) all.set(other, make(other));
+    const group = all.get(name) ?? make(name);
+    all.set(name, { ...group, [key]: [...group[key] ?? [], other] });
+  }
+  return [...all.values()];
+}
+
+/** What ran before a push brought the last group, and the ties. */
+export function beforeNewGroup(config: Config): Config {
+  const groups = config.groups.slice(0, -1)
+    .map(({ after: _after, togetherWith: _with, neverWith: _never, ...group }) => group);
+  return { ...config, hash: `${config.hash}-before`, groups };
 }
 
 function simulatedNode(name: string, witness: boolean, { links, deadtime }: Options): NodeConfig {

@@ -193,6 +193,15 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
     const group = chance.pick(world.config.groups).name;
     return [{ fault: "command", node, command: { type: "move", group } }];
   },
+  stopGroup: ({ node, other, world, chance, during, later }) => {
+    const group = chance.pick(world.config.groups).name;
+    later(during(0, chance.pick([0.1, 8])), {
+      fault: "command",
+      node: other,
+      command: { type: "start", group },
+    });
+    return [{ fault: "command", node, command: { type: "stop", group } }];
+  },
   standby: ({ node, other, chance }) => [
     { fault: "command", node, command: { type: "standby", node: other, on: chance.is(0.4) } },
   ],

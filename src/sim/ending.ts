@@ -45,7 +45,8 @@ const RETURN = 12;
  * the only one that can run them.
  */
 function returnsAlone(world: World, owner: Machine): void {
-  const { schedule, options: { deadtime }, config: { groups } } = world;
+  const { schedule, options: { deadtime } } = world;
+  const groups = groupsWithRoom(world, 1);
   for (const each of world.machines) if (each !== owner) each.ailment.fails = 1;
   owner.kill(false);
   schedule.run(schedule.now + slow(world, 4 * deadtime) + fencing(world));
@@ -59,6 +60,7 @@ function returnsAlone(world: World, owner: Machine): void {
 
 function dies(world: World, owner: Machine): void {
   const { deadtime, keepalive } = world.options;
+  world.order.isCalm = true;
   owner.kill(false);
   const limit = slow(world, deadtime) + fencing(world) + TAKEOVER * keepalive;
   others(world, null, "it died", limit);
@@ -161,6 +163,11 @@ function stopInOrder({ schedule, options: { deadtime } }: World, machines: Machi
   schedule.run(schedule.now + 2 * deadtime);
 }
 
+/** Those that can all run on so many machines. */
+function groupsWithRoom({ config }: World, machines: number): Config["groups"] {
+  return config.groups.filter(({ neverWith }) => neverWith === undefined || machines > 1);
+}
+
 function groupsWithVolume(config: Config): string[] {
   return config.groups.filter(({ resources }) => resources.some(({ kind }) => kind === "volume"))
     .map(({ name }) => name);
@@ -181,13 +188,15 @@ function slow({ options: { drift } }: World, milliseconds: number): number {
 function others(world: World, but: Machine | null, what: string, limit: number): void {
   const { schedule } = world;
   const began = schedule.now;
-  const names = world.config.groups.map(({ name }) => name);
+  const names = groupsWithRoom(world, world.options.runners - 1).map(({ name }) => name);
+  // Tied groups come one after the other.
+  const turns = world.options.ties === "" ? 1 : world.config.groups.length;
   const dark = () =>
     names.find((name) => {
       const owner = ownerOf(world, name);
       return owner === null || owner === but;
     });
-  schedule.run(began + limit, () => dark() === undefined);
+  schedule.run(began + turns * limit, () => dark() === undefined);
   const left = dark();
   if (left === undefined) return;
   const time = (schedule.now - began).toFixed(0);

@@ -46,6 +46,8 @@ export class GroupShell {
   #stopEpoch = 0;
   /** The record under which the group was started last. */
   #started: GroupRecord | null = null;
+  /** Of more than its volumes, by what the runner was told and has answered. */
+  life: "down" | "up" | "stopping" = "down";
   readonly services: Service[] = [];
   /** Names of its volumes. */
   readonly volumes: readonly string[];
@@ -111,6 +113,12 @@ export class GroupShell {
   start(record: GroupRecord, part?: readonly string[]): void {
     this.#started = record;
     this.#startEpoch = record.epoch;
+    const { name } = this.#config;
+    if (part === undefined) {
+      const isNew = this.life === "down" && !(name in this.#guards.left);
+      if (isNew) this.#agent.machine.world.order.starts(this.#agent, name);
+      this.life = "up";
+    }
     this.#guards.start(this.#config.name, record.epoch, (adopts) => {
       if (adopts) {
         for (const service of this.services) service.adopt();
@@ -123,6 +131,8 @@ export class GroupShell {
   /** Stops them in reverse. */
   stop(epoch: number, forced: boolean): void {
     this.#stopEpoch = epoch;
+    if (!forced) this.#agent.machine.world.order.stops(this.#agent, this.#config.name);
+    if (this.life === "up") this.life = "stopping";
     this.#order({ type: "stop", forced });
   }
 
@@ -212,10 +222,12 @@ export class GroupShell {
       case "resume":
         return this.#service(effect.resource)?.[effect.type]();
       case "started":
+        machine.world.order.look();
         return tell({ type: "started", group, epoch: this.#startEpoch });
       case "startFailed":
         return tell({ type: "startFailed", group, epoch: this.#startEpoch, reason: effect.reason });
       case "stopped":
+        this.life = "down";
         this.#guards.stopped(group);
         return tell({ type: "stopped", group, epoch: this.#stopEpoch, clean: effect.clean });
       case "failed":

@@ -73,12 +73,18 @@ function complaintAboutPair(world: World, cluster: ClusterRecord | undefined): s
   return behind === undefined ? null : `${behind.name} is not joint`;
 }
 
-function complaintAboutGroup(world: World, { name, resources }: GroupConfig): string | null {
+function complaintAboutGroup(world: World, group: GroupConfig): string | null {
+  const { name, resources, togetherWith, neverWith } = group;
   for (const { agent, name: node } of world.machines) {
-    if (agent!.state.groups.get(name)!.failed) return `${name} failed on ${node}`;
+    if (agent!.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
   }
   const owner = ownerOf(world, name);
   if (owner === null) return `nobody runs ${name}`;
+  const misplaced = togetherWith?.find((other) => ownerOf(world, other) !== owner) ??
+    neverWith?.find((other) => ownerOf(world, other) === owner);
+  if (misplaced !== undefined) {
+    return `${name} runs on ${owner.name}, against its tie to ${misplaced}`;
+  }
   for (const { agent, name: voter } of world.machines) {
     const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
     if (!cluster?.voters.some(({ node }) => node === voter)) continue;

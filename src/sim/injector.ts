@@ -367,7 +367,7 @@ export class Injector {
    * Cleans up after failed services, ends maintenance and every standby, and pushes the first file.
    */
   #pardon(): void {
-    const { machines, config, variants } = this.#world;
+    const { machines, config, variants, options } = this.#world;
     const settled = variants[this.#settled]!;
     const those = machines.filter(({ name }) => names(settled, name));
     const first = those.find(({ agent }) => agent !== null && !agent.over);
@@ -379,6 +379,7 @@ export class Injector {
     for (const { name } of those) this.#ask(first, { type: "standby", node: name, on: false });
     for (const { name } of config.groups) {
       this.#ask(first, { type: "cleanup", group: name });
+      if (options.weights.stopGroup > 0) this.#ask(first, { type: "start", group: name });
       this.#promoteAnother(name);
     }
   }

@@ -13,7 +13,7 @@ import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { Config } from "../config/types.ts";
 import { Agent } from "./agent.ts";
 import { Chance } from "./chance.ts";
-import { names } from "./configuration.ts";
+import { beforeNewGroup, names } from "./configuration.ts";
 import type { Disk } from "./disk.ts";
 import type { Ailment } from "./service.ts";
 import { Violation } from "./violation.ts";
@@ -120,7 +120,9 @@ export class Machine {
 
   /** What an agent finds in the file when it starts. */
   protected configuration(): Config {
-    return this.world.variants[this.variant]!;
+    const { variants, now, options: { newGroup, deadtime } } = this.world;
+    const config = variants[this.variant]!;
+    return newGroup && now <= deadtime ? beforeNewGroup(config) : config;
   }
 
   /** Starts an agent. */
@@ -137,6 +139,7 @@ export class Machine {
     this.agent = agent;
     this.world.say(this.name, () => `--- agent started, run ${this.incarnation}`);
     this.onMain(() => agent.begin());
+    if (this.world.options.newGroup) this.replaceFile(this.variant);
   }
 
   /** Starts an agent after so many milliseconds, if none runs by then. */

@@ -54,6 +54,7 @@ export const FAULTS = [
   "diskRestore",
   "restart",
   "crashLoop",
+  "stopGroup",
 ] as const;
 
 /** One of {@linkcode FAULTS}. */
@@ -73,6 +74,7 @@ export const LATER_FAULTS: readonly FaultName[] = [
   "diskRestore",
   "restart",
   "crashLoop",
+  "stopGroup",
 ];
 
 /** A world, as its seed draws it. Durations in milliseconds. */
@@ -139,6 +141,10 @@ export interface Options {
   readonly guards: boolean;
   /** Witnesses vote as the first release does. */
   readonly releasedWitnesses: boolean;
+  /** Such as `app:after:web,batch:neverWith:web`. Groups that only this names have no volumes. */
+  readonly ties: string;
+  /** The first runs begin without the last group, and without ties: a push brings them. */
+  readonly newGroup: boolean;
 }
 
 /** A world in which nothing goes wrong: what a saved world leaves out is as here. */
@@ -182,11 +188,28 @@ export const PLAIN: Options = {
   codecs: false,
   guards: false,
   releasedWitnesses: false,
+  ties: "",
+  newGroup: false,
 };
 
 /** Draws a world. */
 export function drawOptions(seed: number, duration: number): Options {
-  return withGuards(drawWithoutGuards(seed, duration));
+  const options = withGuards(drawWithoutGuards(seed, duration));
+  return Chance.named(seed, "tied groups").is(0.06) ? withTies(options) : options;
+}
+
+/** The same world with groups that are tied to each other. */
+export function withTies(options: Options): Options {
+  const chance = Chance.named(options.seed, "ties");
+  const hasFiles = options.volumes > 1 && !options.together;
+  const ties = [
+    "app:after:web",
+    "app:togetherWith:web",
+    "batch:neverWith:web",
+    "batch:after:app",
+    ...(hasFiles ? ["web:after:files", "files:togetherWith:web"] : []),
+  ].filter(() => chance.is(0.6)).join();
+  return { ...options, ties, newGroup: /app|batch/.test(ties) && chance.is(0.25) };
 }
 
 /** Where agents come back in place. A hold matters only beyond deadtime, so half of these worlds run quicker. */

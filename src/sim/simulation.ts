@@ -27,6 +27,7 @@
  * @module
  */
 
+import { WITH_STOPS } from "../cluster/protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { Adversaries } from "./adversary.ts";
 import { Chance } from "./chance.ts";
@@ -156,6 +157,9 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
     }
     world.machines.push(new Machine(world, index, 1 + drift, disks));
   });
+  if (options.weights.stopGroup > 0) {
+    for (const machine of world.machines) machine.upgrade(WITH_STOPS);
+  }
   return world;
 }
 

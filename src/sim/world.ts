@@ -9,6 +9,7 @@ import type { History } from "./history.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 import type { Options } from "./options.ts";
+import { OrderWatch } from "./order_watch.ts";
 import { RegisterClients } from "./register_clients.ts";
 import type { RegisterWatch } from "./register_watch.ts";
 import { Schedule } from "./schedule.ts";
@@ -41,6 +42,7 @@ export class World {
   /** By volume: the in-sync set whose members were looked at as a whole. */
   readonly checkedMembers = new Map<string, readonly string[]>();
   readonly bearers = new Bearers(this);
+  readonly order = new OrderWatch(this);
   readonly registerClients = new RegisterClients();
   fences!: Fences;
   /** What is still promised where two may serve; null: everything is. */

@@ -123,6 +123,10 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   move: (stage, words) =>
     ask(stage, words, ([group = "", to]) => ({ type: "move", group, ...(to && { to }) })),
   cleanup: (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "cleanup", group })),
+  "stop-group": (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "stop", group })),
+  "start-group": (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "start", group })),
+  /** The next runs on these machines speak version 2 of the cluster protocol. */
+  upgrade: (stage, words) => words.forEach((word) => stage.machine(word).upgrade(2)),
   maintenance: (stage, words) =>
     ask(stage, words, ([on]) => ({ type: "maintenance", on: on === "on" })),
   /** `file NODE… spare`: the file with the spare witness is copied there. */

@@ -225,3 +225,39 @@ Deno.test("P2: data that parted under protocol A are parted, once a side has lef
   assert.deepEqual(parted(["n1-n2"], 14_000), ["data"]);
   assert.deepEqual(parted(["n1-n2/r"], 1000), []);
 });
+
+Deno.test("order: cores that forget their ties, and a runner that starts what is stopped", () => {
+  const forget = (world: World) =>
+    at(world, LATER, () => {
+      world.order.isCalm = true;
+      for (
+        const group of world.machines.flatMap(({ agent }) => [...agent!.state.groups.values()])
+      ) {
+        group.ties = { ...group.ties, earlier: [], rivals: [], isTied: false };
+      }
+    });
+  const kill: TimedFault = { at: LATER + 1, fault: "kill", node: "n1", down: null };
+  assert.match(
+    outcomeOf(forget, { ties: "app:neverWith:web" }, [kill])!,
+    /n2 starts web beside app/,
+  );
+  assert.match(
+    outcomeOf(forget, { ties: "app:after:web" }, [kill])!,
+    /n2 starts app before web runs/,
+  );
+  const end: TimedFault = { ...kill, fault: "shutdown", reboot: false };
+  assert.match(outcomeOf(forget, { ties: "web:after:app" }, [end])!, /n1 stops app before web/);
+  const startAll = (world: World) =>
+    at(world, LATER, () => {
+      const shell = primary(world).agent!.groups.get("web")!;
+      const start = shell.start.bind(shell);
+      shell.start = (record) => start(record);
+    });
+  const stop: TimedFault = {
+    at: LATER + 1,
+    fault: "command",
+    command: { type: "stop", group: "web" },
+  };
+  const weights = { ...PLAIN.weights, stopGroup: 1 };
+  assert.match(outcomeOf(startAll, { weights }, [stop])!, /n1 runs web, which is stopped/);
+});

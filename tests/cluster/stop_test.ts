@@ -1,0 +1,83 @@
+/** `stop` and `start` of a group, and a group that a push brings. */
+import assert from "node:assert/strict";
+import { ask, count, places, settled, tied } from "./tied_world.ts";
+
+const TWO = tied({ app: {} });
+const stop = (group: string) => ({ type: "stop", group } as const);
+const start = (group: string) => ({ type: "start", group } as const);
+
+Deno.test("only the first stop raises the protocol, and it names who is too old for that", () => {
+  // Breaks when an upgrade alone bars the way back, or an old voter is sent what it refuses.
+  const mixed = settled(TWO, ["b"]);
+  assert.match(ask(mixed, stop("web"))!, /version 2 .*: b is too old, upgrade it$/);
+  assert.equal(ask(mixed, start("web")), null);
+  assert.deepEqual([places(mixed), mixed.view("a").protocol.inForce], ["a a", 1]);
+  const world = settled(TWO);
+  world.crash("b");
+  world.crash("w");
+  world.start("w");
+  assert.match(ask(world, stop("web"))!, /b has not been heard/);
+  world.start("b");
+  assert.deepEqual([places(world), world.view("a").protocol.inForce], ["a a", 1]);
+  assert.equal(ask(world, stop("web")), null);
+  assert.deepEqual([places(world), world.view("a").protocol.inForce], ["- a", 2]);
+});
+
+Deno.test("a stop outlasts all agents and a takeover, and the volume is served meanwhile", () => {
+  const world = settled(TWO);
+  for (const group of ["web", "app"]) {
+    assert.equal(ask(world, stop(group)), null);
+    assert.deepEqual(world.serving(group), []);
+  }
+  world.watch = () => assert.deepEqual([...world.serving(), ...world.serving("app")], []);
+  for (const name of world.nodes.keys()) world.crash(name);
+  world.startAll();
+  places(world);
+  for (const name of world.nodes.keys()) {
+    const seen = world.view(name).groups.map(({ state, why }) => `${state} ${why.why.rule}`);
+    assert.deepEqual(seen, ["stopped operator-stop", "stopped operator-stop"]);
+  }
+  world.crash("a");
+  places(world);
+  assert.equal(world.node("b").plane!.state.role, "Primary");
+  // Alone and sole, b would serve on by its mark.
+  for (const name of ["b", "w"]) world.crash(name);
+  world.start("b");
+  places(world);
+  world.start("w");
+  places(world);
+  world.watch = null;
+  assert.deepEqual([ask(world, start("web")), world.owner()], [null, "b"]);
+});
+
+Deno.test("a group starts again where it was stopped, not where it is preferred", () => {
+  const world = settled(TWO);
+  for (const on of [true, false]) ask(world, { type: "standby", node: "a", on });
+  for (const command of [stop("web"), stop("app"), stop("app"), start("web"), start("app")]) {
+    assert.equal(ask(world, command), null);
+  }
+  assert.equal(places(world), "b b");
+});
+
+Deno.test("stop and start say why they cannot be done", () => {
+  const world = settled(TWO);
+  assert.match(ask(world, stop("wbe"))!, /no group wbe/);
+  ask(world, { type: "maintenance", on: true });
+  assert.match(ask(world, stop("app"))!, /in maintenance/);
+  ask(world, { type: "maintenance", on: false });
+  ask(world, stop("app"));
+  assert.match(ask(world, { type: "move", group: "app" })!, /app is stopped/);
+  for (const name of ["a", "b"]) world.node(name).ailment.fails = 1;
+  assert.match(ask(world, start("app"))!, /does not run\. No node .* a failed the group/);
+});
+
+Deno.test("a push brings a new group and new ties, and what need not move stays", () => {
+  const world = settled(tied({ app: { prefer: ["b"] } }));
+  const next = tied({ app: { togetherWith: ["web"] }, batch: { neverWith: ["web"] } }, {
+    hash: "next",
+  });
+  world.copy(next, ["a", "b", "w"]);
+  assert.equal(ask(world, { type: "push", hash: "next" }), null);
+  assert.deepEqual([places(world), world.owner("batch")], ["a a", "b"]);
+  assert.equal(count(world, "start", "web"), 1);
+});
