@@ -24,6 +24,8 @@ import {
   cleanupCommand,
   moveCommand,
   standbyCommand,
+  startCommand,
+  stopCommand,
   unmoveCommand,
   unstandbyCommand,
 } from "./operator.ts";
@@ -58,6 +60,8 @@ export const commands: readonly Command[] = [
   unstandbyCommand,
   moveCommand,
   unmoveCommand,
+  stopCommand,
+  startCommand,
   drillCommand,
   cleanupCommand,
   confirmOffCommand,

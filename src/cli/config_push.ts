@@ -9,6 +9,8 @@ import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
+import type { GroupChange } from "../config/diff.ts";
+import { restartsItself } from "../config/self_restart.ts";
 import type { Config } from "../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../status/types.ts";
 import { restartOrder } from "../status/warnings.ts";
@@ -65,14 +67,31 @@ export async function runConfigPush(
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
   if (before.problem !== null) throw new CommandError(before.problem, EXIT.usage);
   for (const line of differenceLines(before)) printLine(line);
+  if (before.groups !== undefined && before.refused.length === 0) {
+    const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+    printLine(
+      before.restart.length === 0 ? "with the push:" : "when the agents have been restarted:",
+    );
+    for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
+  }
   if (copy) {
     checkPushable(before, config);
     await copyToNodes(config, options);
     if (dryRun) return EXIT.done;
   }
   await askAgent(directory, "POST", "/v1/command", { type: "push", hash });
+  // This agent may be restarting already, and is asked nothing more.
+  if (config.cluster.quorum === "majority" && restartsItself(before.restart)) {
+    printLine(
+      `configuration ${
+        hash.slice(0, 12)
+      } is in force; the agents restart in place by themselves, ` +
+        'one after the other, and their groups go on; see "bascule status"',
+    );
+    return EXIT.done;
+  }
   const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
-  for (const line of outcomeLines(after, hash)) printLine(line);
+  for (const line of outcomeLines(after, hash, before.restart)) printLine(line);
   return EXIT.done;
 }
 
@@ -100,8 +119,44 @@ export function differenceLines(config: ConfigStatus): string[] {
   ];
 }
 
-/** Who runs what was pushed, and who has to be restarted. */
-export function outcomeLines({ nodes, config, groups }: StatusDocument, hash: string): string[] {
+/** What will happen to the resources of a group, and where. */
+export function changeLine(change: GroupChange, { groups, maintenance }: StatusDocument): string {
+  const { group, isNew, starts } = change;
+  if (isNew) {
+    const when = maintenance
+      ? "after maintenance"
+      : "as soon as all nodes that are up run this file";
+    return `${group} is new: ${starts.join(", ")} will start ${when}`;
+  }
+  const { owner, state } = groups.find(({ name }) => name === group) ?? {};
+  if (!owner || state === "stopped" || state === "failed") {
+    return `${group} does not run: its next start has the new resources`;
+  }
+  if ([...change.stops, ...change.restarts, ...starts].some((id) => id.startsWith("volume:"))) {
+    return `${group}: ${owner} stops all of it, since the change reaches a volume`;
+  }
+  const steps = (["keeps", "stops", "restarts", "starts"] as const)
+    .filter((verb) => change[verb].length > 0).map((verb) => `${verb} ${change[verb].join(", ")}`);
+  return `${group}: ${maintenance ? "after maintenance " : ""}${owner} ${steps.join("; ")}`;
+}
+
+/** Differences with which a running group cannot be adopted. */
+const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is taken out)/;
+
+function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): string {
+  if (quorum.mode !== "majority" || lines.some((line) => HANDOVER.test(line))) {
+    return 'say "systemctl restart bascule" there, one node after the other (its groups are handed over)';
+  }
+  return 'say "bascule restart" there, one node after the other (in place: its groups go on)';
+}
+
+/** Who runs what was pushed, and who has to be restarted; `restart`: for which differences, here. */
+export function outcomeLines(
+  status: StatusDocument,
+  hash: string,
+  restart: readonly string[] = [],
+): string[] {
+  const { nodes, config, groups } = status;
   const voters = nodes.filter(({ voter }) => voter === true).map(({ name }) => name);
   const heard = nodes.filter((node) => node.state !== "offline" && node.config !== null);
   const late = heard.filter((node) => node.config !== hash).map(({ name }) => name)
@@ -113,7 +168,7 @@ export function outcomeLines({ nodes, config, groups }: StatusDocument, hash: st
       `${late.join(", ")} still ${
         late.length === 1 ? "runs" : "run"
       } another: what changes there ` +
-        "needs a restart of the agent, one node after the other (its groups are handed over)",
+        `needs a restart of the agent; ${howToRestart(status, restart)}`,
     );
   }
   const order = restartOrder(

@@ -1,6 +1,6 @@
 /**
- * What an operator tells the cluster: `bascule standby`, `unstandby`, `move`, `unmove` and `cleanup`. Each
- * returns when the cluster has done it, or says why not.
+ * What an operator tells the cluster: `bascule standby`, `unstandby`, `move`, `unmove`, `stop`, `start` and
+ * `cleanup`. Each returns when the cluster has done it, or says why not.
  *
  * @module
  */
@@ -61,6 +61,22 @@ export const unmoveCommand = defineCommand(
   runUnmove,
 );
 
+/** The command `stop`. */
+export const stopCommand = defineCommand(
+  "stop",
+  message`Stop a group and keep it stopped on all nodes; its volumes stay served, for a restore or an fsck.`,
+  object({ group: groupArgument }),
+  runStop,
+);
+
+/** The command `start`. */
+export const startCommand = defineCommand(
+  "start",
+  message`Start a group that was stopped.`,
+  object({ group: groupArgument }),
+  runStart,
+);
+
 /** The command `cleanup`. */
 export const cleanupCommand = defineCommand(
   "cleanup",
@@ -119,6 +135,24 @@ export async function runCleanup(
 ): Promise<number> {
   await tell(options, { type: "cleanup", group: options.group });
   printLine(`failures of ${options.group} are forgotten`);
+  return EXIT.done;
+}
+
+async function runStop(options: GlobalOptions & { readonly group: string }): Promise<number> {
+  const { group } = options;
+  await tell(options, { type: "stop", group });
+  printLine(`${group} is stopped, until bascule start ${group}`);
+  const { owner, why } = (await groups(options)).find(({ name }) => name === group) ?? {};
+  if (owner) printLine(`${owner} serves its volumes`);
+  else if (why?.rule === "no-candidate") printLine(`its volumes are not served. ${why.text}`);
+  return EXIT.done;
+}
+
+async function runStart(options: GlobalOptions & { readonly group: string }): Promise<number> {
+  const { group } = options;
+  await tell(options, { type: "start", group });
+  const owner = (await groups(options)).find(({ name }) => name === group)?.owner;
+  printLine(owner ? `${group} runs on ${owner}` : `${group} runs`);
   return EXIT.done;
 }
 

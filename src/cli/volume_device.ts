@@ -10,6 +10,7 @@ import type { Config } from "../config/types.ts";
 import { holdMount, type MountHold } from "../resource/mount_hold.ts";
 import { pause } from "../resource/process_group.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
+import { isStoppedByOperator } from "../status/warnings.ts";
 import { askAgent, hasSocket } from "./ask_agent.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { printError } from "./output.ts";
@@ -110,6 +111,10 @@ async function awaitDevice(
   for (let cleanups = 0, told = "", idle = began;; await pause(INTERVAL)) {
     const { node, group, device, upToDate } = await placeOf(config, name);
     const runs = group.state === "running";
+    if (isStoppedByOperator(group)) {
+      if (group.owner !== node) throw new CommandError(whyTaken(name, group, undefined));
+      if (device !== undefined) return { device, group };
+    }
     if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
     if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
     else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {

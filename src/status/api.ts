@@ -268,6 +268,8 @@ export function checkCommand(value: unknown): AgentCommand {
     "move",
     "unmove",
     "cleanup",
+    "stop",
+    "start",
     "maintenance",
     "push",
     "confirmOff",
@@ -302,6 +304,9 @@ export function checkCommand(value: unknown): AgentCommand {
       }, "refuse")(value, "command");
     case "unmove":
       return object({ type: oneOf("unmove"), group: name }, "refuse")(value, "command");
+    case "stop":
+    case "start":
+      return object({ type: oneOf("stop", "start"), group: name }, "refuse")(value, "command");
     case "cleanup":
       return object({ type: oneOf("cleanup"), group: name }, "refuse")(value, "command");
     case "confirmOff":

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { GroupChange } from "../config/diff.ts";
 import type {
   DiskState,
   GroupFailure,
@@ -91,6 +92,8 @@ export interface ConfigStatus {
   readonly live: readonly string[];
   readonly restart: readonly string[];
   readonly refused: readonly string[];
+  /** What the file does to the resources of groups; absent: nothing. */
+  readonly groups?: readonly GroupChange[];
   /** Voters that the running configuration does not name any more. */
   readonly leaving: readonly string[];
   /** What the change of voters still waits for; null: nothing. */

@@ -196,6 +196,11 @@ export function restartOrder(
     "replicas are UpToDate";
 }
 
+/** Whether a group is at rest after `bascule stop`. */
+export function isStoppedByOperator({ state, why }: GroupStatus): boolean {
+  return state === "stopped" && why?.rule === "operator-stop";
+}
+
 /** About one group: that it does not run, or may not run everywhere. */
 function groupWarnings(group: GroupStatus): Warning[] {
   const { name, owner, state, reason, resources } = group;
@@ -204,6 +209,8 @@ function groupWarnings(group: GroupStatus): Warning[] {
   const where = owner === null ? "" : ` on ${owner}`;
   if (["taking", "starting", "stopping"].includes(state)) {
     found.push(warning(`${name} is ${state}${where}${why}`));
+  } else if (isStoppedByOperator(group)) {
+    found.push(warning(`${name} is stopped${why}`));
   } else if (state !== "running") {
     const is = state === "unknown"
       ? "may or may not run"

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { differenceLines, outcomeLines } from "../../src/cli/config_push.ts";
+import { changeLine, differenceLines, outcomeLines } from "../../src/cli/config_push.ts";
 import { explainGroup } from "../../src/cli/explain.ts";
 import { statusLines } from "../../src/cli/status_table.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
@@ -115,9 +115,21 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
   }));
   assert.deepEqual(outcomeLines({ ...DOCUMENT, nodes, config: CONFIG }, "bbbb"), [
     "configuration bbbb is in force; voters: serveur-a, serveur-b, temoin",
-    "serveur-b still runs another: what changes there needs a restart of the agent, " +
-    "one node after the other (its groups are handed over)",
+    "serveur-b still runs another: what changes there needs a restart of the agent; " +
+    'say "bascule restart" there, one node after the other (in place: its groups go on)',
   ]);
+  const [, handover] = outcomeLines({ ...DOCUMENT, nodes }, "bbbb", ["groups.web is taken out"]);
+  assert.match(handover!, /systemctl restart bascule.*handed over/);
+  const change = {
+    group: "web",
+    isNew: false,
+    keeps: ["k"],
+    stops: [],
+    restarts: ["r"],
+    starts: ["s"],
+  };
+  assert.equal(changeLine(change, DOCUMENT), "web: serveur-a keeps k; restarts r; starts s");
+  assert.match(changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT), /stops all of it/);
 });
 
 Deno.test("status shows maintenance, pings, and every configuration that is not the pushed one", () => {

@@ -121,9 +121,10 @@ e2eTest(
       cluster.reconfigure(
         [`deadtime = "${2 * DEADTIME}ms"`, `deadtime = "${DEADTIME}ms"`],
         ["86400", "86399"],
+        ["[cluster]", '[cluster]\nshrink_after = "77s"'],
       );
       const told = await say(alpha, "config", "push");
-      assert.match(told, /groups\.web\.resources differs .*\(needs a restart of the agent\)/);
+      assert.match(told, /cluster\.shrink_after .*\(needs a restart of the agent\)/);
       assert.match(told, /alpha, beta, witness still run another: .*restart of the agent/);
       for (const node of [beta, witness, alpha]) {
         assert.equal(await node.stop(), 0);
