@@ -23,7 +23,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/volume/source/source_link.ts": 490,
   "src/volume/target/target_link.ts": 490,
   "src/volume/volume.ts": 432,
-  "src/wire/link_auth.ts": 420,
   "tests/cli/cli_test.ts": 430,
   "tests/cluster/push_test.ts": 500,
   "tests/cluster/takeover_test.ts": 430,

@@ -172,6 +172,8 @@ export interface VolumeConfig {
   readonly freezeLimit: number;
   /** The replication link is encrypted; absent: it is not. */
   readonly encrypt?: boolean;
+  /** Each of its frames has a proof; absent: only if the peer wants that. */
+  readonly authenticate?: boolean;
   /** What the Primary does when its own disk fails. Default `detach`. */
   readonly onIoError: "detach" | "hand-over";
   /**

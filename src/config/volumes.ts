@@ -107,6 +107,7 @@ function readVolume(
     const timeout = reader.optional("timeout", duration());
     const freezeLimit = reader.optional("freeze_limit", duration(2 * (context.deadtime ?? 0)));
     const encrypt = reader.optional("encrypt", boolean);
+    const authenticate = reader.optional("authenticate", boolean);
     const onIoError = reader.optional("on_io_error", choice(["detach", "hand-over"]));
     const timeoutOfDisk = reader.optional("disk_timeout", silence)?.value ?? DEFAULT_DISK_TIMEOUT;
     if (freezeLimit !== undefined) checkFreezeLimit(freezeLimit, timeoutOfDisk, problems);
@@ -139,6 +140,7 @@ function readVolume(
       timeout: timeout?.value ?? 2 * (context.deadtime ?? 0),
       freezeLimit: freezeLimit?.value ?? Math.max(FREEZE_LIMIT, 10 * (context.deadtime ?? 0)),
       ...(encrypt?.value === true ? { encrypt: true } : {}),
+      ...(authenticate?.value === true ? { authenticate: true } : {}),
       onIoError: onIoError?.value ?? "detach",
       // Left out, so that nodes with an older program have the same configuration.
       ...(timeoutOfDisk === DEFAULT_DISK_TIMEOUT ? {} : { diskTimeout: timeoutOfDisk }),

@@ -20,6 +20,8 @@ export interface SystemGcm {
     aad: Uint8Array,
     sealed: Uint8Array,
   ): Uint8Array | null;
+  /** Writes to `tag` the GMAC of the parts, one behind the other. A key's bytes must never change. */
+  gmac(key: Uint8Array, nonce: Uint8Array, parts: readonly Uint8Array[], tag: Uint8Array): void;
 }
 
 /** Of OpenSSL 3 and 1.1, as distributions name them. */
@@ -38,6 +40,17 @@ const SYMBOLS = {
   EVP_CipherUpdate: { parameters: ["pointer", "buffer", "buffer", "buffer", "i32"], result: "i32" },
   EVP_CipherFinal_ex: { parameters: ["pointer", "buffer", "buffer"], result: "i32" },
   EVP_CIPHER_CTX_ctrl: { parameters: ["pointer", "i32", "i32", "buffer"], result: "i32" },
+  // The same again, with pointers where null is passed for each frame.
+  setNonce: {
+    name: "EVP_CipherInit_ex",
+    parameters: ["pointer", "pointer", "pointer", "pointer", "buffer", "i32"],
+    result: "i32",
+  },
+  authenticate: {
+    name: "EVP_CipherUpdate",
+    parameters: ["pointer", "pointer", "buffer", "buffer", "i32"],
+    result: "i32",
+  },
 } as const satisfies Deno.ForeignLibraryInterface;
 
 let found: SystemGcm | null | undefined;
@@ -59,15 +72,42 @@ function load(): SystemGcm | null {
   return null;
 }
 
-function gcmOf(lib: Deno.DynamicLibrary<typeof SYMBOLS>["symbols"]): SystemGcm {
+type Library = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
+
+function check(result: number): void {
+  if (result !== 1) throw new Error("libcrypto failed to encrypt");
+}
+
+/** To set a key up costs more than a short frame: those of a link's two directions stay set up. */
+function gmacOf(lib: Library, cipher: Deno.PointerObject): SystemGcm["gmac"] {
+  const contexts = [lib.EVP_CIPHER_CTX_new(), lib.EVP_CIPHER_CTX_new()];
+  if (contexts.includes(null)) throw new Error("libcrypto gives no AES-256-GCM");
+  const keys: Uint8Array[] = [];
+  const length = new Uint8Array(4);
+  let last = 0;
+  return (key, nonce, parts, tag) => {
+    if (keys[last] !== key) last = 1 - last;
+    const context = contexts[last]!;
+    if (keys[last] !== key) {
+      check(lib.EVP_CipherInit_ex(context, cipher, null, bytes(key), null, 1));
+    }
+    keys[last] = key;
+    check(lib.setNonce(context, null, null, null, bytes(nonce), 1));
+    for (const part of parts) {
+      if (part.length > 0) check(lib.authenticate(context, null, length, bytes(part), part.length));
+    }
+    check(lib.EVP_CipherFinal_ex(context, bytes(tag), length));
+    check(lib.EVP_CIPHER_CTX_ctrl(context, GET_TAG, TAG_BYTES, bytes(tag)));
+  };
+}
+
+function gcmOf(lib: Library): SystemGcm {
   const context = lib.EVP_CIPHER_CTX_new();
   const cipher = lib.EVP_aes_256_gcm();
   if (context === null || cipher === null) throw new Error("libcrypto gives no AES-256-GCM");
   const length = new Uint8Array(4);
-  const check = (result: number) => {
-    if (result !== 1) throw new Error("libcrypto failed to encrypt");
-  };
   return {
+    gmac: gmacOf(lib, cipher),
     seal(key, nonce, aad, plain, into) {
       const tag = into.subarray(plain.length, plain.length + TAG_BYTES);
       check(lib.EVP_CipherInit_ex(context, cipher, null, bytes(key), bytes(nonce), 1));

@@ -17,22 +17,24 @@
  *
  * Where both ends want it, what follows the challenge is encrypted (link_seal.ts), with two keys that
  * HKDF-SHA256 makes of the cluster's key for this connection: salt SHA-256(HELLO, CHALLENGE), info
- * "bascule link 1 seal " and the role of the sender.
+ * "bascule link 1 seal " and the role of the sender. Otherwise each frame has a proof (frame_proofs.ts) if
+ * one end wants that, so that it can be switched on node by node.
  *
  * Every message, all numbers big-endian: 4 magic "BSLK", 1 type, 1 zero, 2 bytes that follow. Then
  *
  * ```
  * 1 HELLO      2 oldest version, 2 newest version, 4 key id, 8 cluster hash, 32 nonce,
- *              1 n, n node, 1 v, v volume, 1 flags: 1 = what follows is to be encrypted
- * 2 CHALLENGE  2 version, 32 nonce, 1 n, n node, 32 proof
+ *              1 n, n node, 1 v, v volume, 1 flags: 1 = what follows is to be encrypted, 2 = proved
+ * 2 CHALLENGE  2 version, 32 nonce, 1 n, n node, since version 6 1 flags as agreed, 32 proof
  * 3 PROOF      32 proof
  * 4 REFUSED    1 code
  * ```
  */
 
-import { createHash, createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
+import { timingSafeEqual } from "node:crypto";
 import { clusterHash } from "./frame.ts";
-import { LINK_VERSIONS } from "./link_versions.ts";
+import { type ConnectionKeys, connectionKeys, proofOf, Protection } from "./link_keys.ts";
+import { LINK_VERSIONS, PROOFS_SINCE } from "./link_versions.ts";
 import {
   CLUSTER_BYTES,
   concat,
@@ -76,25 +78,19 @@ export interface LinkNames {
   readonly volumes: readonly string[];
   /** What follows is to be encrypted; both ends must want the same. */
   readonly encrypt?: boolean;
-}
-
-/** Keys of an encrypted link, 32 bytes each. */
-export interface SealKeys {
-  readonly send: Uint8Array;
-  readonly receive: Uint8Array;
+  /** Frames must have proofs, unless they are encrypted. */
+  readonly authenticate?: boolean;
 }
 
 /** What a step of the challenge came to. `send` goes out first, also when refused. */
 export type LinkStep =
   | { readonly verdict: "more"; readonly send: Uint8Array }
-  | {
+  | ConnectionKeys & {
     readonly verdict: "ok";
     readonly send: Uint8Array;
     readonly peer: string;
     readonly volume: string;
     readonly version: number;
-    /** null: the link is not encrypted. */
-    readonly seal: SealKeys | null;
     /** Bytes after the challenge: the first of the replication frames. */
     readonly rest: Uint8Array;
   }
@@ -206,7 +202,7 @@ class Initiator extends Side {
       nonce,
       prefixed(names.node),
       prefixed(volume),
-      Uint8Array.of(names.encrypt === true ? FLAG_ENCRYPT : 0),
+      Uint8Array.of(wishOf(names)),
     );
   }
 
@@ -222,6 +218,7 @@ class Initiator extends Side {
     const version = reader.uint16();
     const nonce = reader.bytes(NONCE_BYTES);
     const peer = reader.name();
+    const flags = version >= PROOFS_SINCE ? reader.uint8() : wishOf(this.#names);
     const claims = whole.subarray(0, reader.at);
     const proof = reader.bytes(PROOF_BYTES);
     reader.end();
@@ -236,13 +233,14 @@ class Initiator extends Side {
       throw new Refusal("proof", "the peer does not hold the same key under the same key id");
     }
     admit(peer, this.#names);
+    const protection = agree(this.#names, peer, flags, version);
     return {
       verdict: "ok",
       send: message(Type.Proof, proofOf(this.#key, "initiator", this.opening, whole)),
       peer,
       volume: this.#names.volumes[0]!,
       version,
-      seal: sealKeys(this.#key, this.opening, whole, "initiator", this.#names),
+      ...connectionKeys(this.#key, this.opening, whole, "initiator", protection),
       rest: NOTHING,
     };
   }
@@ -257,7 +255,7 @@ interface Due {
   readonly peer: string;
   readonly volume: string;
   readonly version: number;
-  readonly seal: SealKeys | null;
+  readonly keys: ConnectionKeys;
 }
 
 class Acceptor extends Side {
@@ -314,23 +312,18 @@ class Acceptor extends Side {
     if (!this.#names.volumes.includes(volume)) {
       throw new Refusal("volume", `${peer} asks for volume ${volume}, which is not served here`);
     }
-    if (flags !== (this.#names.encrypt === true ? FLAG_ENCRYPT : 0)) {
-      throw new Refusal(
-        "encryption",
-        `${peer} wants the link ${flags === 0 ? "plain" : "encrypted"}, this node does not; ` +
-          "compare `encrypt` in the configuration files",
-      );
-    }
+    const protection = agree(this.#names, peer, flags, version);
     const claims = message(
       Type.Challenge,
       PROOF_BYTES,
       uint16(version),
       this.#nonce,
       prefixed(this.#names.node),
+      version >= PROOFS_SINCE ? Uint8Array.of(protection) : NOTHING,
     );
     const challenge = concat(claims, proofOf(key, "acceptor", whole, claims));
-    const seal = sealKeys(key, whole, challenge, "acceptor", this.#names);
-    this.#due = { proof: proofOf(key, "initiator", whole, challenge), peer, volume, version, seal };
+    const keys = connectionKeys(key, whole, challenge, "acceptor", protection);
+    this.#due = { proof: proofOf(key, "initiator", whole, challenge), peer, volume, version, keys };
     return { verdict: "more", send: challenge };
   }
 
@@ -346,8 +339,8 @@ class Acceptor extends Side {
     if (!timingSafeEqual(proof, due.proof)) {
       throw new Refusal("proof", `${due.peer} does not hold the key it named`);
     }
-    const { peer, volume, version, seal } = due;
-    return { verdict: "ok", send: NOTHING, peer, volume, version, seal, rest: NOTHING };
+    const { peer, volume, version, keys } = due;
+    return { verdict: "ok", send: NOTHING, peer, volume, version, ...keys, rest: NOTHING };
   }
 
   /** After CHALLENGE an honest peer is done with the challenge: it would take a code for a frame. */
@@ -367,47 +360,36 @@ const ADVICE: Readonly<Record<LinkRefusal, string>> = {
   node: "its configuration does not name this node as a replica; compare the configuration files",
   self: "it took this node for itself",
   proof: "it holds another key under this key id; compare the key files",
-  encryption: "only one of the two has encrypt = true; compare the configuration files",
+  encryption: "only one of the two has encrypt = true, or it is too old for authenticate; " +
+    "compare the configuration files and the versions",
 };
+
+function wishOf({ encrypt, authenticate }: LinkNames): Protection {
+  return encrypt ? Protection.Encrypted : authenticate ? Protection.Proved : Protection.None;
+}
+
+/** Never less than this node wants. */
+function agree(names: LinkNames, peer: string, flags: number, version: number): Protection {
+  const own = wishOf(names);
+  if (flags > Protection.Proved) throw new Refusal("protocol", `${peer} sent the flags ${flags}`);
+  const encrypts = flags === Protection.Encrypted;
+  if (encrypts !== (own === Protection.Encrypted)) {
+    throw new Refusal(
+      "encryption",
+      `${peer} wants the link ${encrypts ? "encrypted" : "plain"}, this node does not; ` +
+        "compare `encrypt` in the configuration files",
+    );
+  }
+  const agreed = Math.max(own, flags);
+  if (agreed === Protection.Proved && version < PROOFS_SINCE) {
+    throw new Refusal("version", `${peer} is too old for authenticate = true; upgrade it first`);
+  }
+  return agreed;
+}
 
 function admit(peer: string, names: LinkNames): void {
   if (peer === names.node) throw new Refusal("self", `the peer calls itself ${peer}, as this node`);
   if (!names.peers.includes(peer)) {
     throw new Refusal("node", `${peer} is none of the nodes expected here`);
   }
-}
-
-/** Flag of HELLO. */
-const FLAG_ENCRYPT = 1;
-
-function sealKeys(
-  key: Uint8Array,
-  hello: Uint8Array,
-  challenge: Uint8Array,
-  role: "initiator" | "acceptor",
-  { encrypt }: LinkNames,
-): SealKeys | null {
-  if (encrypt !== true) return null;
-  const salt = createHash("sha256").update(hello).update(challenge).digest();
-  const keyOf = (sender: string) =>
-    new Uint8Array(hkdfSync("sha256", key, salt, `bascule link 1 seal ${sender}`, 32));
-  const [initiator, acceptor] = [keyOf("initiator"), keyOf("acceptor")];
-  return role === "initiator"
-    ? { send: initiator, receive: acceptor }
-    : { send: acceptor, receive: initiator };
-}
-
-/** Labels keep the two directions, and every other use of the key, apart. */
-function proofOf(
-  key: Uint8Array,
-  role: "initiator" | "acceptor",
-  hello: Uint8Array,
-  challenge: Uint8Array,
-): Uint8Array {
-  return createHmac("sha256", key)
-    .update(`bascule link 1 ${role}\0`)
-    .update(uint32(hello.length))
-    .update(hello)
-    .update(challenge)
-    .digest();
 }

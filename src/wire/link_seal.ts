@@ -74,7 +74,7 @@ export function recordsPerKey(version: number): number {
 }
 
 /** Key and nonce of the records of one direction. */
-class KeySchedule {
+export class KeySchedule {
   key: Uint8Array;
   readonly nonce = new Uint8Array(12);
   readonly #view = new DataView(this.nonce.buffer);
@@ -91,7 +91,8 @@ class KeySchedule {
     if (this.#next > 0 && this.#next % this.#perKey === 0) {
       this.key = createHmac("sha256", this.key).update("bascule link 5 next key").digest();
     }
-    this.#view.setBigUint64(4, BigInt(this.#next++));
+    this.#view.setUint32(4, this.#next / 2 ** 32);
+    this.#view.setUint32(8, this.#next++);
     return this;
   }
 }

@@ -7,10 +7,11 @@
  * - 3: RESIZE: volumes grow while they are in use.
  * - 4: CLIENTS: the replica's node knows who is connected to the Primary.
  * - 5: NO_HOLES, and keys of an encrypted link are renewed.
+ * - 6: frames may have proofs.
  */
 
 /** Oldest and newest version of the replication link that this code speaks. */
-export const LINK_VERSIONS = { oldest: 1, newest: 5 } as const;
+export const LINK_VERSIONS = { oldest: 1, newest: 6 } as const;
 
 /** The first version with CLIENTS. */
 export const CLIENTS_SINCE = 4;
@@ -20,3 +21,6 @@ export const NO_HOLES_SINCE = 5;
 
 /** The first version whose keys are renewed. */
 export const RENEWAL_SINCE = 5;
+
+/** The first version whose frames may have proofs. */
+export const PROOFS_SINCE = 6;

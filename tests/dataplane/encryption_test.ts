@@ -1,4 +1,4 @@
-/** Encrypted replication links. */
+/** Replication links that are encrypted, or whose frames have proofs. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { randomBytes, withRig } from "./fixtures.ts";
@@ -8,15 +8,15 @@ import { freePort, Pair } from "./pair.ts";
 /** Something that nobody sends by chance. */
 const PATTERN = new TextEncoder().encode("a very secret ledger");
 
-for (const encrypt of [true, false]) {
-  const how = encrypt ? "encrypted" : "plain";
-  Deno.test(`an ${how} link carries writes, a resync and reads; who listens sees ${encrypt ? "nothing" : "all"}`, () =>
+for (const how of ["an encrypted", "a proved", "a plain"]) {
+  const [encrypt, authenticate] = [how === "an encrypted", how === "a proved"];
+  Deno.test(`${how} link carries writes, a resync and reads; who listens sees ${encrypt ? "nothing" : "all"}`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);
       proxy.watchFor = PATTERN;
       try {
-        const options = { timeout: 8000, through: proxy.port, portB: port, encrypt };
+        const options = { timeout: 8000, through: proxy.port, portB: port, encrypt, authenticate };
         const pair = await Pair.start(rig, options);
         await pair.promote(pair.a);
         await pair.connected();
@@ -52,31 +52,38 @@ for (const encrypt of [true, false]) {
     }));
 }
 
-Deno.test("a bit turned over on an encrypted link ends the session and reaches no disk", () =>
-  withRig(async (rig) => {
-    const port = freePort();
-    const proxy = new LinkProxy(port);
-    try {
-      const options = { timeout: 8000, through: proxy.port, portB: port, encrypt: true };
-      const pair = await Pair.start(rig, options);
-      await pair.promote(pair.a);
-      await pair.connected();
-      const client = await NbdConnection.open(pair.a.socket, "data");
+for (
+  const [key, said] of [["encrypt", /its key did not seal/], [
+    "authenticate",
+    /match their proof|broken frame/,
+  ]] as const
+) {
+  Deno.test(`with ${key}, a bit turned over ends the session and reaches no disk`, () =>
+    withRig(async (rig) => {
+      const port = freePort();
+      const proxy = new LinkProxy(port);
       try {
-        proxy.damageAbove = 20_000;
-        await Promise.all(
-          Array.from({ length: 64 }, (_, n) => client.write(n * 65_536, randomBytes(65_536))),
-        );
-        await client.flush();
-        const noted = () => pair.b.notes.some(({ text }) => /its key did not seal/.test(text));
-        await pair.b.until("a note", noted);
+        const options = { timeout: 8000, through: proxy.port, portB: port, [key]: true };
+        const pair = await Pair.start(rig, options);
+        await pair.promote(pair.a);
         await pair.connected();
-        await client.flush();
-        pair.assertSame();
+        const client = await NbdConnection.open(pair.a.socket, "data");
+        try {
+          proxy.damageAbove = 20_000;
+          await Promise.all(
+            Array.from({ length: 64 }, (_, n) => client.write(n * 65_536, randomBytes(65_536))),
+          );
+          await client.flush();
+          const noted = () => pair.b.notes.some(({ text }) => said.test(text));
+          await pair.b.until("a note", noted);
+          await pair.connected();
+          await client.flush();
+          pair.assertSame();
+        } finally {
+          await client.close();
+        }
       } finally {
-        await client.close();
+        await proxy.close();
       }
-    } finally {
-      await proxy.close();
-    }
-  }));
+    }));
+}

@@ -39,6 +39,7 @@ export interface ReplicaOptions {
   readonly moduleUrl?: string;
   readonly timeout?: number;
   readonly encrypt?: boolean;
+  readonly authenticate?: boolean;
   /** Default `data`. */
   readonly volume?: string;
   /** Default: a unix socket in the rig's directory. */
@@ -86,6 +87,7 @@ export class Replica {
       timeout: options.timeout ?? 2000,
       freezeLimit: options.freezeLimit ?? 60_000,
       encrypt: options.encrypt === true,
+      authenticate: options.authenticate === true,
       onIoError: "detach",
       diskTimeout: options.diskTimeout ?? Infinity,
       alExtents: "auto",

@@ -19,6 +19,7 @@ export interface PairOptions {
   readonly through?: number;
   /** The link is encrypted. */
   readonly encrypt?: boolean;
+  readonly authenticate?: boolean;
   /** Further ports at which a may reach b, in order of preference. */
   readonly throughMore?: readonly number[];
   /** Where b listens; default: any free port. */
@@ -184,6 +185,7 @@ export class Pair {
       ...(protocol === undefined ? {} : { protocol }),
       ...(io === undefined ? {} : { io }),
       ...(this.#options.encrypt === true ? { encrypt: true } : {}),
+      authenticate: this.#options.authenticate === true,
       ...(freezeLimit === undefined ? {} : { freezeLimit }),
       ...(diskTimeout === undefined ? {} : { diskTimeout }),
       ...(this.#options.export === undefined ? {} : { export: this.#options.export }),

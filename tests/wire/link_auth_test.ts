@@ -236,3 +236,28 @@ Deno.test("wrong use is refused loudly", () => {
   two.consume(new Uint8Array([1]));
   assert.throws(() => two.consume(new Uint8Array([1])), /over/);
 });
+
+Deno.test("frames have proofs if either end wants them, unless they are encrypted", () => {
+  const wants = { authenticate: true };
+  for (const ends of [{ a: wants }, { b: wants }, { a: wants, b: wants }]) {
+    const { a, b } = converse(ends);
+    assert.ok(a.verdict === "ok" && b.verdict === "ok" && a.proofs && !a.seal);
+    assert.deepEqual(b.proofs, { send: a.proofs.receive, receive: a.proofs.send });
+    assert.notDeepEqual(a.proofs.send, a.proofs.receive);
+  }
+  for (const ends of [{}, { a: { ...wants, encrypt: true }, b: { encrypt: true } }]) {
+    const { a, b } = converse(ends);
+    assert.ok(a.verdict === "ok" && b.verdict === "ok" && !a.proofs && !b.proofs);
+  }
+  assert.equal(reasonOf(converse({ a: wants, b: { encrypt: true } }).b), "encryption");
+});
+
+Deno.test("an end that wants proofs never goes on without them", () => {
+  const old = initiator().opening.slice();
+  new DataView(old.buffer).setUint16(10, 5);
+  assert.equal(reasonOf(acceptor().consume(old)), "more");
+  assert.equal(reasonOf(acceptor({ b: { authenticate: true } }).consume(old)), "version");
+  const one = initiator({ a: { authenticate: true } });
+  const withoutFlag = one.opening.with(-1, 0);
+  assert.equal(reasonOf(one.consume(acceptor().consume(withoutFlag).send)), "proof");
+});

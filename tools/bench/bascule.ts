@@ -97,6 +97,7 @@ export interface PlaneOptions {
   /** Default `auto`. */
   readonly alExtents?: number;
   readonly encrypt?: boolean;
+  readonly authenticate?: boolean;
 }
 
 /** The volume that is measured. */
@@ -121,6 +122,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
     onIoError: "detach",
     alExtents: options.alExtents ?? "auto",
     encrypt: options.encrypt === true,
+    authenticate: options.authenticate === true,
     resync: DEFAULT_RESYNC,
     verify: DEFAULT_VERIFY,
     afterSplitBrain: "disconnect",
@@ -156,7 +158,7 @@ export function exportUri({ name, export: { path, tcp } }: VolumeConfig): string
 }
 
 /** Starts one data plane for each node; the first is Primary of all. */
-export async function startPlanes(options: PlaneOptions): Promise<Running> {
+export async function startPlanes(options: PlaneOptions): Promise<Running & { pids: number[] }> {
   const { io, engine, nodes } = options;
   const volume = benchVolume(options);
   const start = planeStarter(volume, engine);
@@ -184,6 +186,7 @@ export async function startPlanes(options: PlaneOptions): Promise<Running> {
       uri: exportUri(volume),
       detail: `${chosen}, ${io} I/O`,
       servers: planes.map((plane) => plane.server),
+      pids: planes.map((plane) => plane.server.child.pid),
       stop: async () => {
         for (const plane of planes) await plane.stop();
       },

@@ -29,9 +29,9 @@ export function listenForPeers(addresses: readonly ReplicationAddress[]): number
 
 /** What the replication links begin with. */
 export function linkSettings(init: WorkerInit, listeners: readonly number[]): ReplicationSettings {
-  const { cluster, node, volume, peers, encrypt, timeout } = init;
+  const { cluster, node, volume, peers, encrypt, authenticate, timeout } = init;
   const keys = { active: init.activeKey, keys: init.keys };
-  return { cluster, node, volume, keys, peers, listeners, encrypt, timeout };
+  return { cluster, node, volume, keys, peers, listeners, encrypt, authenticate, timeout };
 }
 
 /** What the export begins with. */

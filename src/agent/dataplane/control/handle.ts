@@ -302,6 +302,7 @@ function workerInit(
     verify: volume.verify,
     afterSplitBrain: volume.afterSplitBrain,
     encrypt: volume.encrypt === true,
+    authenticate: volume.authenticate === true,
     onIoError: volume.onIoError,
     diskTimeout: volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT,
     io: volume.io,

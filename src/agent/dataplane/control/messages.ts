@@ -44,6 +44,7 @@ export interface WorkerInit {
   readonly verify: VerifySettings;
   readonly afterSplitBrain: SplitBrainPolicy;
   readonly encrypt: boolean;
+  readonly authenticate: boolean;
   readonly onIoError: "detach" | "hand-over";
   readonly diskTimeout: number;
   readonly io: "direct" | "buffered";

@@ -5,8 +5,18 @@ import { SendRing } from "../memory/send_ring.ts";
 import type { Engine } from "../../../os/engine.ts";
 import type { Slab } from "../../../os/memory.ts";
 import { MAX_HEAD_BYTES } from "../../../wire/block_frames.ts";
+import type { FrameProofs } from "../../../wire/frame_proofs.ts";
+import type { ControlMessage } from "../../../wire/link_frames.ts";
 import { SEAL_BYTES, type Sealer } from "../../../wire/link_seal.ts";
-import { REPLICATION_HEADER_BYTES } from "../../../wire/replication.ts";
+import {
+  carriesData,
+  type DataHeader,
+  encodeControl,
+  encodeHeader,
+  NO_HEAD,
+  payloadChecksum,
+  REPLICATION_HEADER_BYTES,
+} from "../../../wire/replication.ts";
 
 /** Longest record in the ring: what is longer goes in pieces. */
 const RECORD_BYTES = 4096;
@@ -49,6 +59,7 @@ export class FrameSender implements Completion {
   readonly #bare = this.#scratch.subarray(0, REPLICATION_HEADER_BYTES);
   #waiting: Waiting[] = [];
   #sealer: Sealer | null = null;
+  #proofs: FrameProofs | null = null;
   #busy = 0;
   #closed = false;
   /** Payload of the flush under way. */
@@ -76,31 +87,39 @@ export class FrameSender implements Completion {
     return this.#busy > 0;
   }
 
-  /** The header of the next frame is to be encoded at 0 of this. */
-  get header(): DataView {
-    return this.#scratchView;
-  }
-
   /** From now on everything is sealed. */
   encrypt(sealer: Sealer): void {
     this.#sealer = sealer;
   }
 
-  /** The encoded header and this head are a whole frame. */
-  commitHeader(head: Uint8Array): void {
-    if (this.#sealer !== null) this.bytes(this.#headed(head));
-    else this.#append(this.#headed(head), -1, 0, 0);
+  /** From now on each frame has a proof. */
+  authenticate(proofs: FrameProofs): void {
+    this.#proofs = proofs;
   }
 
-  /** Header and head are followed by `length` bytes at `from` of the pool, in this buffer. */
-  commitWithPayload(head: Uint8Array, buffer: number, from: number, length: number): void {
+  /** A data frame; if its kind carries data, they are at `at` of this buffer. */
+  frame(header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
+    const { pool } = this.#host;
+    const hasData = carriesData(header.kind);
+    const from = hasData ? pool.offset(buffer) + at : 0;
+    const data = hasData ? pool.views.at(from, header.length) : NO_HEAD;
+    // A proof shows all that a checksum would.
+    const crc = this.#proofs === null ? payloadChecksum(data, head) : 0;
+    encodeHeader(this.#scratchView, 0, header, head.length + data.length, crc);
+    this.#proofs?.prove(this.#scratch, head, data);
     if (this.#sealer !== null) {
       this.bytes(this.#headed(head));
-      this.bytes(this.#host.pool.views.at(from, length));
-      return;
+      return this.bytes(data);
     }
-    this.#host.pool.retain(buffer);
-    this.#append(this.#headed(head), buffer, from, length);
+    if (hasData) pool.retain(buffer);
+    this.#append(this.#headed(head), hasData ? buffer : -1, from, data.length);
+  }
+
+  /** A control frame. */
+  control(message: ControlMessage): void {
+    const frame = encodeControl(message);
+    this.#proofs?.prove(frame, frame.subarray(REPLICATION_HEADER_BYTES), NO_HEAD);
+    this.bytes(frame);
   }
 
   #headed(head: Uint8Array): Uint8Array {
@@ -109,7 +128,7 @@ export class FrameSender implements Completion {
     return this.#scratch.subarray(0, REPLICATION_HEADER_BYTES + head.length);
   }
 
-  /** Any bytes: control frames, the challenge. */
+  /** Any bytes, such as the challenge. */
   bytes(bytes: Uint8Array): void {
     const sealer = this.#sealer;
     if (sealer === null) return this.#pieces(bytes);

@@ -5,6 +5,7 @@ import { doNotPace } from "../../../os/congestion.ts";
 import type { Engine } from "../../../os/engine.ts";
 import type { Slab } from "../../../os/memory.ts";
 import { pathMtu, retransmissions, silence } from "../../../os/tcp_info.ts";
+import { FrameProofs } from "../../../wire/frame_proofs.ts";
 import {
   createChallenge,
   type LinkChallenge,
@@ -20,8 +21,6 @@ import {
   type DataHeader,
   decodeControl,
   decodeHeader,
-  encodeControl,
-  encodeHeader,
   FrameHeader,
   headBytes,
   NO_HEAD,
@@ -112,6 +111,7 @@ export class ReplicaLink implements Completion {
   /** Of an encrypted link: it opens what lies in an area of its own, so many bytes. */
   #opener: Opener | null = null;
   #sealedEnd = 0;
+  #proofs: FrameProofs | null = null;
   #buffer = -1;
   #control: Uint8Array = NO_HEAD;
   /** Bytes of the payload that are there. */
@@ -191,24 +191,12 @@ export class ReplicaLink implements Completion {
 
   /** Frames wait for {@linkcode flush}. */
   sendData(header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
-    if (!this.open) return;
-    const view = this.#sender.header;
-    if (!carriesData(header.kind)) {
-      const crc = payloadChecksum(head);
-      encodeHeader(view, 0, header, head.length, crc);
-      return this.#sender.commitHeader(head);
-    }
-    const { pool } = this.#host;
-    const { length } = header;
-    const from = pool.offset(buffer) + at;
-    const crc = payloadChecksum(pool.views.at(from, length), head);
-    encodeHeader(view, 0, header, head.length + length, crc);
-    this.#sender.commitWithPayload(head, buffer, from, length);
+    if (this.open) this.#sender.frame(header, buffer, at, head);
   }
 
   /** In order with data frames. */
   sendControl(message: ControlMessage): void {
-    if (this.open) this.#sender.bytes(encodeControl(message));
+    if (this.open) this.#sender.control(message);
   }
 
   /** Hands gathered frames to the kernel. */
@@ -345,6 +333,7 @@ export class ReplicaLink implements Completion {
         return this.#challengeStep();
       case Phase.Header: {
         if (this.#end - this.#at < REPLICATION_HEADER_BYTES) return false;
+        this.#proofs?.take(this.#slab.bytes, this.#base + this.#at);
         const error = decodeHeader(this.#slab.view, this.#base + this.#at, this.#header);
         if (error !== undefined) {
           this.#fail(`the peer sent a broken frame (${error})`);
@@ -405,6 +394,10 @@ export class ReplicaLink implements Completion {
       this.#sealedEnd = step.rest.length;
       this.#slab.bytes.set(step.rest, this.#sealed);
     }
+    if (step.proofs !== null) {
+      this.#proofs = new FrameProofs(step.proofs, systemGcm()?.gmac ?? null);
+      this.#sender.authenticate(this.#proofs);
+    }
     this.version = step.version;
     this.peer = this.#host.names.peers.indexOf(step.peer);
     this.#host.opened(this);
@@ -426,14 +419,10 @@ export class ReplicaLink implements Completion {
 
   /** What stands before the data is there. */
   #headComplete(): boolean {
-    const { kind, payloadCrc } = this.#header;
     this.#got = 0;
-    if (carriesData(kind)) return this.#provide();
+    if (carriesData(this.#header.kind)) return this.#provide();
     this.#phase = Phase.Header;
-    if (payloadChecksum(NO_HEAD, this.#control) !== payloadCrc) {
-      this.#fail("the peer sent a frame whose content does not match its checksum");
-      return false;
-    }
+    if (!this.#check(NO_HEAD)) return false;
     this.#deliver(-1);
     return true;
   }
@@ -449,17 +438,25 @@ export class ReplicaLink implements Completion {
   #payloadComplete(): void {
     const { pool } = this.#host;
     const from = pool.offset(this.#buffer);
-    const payload = pool.views.at(from, this.#header.length);
-    if (payloadChecksum(payload, this.#control) !== this.#header.payloadCrc) {
-      return this.#fail("the peer sent a frame whose data do not match their checksum");
-    }
+    if (!this.#check(pool.views.at(from, this.#header.length))) return;
     const buffer = this.#buffer;
     this.#buffer = -1;
     this.#phase = Phase.Header;
     this.#deliver(buffer);
   }
 
+  /** Whether the frame that ends with these data is as it was sent; the link ends if not. */
+  #check(data: Uint8Array): boolean {
+    const proofs = this.#proofs;
+    const intact = proofs?.holds(this.#control, data) ??
+      payloadChecksum(data, this.#control) === this.#header.payloadCrc;
+    const what = proofs === null ? "checksum" : "proof";
+    if (!intact) this.#fail(`the peer sent a frame whose data do not match their ${what}`);
+    return intact;
+  }
+
   #controlComplete(): void {
+    if (this.#proofs !== null && !this.#check(NO_HEAD)) return;
     this.#phase = Phase.Header;
     const { message, error } = decodeControl(this.#control, this.#header.payloadCrc);
     if (error !== undefined) return this.#fail(`the peer sent a broken message (${error})`);

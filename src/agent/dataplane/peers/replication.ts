@@ -37,6 +37,7 @@ export interface ReplicationSettings {
   /** Bound and listening; they belong to the links from here on. */
   readonly listeners: readonly number[];
   readonly encrypt: boolean;
+  readonly authenticate: boolean;
   /** Milliseconds without an acknowledgement from the peer's kernel. */
   readonly timeout: number;
 }
@@ -74,6 +75,7 @@ export class Replication implements Completion, ReplicationHost {
       peers: settings.peers.map((peer) => peer.node),
       volumes: [settings.volume],
       encrypt: settings.encrypt,
+      authenticate: settings.authenticate,
     };
     this.#settings = settings;
     this.#events = plane;

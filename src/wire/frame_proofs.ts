@@ -1,0 +1,99 @@
+/**
+ * A proof in each frame of a replication link that is not encrypted: who sits on the path may read, and
+ * changes nothing.
+ *
+ * Bytes 36 to 51 of the header are the GMAC (NIST SP 800-38D) of its bytes 0 to 35 and the payload. Keys and
+ * nonces are those of link_seal.ts, a frame for a record: one that is repeated, left out, moved or sent back
+ * fails. The header's CRC is that of the header without the proof.
+ */
+import { createCipheriv } from "node:crypto";
+import type { SealKeys } from "./link_keys.ts";
+import { KeySchedule, recordsPerKey } from "./link_seal.ts";
+import { PROOFS_SINCE } from "./link_versions.ts";
+
+const PROOF_AT = 36;
+const PROOF_BYTES = 16;
+
+/** Writes to `tag` the AES-256-GMAC of the parts, one behind the other. A key's bytes never change. */
+export type Gmac = (
+  key: Uint8Array,
+  nonce: Uint8Array,
+  parts: readonly Uint8Array[],
+  tag: Uint8Array,
+) => void;
+
+/** The one that is always there, and slow. */
+export const PLAIN_GMAC: Gmac = (key, nonce, parts, tag) => {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
+  }
+  const cipher = createCipheriv("aes-256-gcm", key, nonce);
+  cipher.setAAD(whole);
+  cipher.final();
+  tag.set(cipher.getAuthTag());
+};
+
+/** The proofs of one direction, in order. Allocates nothing for a frame. */
+class Direction {
+  readonly #keys: KeySchedule;
+  readonly #gmac: Gmac;
+  readonly #fields = new Uint8Array(PROOF_AT);
+  readonly #parts: Uint8Array[] = [this.#fields];
+  readonly #tag = new Uint8Array(PROOF_BYTES);
+
+  constructor(key: Uint8Array, gmac: Gmac) {
+    this.#keys = new KeySchedule(key, recordsPerKey(PROOFS_SINCE));
+    this.#gmac = gmac;
+  }
+
+  begin(header: Uint8Array, at: number): void {
+    for (let i = 0; i < PROOF_AT; i++) this.#fields[i] = header[at + i]!;
+  }
+
+  end(head: Uint8Array, data: Uint8Array): Uint8Array {
+    const { key, nonce } = this.#keys.advance();
+    this.#parts[1] = head;
+    this.#parts[2] = data;
+    this.#gmac(key, nonce, this.#parts, this.#tag);
+    return this.#tag;
+  }
+}
+
+/** One end of a link. A payload is given in two parts, of which each may be empty. */
+export class FrameProofs {
+  readonly #sent: Direction;
+  readonly #received: Direction;
+  readonly #claimed = new Uint8Array(PROOF_BYTES);
+
+  /** `gmac`: null where the system has none. */
+  constructor(keys: SealKeys, gmac: Gmac | null) {
+    this.#sent = new Direction(keys.send, gmac ?? PLAIN_GMAC);
+    this.#received = new Direction(keys.receive, gmac ?? PLAIN_GMAC);
+  }
+
+  /** Puts its proof into the encoded header of the frame that is sent next. */
+  prove(header: Uint8Array, head: Uint8Array, data: Uint8Array): void {
+    this.#sent.begin(header, 0);
+    header.set(this.#sent.end(head, data), PROOF_AT);
+  }
+
+  /** Takes the proof out of the header that came at `at`, which can be decoded then. */
+  take(bytes: Uint8Array, at: number): void {
+    this.#received.begin(bytes, at);
+    for (let i = 0; i < PROOF_BYTES; i++) {
+      this.#claimed[i] = bytes[at + PROOF_AT + i]!;
+      bytes[at + PROOF_AT + i] = 0;
+    }
+  }
+
+  /** Whether that header and this payload are what the peer sent next. Once for each frame. */
+  holds(head: Uint8Array, data: Uint8Array): boolean {
+    const due = this.#received.end(head, data);
+    let differences = 0;
+    for (let i = 0; i < PROOF_BYTES; i++) differences |= due[i]! ^ this.#claimed[i]!;
+    return differences === 0;
+  }
+}
