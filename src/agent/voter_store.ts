@@ -20,6 +20,7 @@ import {
   decodeMark,
   encodeMark,
   type LogState,
+  logVersionFor,
   MARK_BYTES,
   readLog,
   recordSlot,
@@ -136,7 +137,10 @@ export class VoterStore {
   async append(...records: readonly VoterLogRecord[]): Promise<void> {
     if (this.#failure !== null) throw new AgentError(this.#failure);
     try {
-      if (this.#state.length > this.#rewriteAbove) this.#compact();
+      const version = Math.max(this.#state.version, logVersionFor(records));
+      if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {
+        this.#compact(version);
+      }
       for (const record of records) {
         const { bytes, state } = appendRecord(this.#state, record);
         writeAt(this.#log, this.#state.length, bytes);
@@ -187,9 +191,14 @@ export class VoterStore {
     this.#lock.close();
   }
 
-  #compact(): void {
+  #compact(version: number): void {
     this.#log.truncateSync(this.#state.length);
-    const written = rewrite(this.#dir, this.#state.generation + 1, [...this.#live.values()]);
+    const written = rewrite(
+      this.#dir,
+      this.#state.generation + 1,
+      [...this.#live.values()],
+      version,
+    );
     this.#log.close();
     this.#log = written.log;
     this.#state = written.state;
@@ -260,8 +269,9 @@ function rewrite(
   dir: string,
   generation: number,
   records: readonly VoterLogRecord[],
+  version?: number,
 ): { log: Deno.FsFile; state: LogState } {
-  const { bytes, state } = writeLog(generation, records);
+  const { bytes, state } = writeLog(generation, records, version);
   const log = replaceFile(dir, LOG, bytes);
   return { log, state };
 }

@@ -188,3 +188,24 @@ withDirectory("after a failed write nothing more is appended", async (dir) => {
   await assert.rejects(store.append(promise(1)), /start the agent again/);
   store.close();
 });
+
+withDirectory(
+  "the log gets version 2 with the first record that an older program cannot read",
+  async (dir) => {
+    // Breaks when such a program takes the log for damaged, or cannot be gone back to before any stop.
+    const version = () => Deno.readFileSync(`${dir}/voter.log`)[7];
+    await write(dir, IDENTITY);
+    assert.equal(version(), 1);
+    const stop: VoterLogRecord = {
+      kind: "accept",
+      register: "group:web",
+      ballot: { n: 1, node: "a", incarnation: 1 },
+      proposal: { value: { version: 2, epoch: 1, owner: null, volumes: {}, stopped: true } },
+    };
+    await write(dir, stop);
+    assert.deepEqual([version(), structuredClone(read(dir).records), version()], [2, [
+      IDENTITY,
+      stop,
+    ], 2]);
+  },
+);

@@ -39,7 +39,8 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
   if (quorum !== "majority") {
     return `with quorum = "${quorum}" the other node would take this one for dead`;
   }
-  for (const { phase, part, frozenSince, config: { name } } of own) {
+  for (const { phase, part, bare, frozenSince, config: { name } } of own) {
+    if (bare) return `${name} is stopped, and its volumes may be in use here`;
     if (phase !== "running" || part !== null) return `${name} starts, stops or moves just now`;
     if (frozenSince !== null) return `${name} has no lease`;
   }
