@@ -388,9 +388,7 @@ function whyNotTaken(constraint: Element, parts: readonly Unit[][]): string | un
   if (name === "rsc_order") {
     return touched.length === 1
       ? undefined
-      : `groups do not wait for each other; what has to start after ${
-        ids[0]
-      } belongs into its group`;
+      : `give the later group after = […], with the group of ${ids[0]}`;
   }
   if (name === "rsc_colocation") {
     const absent = ids.filter((id) => !units.some((unit) => unit.ids.has(id)));
@@ -401,7 +399,7 @@ function whyNotTaken(constraint: Element, parts: readonly Unit[][]): string | un
     const score = scoreOf(constraint);
     if (score >= INFINITY) return undefined;
     return score < 0
-      ? "groups do not avoid each other; give them different nodes in prefer"
+      ? "give the group that yields never_with = […], or both different nodes in prefer"
       : "a preference for one node together; give the groups the same prefer";
   }
   if (name !== "rsc_location") return "has no counterpart";

@@ -83,7 +83,7 @@ Deno.test("import: what ran beside the Secondary, or only after another group, i
   const text = imported(cib(drbd + unit("backup") + unit("web"), constraints), DRBD);
   assert.match(text, /\[groups\.backup\][^[]*resources = \[\n {2}"systemd:backup",\n\]/);
   assert.match(text, /rsc_colocation c: .*nothing is run beside a Secondary/);
-  assert.match(text, /rsc_order o: groups do not wait for each other/);
+  assert.match(text, /rsc_order o: give the later group after =/);
 });
 
 Deno.test("import: what was stopped is named at the top, and lost options at their place", () => {
