@@ -209,7 +209,9 @@ export function withTies(options: Options): Options {
     "batch:after:app",
     ...(hasFiles ? ["web:after:files", "files:togetherWith:web"] : []),
   ].filter(() => chance.is(0.6)).join();
-  return { ...options, ties, newGroup: /app|batch/.test(ties) && chance.is(0.25) };
+  // More groups cost twice as much.
+  const duration = options.duration / 2;
+  return { ...options, duration, ties, newGroup: /app|batch/.test(ties) && chance.is(0.25) };
 }
 
 /** Where agents come back in place. A hold matters only beyond deadtime, so half of these worlds run quicker. */

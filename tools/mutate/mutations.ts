@@ -3,6 +3,7 @@
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
 import type { Mutation } from "./mutation.ts";
+import { ORDER_MUTATIONS } from "./order_mutations.ts";
 import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
@@ -20,4 +21,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OWN_MUTATIONS,
   ...OUTAGE_MUTATIONS,
   ...RESTART_MUTATIONS,
+  ...ORDER_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -1,0 +1,48 @@
+/** Rules of stops and of ties between groups. */
+import { PLAIN } from "../../src/sim/options.ts";
+import type { DirectedWorld, Mutation } from "./mutation.ts";
+
+/** Nothing goes wrong before the ending. */
+function tiedBy(ties: string): DirectedWorld {
+  return { options: { duration: 20_000, ties }, faults: [] };
+}
+
+/** Numbered from 231. */
+export const ORDER_MUTATIONS: readonly Mutation[] = [
+  {
+    number: 231,
+    name: "after-waits-for-nothing",
+    seeds: 40,
+    world: tiedBy("app:after:web"),
+    patches: [{
+      file: "src/cluster/groups/start_order.ts",
+      before: "missing.length === 0",
+      after: "missing.length >= 0",
+    }],
+  },
+  {
+    number: 232,
+    name: "a-rival-keeps-a-resync-away",
+    seeds: 40,
+    world: tiedBy("batch:neverWith:web"),
+    patches: [{
+      file: "src/cluster/groups/places.ts",
+      before: " || ableNodes(state, input).length === 0",
+      after: "",
+    }],
+  },
+  {
+    number: 233,
+    name: "a-stopped-group-starts-whole",
+    seeds: 10,
+    world: {
+      options: { duration: 30_000, weights: { ...PLAIN.weights, stopGroup: 1 } },
+      faults: [{ at: 20_000, fault: "command", command: { type: "stop", group: "web" } }],
+    },
+    patches: [{
+      file: "src/cluster/groups/lifecycle.ts",
+      before: "    group.part = group.volumes.map(({ name }) => name);\n",
+      after: "",
+    }],
+  },
+];
