@@ -231,6 +231,7 @@ export class Agent {
   /** The last thing before a restart in place. */
   leave(): void {
     for (const { runner } of this.#groups.running) runner.leave();
+    this.#watchdog.leave();
   }
 
   /** The status document of the contract. */

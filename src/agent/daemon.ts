@@ -20,6 +20,7 @@ import { VoterStore } from "./voter_store.ts";
 import { reapInherited } from "../os/process_end.ts";
 import { pause } from "../resource/process_group.ts";
 import { Program } from "./restart/program.ts";
+import { admitSignals } from "../os/exec.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;
@@ -59,9 +60,10 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const signals = ["SIGTERM", "SIGINT"] as const;
   let end: End = "failed";
   try {
-    agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
     for (const signal of signals) Deno.addSignalListener(signal, stop);
     Deno.addSignalListener("SIGHUP", reread);
+    admitSignals();
+    agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
     tell(manager, "READY=1");
     const { watchdogInterval: interval } = manager;
     if (interval !== undefined) {

@@ -75,6 +75,7 @@ export class Groups {
   readonly #managed = new Map<string, Managed>();
   /** The cluster is in maintenance. */
   #held = false;
+  #textHash: string | undefined;
   readonly #runtimeDir: string;
   readonly #addresses: ServedAddresses;
 
@@ -92,6 +93,7 @@ export class Groups {
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
     );
     this.#addresses = new ServedAddresses(config.paths.state, configured);
+    this.#textHash = config.textHash;
     this.#runtimeDir = config.paths.runtime;
     for (const group of config.groups) {
       if (group.candidates.includes(node)) this.#manage(group, died);
@@ -117,7 +119,8 @@ export class Groups {
   }
 
   /** Another configuration runs. */
-  follow({ groups }: Config): void {
+  follow({ groups, textHash }: Config): void {
+    this.#textHash = textHash;
     for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
       const managed = this.#managed.get(group.name);
       if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
@@ -270,13 +273,18 @@ export class Groups {
     const { name: group } = config;
     const guard = this.#guardOf(config, this.#runtimeDir);
     const list = new RunningResources(this.#runtimeDir, group);
+    const configured = () => ({
+      resources: (this.#managed.get(group)?.config ?? config).resources,
+      textHash: this.#textHash,
+    });
     const found = guard?.inheritance ?? null;
-    const ran = found && list.read();
+    const ran = found && list.read(configured());
     const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
     const first = inheritance === null ? config : { ...config, resources: ran! };
     const runner = new GroupRunner(first, { ...this.#contextOf(group), guard }, {
       ...this.#callbacks(group),
-      steady: (epoch, resources) => guard?.bequeath(epoch > 0 && list.write(resources) ? epoch : 0),
+      steady: (epoch, resources) =>
+        guard?.bequeath(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
     });
     if (this.#held) runner.hold(true);
     const others = () => [...this.#managed.keys()].filter((name) => name !== group);

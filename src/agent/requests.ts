@@ -15,6 +15,8 @@ import { AgentError, inDirectory } from "./agent_error.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
+import { firstChanged } from "../config/resource_changes.ts";
+import { lackOf } from "../resource/prerequisites.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
@@ -56,16 +58,22 @@ export class Requests {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
     if (command.type === "restart") {
-      const { group, resource } = command;
+      const { group, resource, disconnect = false } = command;
       note("info", "command", `An operator asks: restart ${resource ?? group ?? "the agent"}`);
-      return group === undefined ? this.#restart() : restartGroup(state, groups, group, resource);
+      return group === undefined
+        ? this.#restart(disconnect)
+        : restartGroup(state, groups, group, resource);
     }
     if (command.type === "push") {
-      const { found, problem, differences: { refused } } = file();
+      const { found, problem, differences: { refused, restart } } = file();
       if (problem !== null) return problem;
       if (found?.hash === command.hash && refused.length > 0) {
         return `nothing is pushed: ${refused.join("\n")}`;
       }
+      const lack = found?.hash === command.hash && restart.length === 0
+        ? await this.#newLack(found)
+        : null;
+      if (lack !== null) return `nothing is pushed, as a service would be stopped in vain: ${lack}`;
     }
     return await this.#askCore(command);
   }
@@ -81,7 +89,7 @@ export class Requests {
     const { state, volumes, note } = this.#parts;
     volumes.followPeers(pushed, false);
     if (!restartsItself(differences) || state.config.cluster.quorum !== "majority") return;
-    const refusal = await restartInTurn(state, pushed, () => this.#restart());
+    const refusal = await restartInTurn(state, pushed, () => this.#restart(false));
     if (refusal === null) return;
     note(
       "warning",
@@ -90,8 +98,23 @@ export class Requests {
     );
   }
 
-  #restart(): Promise<string | null> {
-    return restartInPlace({ ...this.#parts, hold: () => this.#askCore({ type: "hold" }) });
+  /** What the changed resources of a group lack on this node, where those before them lack nothing. */
+  async #newLack(next: Config): Promise<string | null> {
+    const { config, self: { node } } = this.#parts.state;
+    for (const { name, resources, candidates } of next.groups) {
+      const before = config.groups.find((each) => each.name === name)?.resources ?? resources;
+      if (!candidates.includes(node) || firstChanged(before, resources) === null) continue;
+      const lack = await lackOf(resources, node);
+      if (lack !== null && await lackOf(before, node) === null) return lack;
+    }
+    return null;
+  }
+
+  #restart(disconnect: boolean): Promise<string | null> {
+    return restartInPlace(
+      { ...this.#parts, hold: () => this.#askCore({ type: "hold" }) },
+      disconnect,
+    );
   }
 
   #askCore(command: OperatorCommand): Promise<string | null> {

@@ -159,6 +159,11 @@ export class WatchdogKeeper {
     this.#ports.note("error", "watchdog-left", text);
   }
 
+  /** A restart in place is no death. It stays armed, for the next run to feed. */
+  leave(): void {
+    if (this.#armed !== null) this.#mark.write(0);
+  }
+
   /** For the status; undefined without a watchdog. */
   get status(): WatchdogStatus | undefined {
     const config = this.#config;

@@ -6,7 +6,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
-import { argument } from "@optique/core/primitives";
+import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { pause } from "../resource/process_group.ts";
 import { AgentRefused, request } from "../status/client.ts";
@@ -22,6 +22,7 @@ import { printLine } from "./output.ts";
 /** Milliseconds for which the new run is waited for, and between two looks. */
 const PATIENCE = 60_000;
 const LOOK = 100;
+const TROUBLE = ["not-adopted", "restart", "failed", "deposed", "guard-ended"];
 
 /** The command `restart`. */
 export const restartCommand = defineCommand(
@@ -34,6 +35,10 @@ export const restartCommand = defineCommand(
     resource: optional(argument(string({ metavar: "RESOURCE" }), {
       description: message`Only this one, and those that stand behind it.`,
     })),
+    disconnect: option("--disconnect", {
+      description:
+        message`Also while NBD clients are connected: they have to connect anew by themselves.`,
+    }),
   }),
   runRestart,
 );
@@ -43,14 +48,16 @@ export async function runRestart(
   options: GlobalOptions & {
     readonly group: string | undefined;
     readonly resource: string | undefined;
+    readonly disconnect: boolean;
   },
 ): Promise<number> {
-  const [directory, { group, resource }] = [runtimeDirectory(options), options];
+  const [directory, { group, resource, disconnect }] = [runtimeDirectory(options), options];
   const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   const { last } = await eventsAfter(directory, 10 ** 14);
-  await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource }).catch(
-    explainAge,
-  );
+  await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
+    .catch(
+      explainAge,
+    );
   if (group !== undefined) {
     printLine(`${resource ?? group} was restarted on ${before.node}`);
     return EXIT.done;
@@ -65,9 +72,12 @@ export async function runRestart(
   printLine(`the agent of ${before.node} was restarted in ${seconds} s`);
   const { events } = await eventsAfter(directory, last);
   for (const name of own) {
-    if (!events.some(({ rule, group }) => rule === "adopted" && group === name)) {
+    const its = events.filter(({ group }) => group === name);
+    const trouble = its.find(({ rule }) => TROUBLE.includes(rule));
+    if (trouble !== undefined || !its.some(({ rule }) => rule === "adopted")) {
+      const why = trouble?.text ?? "it was started anew";
       throw new CommandError(
-        `${name} has not gone on, and was started anew; see "bascule explain ${name}"`,
+        `${name} has not gone on as it was: ${why}; see "bascule explain ${name}"`,
       );
     }
     printLine(`${name} has gone on`);

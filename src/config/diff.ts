@@ -54,6 +54,9 @@ const GROUP_LIVE = [
   "neverWith",
 ];
 
+const TWICE =
+  "it would start there before it has stopped here; take it out and push, then add it and push";
+
 const SHRINKS =
   "a volume only grows; correct the file. If it has not grown to that size yet, restart " +
   "every agent with this file, one after the other, and push it then";
@@ -127,10 +130,21 @@ function groupsDiffer(
     if (part === "candidates") {
       return liveIf(was.candidates.includes(node) === is.candidates.includes(node));
     }
-    liveIf(
-      part === "resources" ? keepsVolumes(was.resources, is.resources) : GROUP_LIVE.includes(part),
-    );
+    if (part !== "resources") return liveIf(GROUP_LIVE.includes(part));
+    const isLive = keepsVolumes(was.resources, is.resources);
+    liveIf(isLive);
+    for (const moved of isLive ? movesOut(running, next, was) : []) add({ refused: TWICE }, moved);
   });
+}
+
+/** Resources that leave a group and enter another. */
+function movesOut(running: Config, next: Config, { name, resources }: GroupConfig): string[] {
+  const has = ({ groups }: Config, group: string, id: string) =>
+    groups.some((each) => each.name === group && each.resources.some((one) => one.id === id));
+  return resources.filter(({ id }) => !has(next, name, id)).flatMap(({ id }) =>
+    next.groups.filter((to) => has(next, to.name, id) && !has(running, to.name, id))
+      .map((to) => `${id} goes from groups.${name} to groups.${to.name}`)
+  );
 }
 
 /** What a push does to the resources of a group where it runs; each list by ids, in the order of the file. */

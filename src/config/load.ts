@@ -4,6 +4,7 @@
  * @module
  */
 
+import { createHash } from "node:crypto";
 import { DEFAULT_PATHS } from "./cluster.ts";
 import { parseConfig, type ParsedConfig } from "./parse.ts";
 import { Problems, WHOLE_FILE } from "./problem.ts";
@@ -23,7 +24,10 @@ const MAX_BYTES = 1 << 20;
 export function loadConfig(path: string, paths: Partial<PathsConfig> = {}): ParsedConfig {
   const problems = new Problems();
   const text = readText(path, problems);
-  return text === undefined ? { problems: problems.list() } : parseConfig(text, path, paths);
+  if (text === undefined) return { problems: problems.list() };
+  const parsed = parseConfig(text, path, paths);
+  const textHash = createHash("sha256").update(text).digest("hex");
+  return parsed.config ? { ...parsed, config: { ...parsed.config, textHash } } : parsed;
 }
 
 /**

@@ -30,6 +30,8 @@ export interface Config {
   readonly file: string;
   /** SHA-256, hex, of the parsed content; the same on every node that has the same configuration. */
   readonly hash: string;
+  /** Of the file as it is written, which no version of this program reads otherwise. */
+  readonly textHash?: string;
   readonly cluster: ClusterConfig;
   readonly paths: PathsConfig;
   /** In file order, which is also the order that breaks ties. */

@@ -20,16 +20,18 @@ const calls = Deno.dlopen("libc.so.6", {
 }).symbols;
 
 /**
- * Becomes the program in `path`, with no descriptor but 0 to 2, no signal blocked and ordinary scheduling. Throws
+ * Becomes the program in `path`, with no descriptor but 0 to 2, and ordinary scheduling. Throws
  * an OsError when it cannot, or a RangeError for a zero byte in a word; this program can then go on as it was.
  *
  * @param words its command line, beginning with its name
  * @param environment all of it
+ * @param deferred signals that wait for its {@linkcode admitSignals}; no others are blocked
  */
 export function replaceProcess(
   path: string,
   words: readonly string[],
   environment: Readonly<Record<string, string>>,
+  deferred: readonly number[] = [],
 ): never {
   const file = cString(path);
   const argv = stringArray(words);
@@ -45,12 +47,19 @@ export function replaceProcess(
     libc.sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, new Int32Array(1));
   }
   const blocked = new Uint8Array(SIGSET_BYTES);
-  calls.pthread_sigmask(SIG_SETMASK, new Uint8Array(SIGSET_BYTES), blocked);
+  const mask = new BigUint64Array(SIGSET_BYTES / 8);
+  for (const signal of deferred) mask[0]! |= 1n << BigInt(signal - 1);
+  calls.pthread_sigmask(SIG_SETMASK, mask, blocked);
   calls.execve(file, argv, envp);
   const errno = lastErrno();
   calls.pthread_sigmask(SIG_SETMASK, blocked, null);
   libc.sched_setscheduler(0, policy, priority);
   throw new OsError("execve", errno, path);
+}
+
+/** Lets deferred signals in. To be called when they are listened for, and before any child is started. */
+export function admitSignals(): void {
+  calls.pthread_sigmask(SIG_SETMASK, new Uint8Array(SIGSET_BYTES), null);
 }
 
 /** Pointers, a null one, and behind them the strings: in one buffer, so that none is collected early. */

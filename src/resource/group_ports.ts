@@ -14,7 +14,7 @@ export interface GroupCallbacks {
   stopped(epoch: number, clean: boolean): void;
   /** A resource failed beyond its restarts. */
   failed(reason: string): void;
-  /** What a start lacked is there now: the failure that came of it says nothing any more. */
+  /** What a start lacked is there now, or the resources are others: the failure that came of it says nothing any more. */
   mended(): void;
   /** After each step: the epoch in which these resources all run, and none starts or stops; else 0. */
   steady?(epoch: number, resources: GroupConfig["resources"]): void;

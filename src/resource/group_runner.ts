@@ -283,7 +283,7 @@ export class GroupRunner {
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         // A new address may be anybody's.
         [this.#next, this.#adopts, this.#probeDuplicates] = [null, false, true];
-        return;
+        return this.#callbacks.mended();
       case "started":
         this.#adopts = false;
         return this.#callbacks.started(this.#startEpoch);
@@ -309,7 +309,7 @@ export class GroupRunner {
       resource: this.#resources[resource]!,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
       lacks: this.#lacks,
-      onlyAdopts: this.#held && config.kind !== "volume",
+      onlyAdopts: effect.left === true && config.kind !== "volume",
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
     };
     const result = await perform(performer, action, controller.signal);

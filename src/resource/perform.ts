@@ -26,8 +26,10 @@ export async function perform(
   try {
     switch (action) {
       case "start":
-        // What an operator has stopped in maintenance stays so; the next monitor tells of it.
-        if (onlyAdopts && (await resource.monitor(signal)).state !== "running") return {};
+        if (onlyAdopts) {
+          const found = await look(resource, signal);
+          if (found.failure !== undefined) return found;
+        }
         await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
         lacks.started(resource, null);
         return {};
@@ -37,13 +39,16 @@ export async function perform(
         const { clean } = await resource.stop(signal, action === "forcedStop");
         return { unclean: !clean };
       }
-      case "monitor": {
-        const { state, reason, hard = false } = await resource.monitor(signal);
-        return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
-      }
+      case "monitor":
+        return await look(resource, signal);
     }
   } catch (error) {
     if (action === "start") lacks.started(resource, error);
     return { failure: error instanceof Error ? error.message : String(error) };
   }
+}
+
+async function look(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
+  const { state, reason, hard = false } = await resource.monitor(signal);
+  return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
 }

@@ -271,8 +271,10 @@ export class Runner {
       }
       return;
     }
+    const hasRun = slot.state === "left" && slot.config.kind !== "volume";
     slot.state = "failed";
     if (this.#goal === "down" || this.#rewind <= resource) return;
+    if (hasRun) return this.#fail(now, resource, why);
     if (this.#started) return this.#fail(now, resource, `it did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
     this.#halted = true;
@@ -403,7 +405,7 @@ export class Runner {
       if (next >= 0) return this.#do.run(now, next, "start");
     }
     const isUp = this.#slots.every((slot, index) =>
-      slot.state === "running" || !this.#isWanted(index)
+      slot.state === "running" || (this.#held && slot.pending !== null) || !this.#isWanted(index)
     );
     if (!this.#started && isUp) {
       this.#started = true;

@@ -43,7 +43,8 @@ export class Orders {
       this.dropMonitor(slot, `${action} comes first`);
       slot.operation = operation;
     }
-    this.#effects.push({ type: "run", operation: id, resource, action });
+    const left = slot.state === "left";
+    this.#effects.push({ type: "run", operation: id, resource, action, ...(left && { left }) });
   }
 
   /** Tells an operation to end. */

@@ -152,6 +152,8 @@ export type RunnerEffect =
     readonly operation: number;
     readonly resource: number;
     readonly action: Action;
+    /** An earlier run has started it. */
+    readonly left?: true;
   }
   /** End this operation now; it still has to report that it finished. */
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }

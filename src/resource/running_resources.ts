@@ -1,5 +1,12 @@
 /** Which resources of a group run, for the next run of the agent: its file may name others. */
+import { firstChanged } from "../config/resource_changes.ts";
 import type { ResourceConfig } from "../config/types.ts";
+
+/** A group's resources in the configuration that runs. */
+export interface Configured {
+  readonly resources: readonly ResourceConfig[];
+  readonly textHash: string | undefined;
+}
 
 /** JSON has no word for it. */
 const ENDLESS = { endless: true };
@@ -7,30 +14,37 @@ const ENDLESS = { endless: true };
 /** A file in the runtime directory. */
 export class RunningResources {
   readonly #path: string;
-  #written: readonly ResourceConfig[] | null = null;
+  #written: Configured | null = null;
 
   constructor(runtimeDir: string, group: string) {
     this.#path = `${runtimeDir}/resources.${group}`;
   }
 
-  /** Null: nothing tells. */
-  read(): readonly ResourceConfig[] | null {
+  /** Null: nothing tells. The same file means the same ones, whatever keys a newer program adds to them. */
+  read(now: Configured): readonly ResourceConfig[] | null {
     try {
       const text = Deno.readTextFileSync(this.#path);
-      return JSON.parse(text, (_, value) => value?.endless === true ? Infinity : value);
+      const then = JSON.parse(text, (_, value) => value?.endless === true ? Infinity : value);
+      return then.textHash === now.textHash ? now.resources : [...then.resources];
     } catch {
       return null;
     }
   }
 
   /** Gives whether the next run will find them. */
-  write(resources: readonly ResourceConfig[]): boolean {
-    if (resources === this.#written) return true;
+  write(resources: readonly ResourceConfig[], now: Configured): boolean {
+    if (resources === this.#written?.resources && now.textHash === this.#written.textHash) {
+      return true;
+    }
+    const textHash = firstChanged(resources, now.resources) === null && now.textHash || null;
     try {
-      const text = JSON.stringify(resources, (_, value) => value === Infinity ? ENDLESS : value);
+      const text = JSON.stringify(
+        { resources, textHash },
+        (_, value) => value === Infinity ? ENDLESS : value,
+      );
       Deno.writeTextFileSync(`${this.#path}~`, text, { mode: 0o600 });
       Deno.renameSync(`${this.#path}~`, this.#path);
-      this.#written = resources;
+      this.#written = { ...now, resources };
       return true;
     } catch {
       return false;

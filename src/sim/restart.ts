@@ -1,7 +1,6 @@
 /** A restart in place, as the daemon does it, and a voter of the first release, which knows of none. */
 import { sameRun } from "../cluster/protocol/ballot.ts";
 import type { Frame } from "../cluster/protocol/messages.ts";
-import { hasQuorum } from "../cluster/register/quorum.ts";
 import type { Agent } from "./agent.ts";
 
 /** So long, in milliseconds, volumes may take to become Secondary. */
@@ -22,7 +21,11 @@ export function restartInPlace(agent: Agent, ended: () => void): void {
     world.say("sim", () => `... hold: ${error ?? "done"}`);
     if (error !== null) return;
     for (const group of agent.groups.values()) group.close();
-    const open = new Set(hasQuorum(agent.state) ? agent.volumes.values() : []);
+    const open = new Set(
+      [...agent.volumes.values()].filter(({ config }) =>
+        !agent.state.replicas.get(config.name)?.sole
+      ),
+    );
     endAfter(open.size === 0 ? 0 : PARK);
     for (const volume of open) {
       volume.demote(false, () =>

@@ -50,6 +50,8 @@ export interface RestartCommand {
   readonly type: "restart";
   readonly group?: string;
   readonly resource?: string;
+  /** NBD clients may lose their connections by it. */
+  readonly disconnect?: boolean;
 }
 
 /** All that an agent can be told. */
@@ -301,6 +303,7 @@ export function checkCommand(value: unknown): AgentCommand {
         type: oneOf("restart"),
         group: optional(name),
         resource: optional(text(1, TEXT_MAX)),
+        disconnect: optional(flag),
       }, "refuse")(value, "command");
     case "unmove":
       return object({ type: oneOf("unmove"), group: name }, "refuse")(value, "command");

@@ -179,3 +179,22 @@ Deno.test("a crash loop gives the group away, if anybody can take it", () => {
     assert.equal(adoptions(world), 3, world.story());
   }
 });
+
+Deno.test("a sole group goes on though its last voter dies during the restart", () => {
+  const world = serving();
+  world.crash("b");
+  world.run(5 * DEADTIME);
+  leave(world);
+  world.crash("w");
+  world.start("a");
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+  assert.equal(adoptions(world), 1);
+});
+
+Deno.test("a voter on which another node's lease rests is not restarted in place", () => {
+  const world = serving();
+  world.crash("w");
+  world.run(2 * DEADTIME);
+  world.event("b", { type: "command", id: 1, command: { type: "hold" } });
+  assert.match(world.node("b").commands.get(1)!, /web would lose its lease/);
+});

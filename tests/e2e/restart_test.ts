@@ -108,7 +108,11 @@ async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise
 
 async function upgrade(cluster: Cluster): Promise<void> {
   const path = install(cluster, null);
-  assert.match(await say(cluster.alpha, "restart"), /web has gone on/);
+  await refused(cluster.alpha, /NBD clients of data/);
+  // As if the old program had not known a key.
+  const list = `${cluster.alpha.directory}/run/resources.web`;
+  Deno.writeTextFileSync(list, Deno.readTextFileSync(list).replaceAll('"restarts"', '"other"'));
+  assert.match(await say(cluster.alpha, "restart", "--disconnect"), /web has gone on/);
   assert.equal(Deno.readLinkSync(`/proc/${cluster.alpha.pid}/exe`), path);
 }
 
@@ -130,7 +134,13 @@ e2eTest(
       await survives(cluster, () => upgrade(cluster));
       await say(alpha, "maintenance", "on");
       await survives(cluster, () => crash(cluster));
+      // Breaks when what was stopped by hand passes for adopted, or a signal ends the new program.
+      Deno.kill(pidOf(alpha, "app"), "SIGKILL");
+      const signals = setInterval(() => Deno.kill(alpha.pid, "SIGHUP"), 50);
+      await say(alpha, "restart").finally(() => clearInterval(signals));
+      assert.equal(pidOf(alpha, "app"), 0);
       await say(alpha, "maintenance", "off");
+      await cluster.until("app is started again", () => pidOf(alpha, "app") > 0);
       assert.ok(await cluster.sameData());
       assert.doesNotMatch(alpha.log, /leftover|guard-ended|guard-lost|own configuration/);
       assert.equal(await alpha.stop(), 0);
@@ -158,6 +168,19 @@ e2eTest(
       await keeps([true, false, false], "restart", "web", "daemon");
       await refused(beta, /web runs on alpha: say it there/, "web");
       await refused(alpha, /these are: ip:.*process:db/, "web", "volume:data");
+      cluster.reconfigure([`"db", command = ["/bin/sh"`, `"db", command = ["/no/such"`]);
+      assert.match((await alpha.bascule("config", "push")).stderr, /nothing is pushed.*no\/such/);
+      cluster.reconfigure(["/no/such", "/bin/sh"]);
+      const moved = [
+        `, ${service("app")}`,
+        `]\n[groups.new]\nresources = [${service("app")}`,
+      ] as const;
+      cluster.reconfigure(moved);
+      assert.match(
+        (await alpha.bascule("config", "push")).stderr,
+        /process:app goes from groups.web/,
+      );
+      cluster.reconfigure([moved[1], moved[0]]);
       const mail = `[groups.mail]\nprefer = ["beta"]\nresources = [${
         service("mail")
       }]\n[groups.web]`;
@@ -177,6 +200,20 @@ e2eTest(
       );
       await cluster.until("beta has restarted itself", () => beta.log.includes("mail goes on"));
       assert.deepEqual([...pidsOf(alpha), pidOf(beta, "mail")], pids);
+
+      // Breaks when a group stays barred for resources that it has no more.
+      cluster.reconfigure(["echo $$ >$BASCULE_RUNTIME_DIR/mail", "exit 7"], [
+        `"mail", c`,
+        `"mail", restarts = 0, c`,
+      ]);
+      await say(alpha, "config", "push");
+      await cluster.until(
+        "mail fails",
+        () => [alpha, beta].every(({ log }) => log.includes("mail failed here")),
+      );
+      cluster.reconfigure(["exit 7", "echo $$ >$BASCULE_RUNTIME_DIR/mail"]);
+      await say(alpha, "config", "push");
+      await cluster.until("mail is back", () => pidOf(alpha, "mail") + pidOf(beta, "mail") > 0);
     }),
 );
 
@@ -213,7 +250,7 @@ function show(what: string, times: number[]): void {
 }
 
 const MEASURED = [
-  ["restart", "1s", ROUNDS, ({ alpha }: Cluster) => say(alpha, "restart")],
+  ["restart", "1s", ROUNDS, ({ alpha }: Cluster) => say(alpha, "restart", "--disconnect")],
   ["upgrade", "1s", ROUNDS / 2, upgrade],
   ["crash", "2s", ROUNDS / 2, crash],
 ] as const;

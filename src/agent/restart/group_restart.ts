@@ -42,7 +42,10 @@ export async function restartGroup(
     return `${resource} is nothing of ${name} that can be restarted in place; these are: ${ids}`;
   }
   runner.restartFrom(from);
-  while (group.phase === "running" && !isUp()) await pause(LOOK);
+  while (group.phase === "running" && !isUp()) {
+    if (state.maintenance) return `maintenance has begun: the restart of ${name} goes on after it`;
+    await pause(LOOK);
+  }
   return isUp()
     ? null
     : `${name} has not come back here: ${group.failed?.reason ?? "it was stopped"}`;

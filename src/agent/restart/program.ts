@@ -1,6 +1,7 @@
 /** The program as this process was started: the file at that path may be a newer one by now. */
 import { resolve } from "node:path";
 import type { ProtocolRange } from "../../cluster/protocol/messages.ts";
+import { SIGNAL } from "../../config/signals.ts";
 import { replaceProcess } from "../../os/exec.ts";
 import { runCommand } from "../../resource/child.ts";
 import { within } from "../../resource/process_group.ts";
@@ -8,6 +9,8 @@ import { findProgram } from "../../resource/program.ts";
 
 /** In the environment: the run before was told to stop while it restarted. */
 const STOPS = "BASCULE_STOPS";
+/** They would end the new program before it listens for them. */
+const DEFERRED = [SIGNAL.SIGHUP, SIGNAL.SIGINT, SIGNAL.SIGTERM];
 const FIT = /^fit: cluster protocol (\d+) to (\d+)$/;
 
 /** What `run --dry-run` says of a program that would start. */
@@ -50,7 +53,7 @@ export class Program {
     const variables = wordsOf("environ").filter((word) => word.includes("="))
       .map((word) => word.split(/=(.*)/s, 2)).filter(([name]) => name !== STOPS);
     if (stops) variables.push([STOPS, "1"]);
-    replaceProcess(this.path, this.#words, Object.fromEntries(variables));
+    replaceProcess(this.path, this.#words, Object.fromEntries(variables), DEFERRED);
   }
 }
 

@@ -7,7 +7,6 @@
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { unfitFor } from "../../cluster/protocol/versions.ts";
-import { hasQuorum } from "../../cluster/register/quorum.ts";
 import { knownCluster } from "../../cluster/state/cluster_state.ts";
 import { keepsVolumes } from "../../config/resource_changes.ts";
 import type { Config } from "../../config/types.ts";
@@ -17,10 +16,10 @@ import type { Volumes } from "../volumes/volumes.ts";
 import type { Program } from "./program.ts";
 
 /**
- * Milliseconds in which the new program has to start: in most of a hold or of a lease where groups run, and always
- * before the command's answer is due.
+ * Milliseconds for the rehearsal. Where groups run it is less than half of a hold or of a lease, as the Workers
+ * need as long again.
  */
-const START = { held: 2000, ofLease: 2 / 3, most: 25_000 } as const;
+const START = { held: 1200, ofLease: 0.4, most: 25_000 } as const;
 /** Milliseconds for volumes to be flushed and closed. Kernels' devices wait for ten seconds in all. */
 const PARK = 1500;
 const HAND_OVER =
@@ -40,11 +39,15 @@ export interface RestartParts {
   readonly parked: () => void;
 }
 
-/** Resolves to null when it has begun, else to why nothing was done. */
-export async function restartInPlace(parts: RestartParts): Promise<string | null> {
+/** Resolves to null when it has begun, else to why nothing was done. `disconnect`: NBD clients may be. */
+export async function restartInPlace(
+  parts: RestartParts,
+  disconnect: boolean,
+): Promise<string | null> {
   const wrong = againstFile(parts) ?? await againstProgram(parts);
   if (wrong !== null) return `nothing was done: ${wrong}`;
-  const refusal = againstGroups(parts) ?? await parts.hold();
+  const refusal = (disconnect ? null : againstClients(parts)) ?? againstGroups(parts) ??
+    await parts.hold();
   if (refusal !== null) return `nothing was done: ${refusal}; ${HAND_OVER}`;
   parts.groups.close();
   // The answer leaves first.
@@ -70,14 +73,22 @@ async function againstProgram({ program, state, groups }: RestartParts): Promise
   }
 }
 
+/** One that does not connect anew would go on with errors, where a handover stops it in order. */
+function againstClients({ state, volumes }: RestartParts): string | null {
+  const used = state.config.volumes.find(({ name }) =>
+    (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0)
+  );
+  if (used === undefined) return null;
+  return `the NBD clients of ${used.name} would lose their connections; if they connect anew by ` +
+    'themselves, say "bascule restart --disconnect"';
+}
+
 function againstGroups({ groups, file, state }: RestartParts): string | null {
   const next = file().found ?? state.config;
   for (const group of groups.running) {
     const { guard, config: { name } } = group;
     if (guard === undefined) return `${name} has no guard, as this agent runs without the launcher`;
-    if (!guard.isBequeathed) {
-      return `${name} starts, stops or has no lease just now, or most voters are of an older version`;
-    }
+    if (!guard.isBequeathed) return `not all of ${name} runs just now`;
     if (!goesOn(group, state, next)) {
       return `the pushed configuration takes ${name} away, or changes its volumes`;
     }
@@ -101,9 +112,7 @@ function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): bo
   );
 }
 
-/** Without a majority volumes are left as a crash leaves them: a Secondary has no `sole` mark to go on under. */
-async function park({ state, volumes, groups }: RestartParts): Promise<void> {
-  if (!hasQuorum(state) && groups.running.length > 0) return;
+async function park({ volumes }: RestartParts): Promise<void> {
   const late = new Promise((resolve) => setTimeout(resolve, PARK));
   await Promise.race([volumes.park().catch(() => {}), late]);
 }

@@ -271,6 +271,8 @@ export class Volumes {
     this.#closing = true;
     await Promise.all([...this.#managed].map(async ([name, managed]) => {
       await managed.device?.park();
+      // Left as by a crash: a Secondary has no `sole` mark to go on under, should the majority be gone.
+      if (managed.report?.sole) return;
       await this.demote(name, false);
       const { worker } = managed;
       managed.worker = null;

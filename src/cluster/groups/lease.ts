@@ -152,7 +152,7 @@ function heldUntil(state: ClusterState, group: Group): number {
 }
 
 /** Until when a majority has stated that nobody takes the group from this node; 0: none has. */
-export function keptByVotes(state: ClusterState, group: Group): number {
+function keptByVotes(state: ClusterState, group: Group): number {
   return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.keeps.get(node)) ?? 0;
 }
 

@@ -37,7 +37,14 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   const known = Object.fromEntries(
     Object.entries(command).map(([key, value]) => [key, `${value}`]),
   );
-  note(state, "info", "command", `An operator asks: ${command.type}`, known);
+  // No person says that word: the restart that it is for has been noted.
+  note(
+    state,
+    command.type === "hold" ? "debug" : "info",
+    "command",
+    `An operator asks: ${command.type}`,
+    known,
+  );
   const deadline = state.now + patience;
   state.commands.push({
     id,

@@ -1,7 +1,10 @@
 /** Before a restart in place: the voters keep this node's groups for it, for as long as a new run needs. */
-import { isSole, keptByVotes } from "../groups/lease.ts";
-import { hasQuorum } from "../register/quorum.ts";
-import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
+import { isSole } from "../groups/lease.ts";
+import { gatherFacts, runsAt } from "../groups/facts.ts";
+import { factsOf, objection } from "../ownership/candidates.ts";
+import { isListed } from "../register/own_voter.ts";
+import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
+import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 
@@ -19,7 +22,7 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
   const groups = [...state.groups.values()];
   const own = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
   const refusal = againstRestart(state, own);
-  const awaited = refusal ?? awaitedFor(state, own);
+  const awaited = refusal ?? awaitedFor(state, own, pending.at);
   if (awaited === null) {
     state.restart = "parked";
     const names = own.map(({ config }) => config.name).join(", ");
@@ -44,19 +47,40 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
     if (phase !== "running" || part !== null) return `${name} starts, stops or moves just now`;
     if (frozenSince !== null) return `${name} has no lease`;
   }
-  return null;
+  for (const group of own) {
+    const facts = gatherFacts(state, group);
+    const against = objection(facts, { ...factsOf(facts, state.self.node)!, standby: false });
+    if (against !== null) {
+      return `this node could not take ${group.config.name} again: it ${against}`;
+    }
+  }
+  const other = [...state.groups.values()].find((group) => restsOnThisVoter(state, group));
+  return other === undefined
+    ? null
+    : `${other.config.name} would lose its lease without this voter`;
 }
 
-function awaitedFor(state: ClusterState, own: readonly Group[]): string | null {
-  const needed = state.now + ENOUGH;
-  if (!hasQuorum(state) && own.every((group) => isSole(state, group))) return null;
-  const unheld = own.find((group) => keptByVotes(state, group) < needed);
-  if (unheld !== undefined) {
-    const missing = knownCluster(state)?.voters.map(({ node }) => node)
-      .filter((node) => (unheld.keeps.get(node) ?? 0) < needed) ?? [];
-    return `no majority of the voters holds ${unheld.config.name} for so long (down, slow, or of ` +
+/** Another node runs it, and has no majority but with this one. A stop in order lets it become sole first. */
+function restsOnThisVoter(state: ClusterState, group: Group): boolean {
+  const sets = Object.values(knownGroup(state, group)?.volumes ?? {});
+  const needsNone = sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1);
+  const { votes, needed } = countVotes(state);
+  return votes === needed && isListed(state) && !needsNone && group.phase === "idle" &&
+    runsAt(state, group) !== null;
+}
+
+/** Only grants since the command count: the next run needs these voters for its take. */
+function awaitedFor(state: ClusterState, own: readonly Group[], since: number): string | null {
+  const voters = knownCluster(state)?.voters.map(({ node }) => node) ?? [];
+  for (const { keeps, votes, config } of own.filter((group) => !isSole(state, group))) {
+    const missing = voters.filter((node) =>
+      (keeps.get(node) ?? 0) < state.now + ENOUGH || votes.get(node)! < since
+    );
+    if (voters.length - missing.length >= majorityOf(voters.length)) continue;
+    return `no majority of the voters holds ${config.name} for so long (down, slow, or of ` +
       `an older version: ${missing.join(", ")})`;
   }
+  if (!hasQuorum(state)) return null;
   const busy = [...state.registers.values()].find(({ doubt, attempt }) => doubt || attempt?.change);
   return busy === undefined ? null : `a change of the record of ${busy.name} is not settled`;
 }

@@ -123,7 +123,7 @@ export class GroupGuard implements Reach {
 
   /** Whether the next run would find it so. */
   get isBequeathed(): boolean {
-    return this.#life !== null && inheritanceOf(this.#life.cell) !== null &&
+    return this.#life !== null && this.#life.cell.get("epoch") > 0 && !this.#hasFired &&
       !this.#life.cell.reachedBy.startsWith("/proc/");
   }
 
