@@ -144,7 +144,10 @@ export class Lab {
       answer = await tell({ type: "move", to: to.name });
       return !answer.includes("was taken elsewhere");
     });
-    for (const each of [answer, await tell({ type: "unmove" })]) assert.match(each, /^HTTP\S+ 200/);
+    // Many services take longer than the agent lets anybody wait for its answer.
+    if (answer.includes("still under way")) await this.waitForOwner(to);
+    else assert.match(answer, /^HTTP\S+ 200/);
+    assert.match(await tell({ type: "unmove" }), /^HTTP\S+ 200/);
     await this.waitForOwner(to);
   }
 

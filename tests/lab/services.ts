@@ -25,6 +25,11 @@ const overNfs = (command: string) =>
 /** Of the export, whoever makes it. */
 export const NFS_OPTIONS = "rw,sync,insecure,no_root_squash,no_subtree_check";
 
+/** Beside so many programs an emulated agent stands still for longer than its unit allows. */
+export const UNHURRIED = {
+  "/etc/systemd/system/bascule.service.d/slow.conf": "[Service]\nWatchdogSec=0\n",
+};
+
 /** Fills a new volume, as the start of a resource behind its mount. */
 export const SEED = `set -e
 [ ! -e /srv/www ] || exit 0

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { textOf } from "../../../tools/source_tree.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
+import { UNHURRIED } from "../services.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
 /** The manual's addresses and disk, and the lab's. */
@@ -15,12 +16,15 @@ const HERE = [
   // The one line more: an emulated machine stands still for longer than the deadtime that init writes.
   [
     "bascule config push",
-    `sed -i 's/^deadtime.*/deadtime = "30s"/; s/^keepalive.*/keepalive = "1s"/' /etc/bascule/bascule.toml\nbascule config push`,
+    `sed -i 's/^deadtime.*/deadtime = "40s"/; s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml\nbascule config push`,
   ],
 ] as const;
 
 /** What the manual takes for granted: root gets from the first server to the others, and nginx runs. */
 async function prepare(lab: Lab): Promise<void> {
+  for (const [path, text] of Object.entries(UNHURRIED)) {
+    await Promise.all(lab.guests.map((guest) => guest.write(path, text)));
+  }
   const key = await lab.a.must(
     "ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/*.pub",
   );

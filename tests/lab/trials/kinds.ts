@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
-import { NFS_OPTIONS, SEED, type Service, SERVICES, WRITER } from "../services.ts";
+import { NFS_OPTIONS, SEED, type Service, SERVICES, UNHURRIED, WRITER } from "../services.ts";
 import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
@@ -30,9 +30,12 @@ function planOf(services: readonly Service[], resources: readonly string[]): Pla
     type: "ext4",
     sizeMiB: 128,
     memoryMiB: 1024,
-    deadtime: 20,
+    deadtime: 40,
     resources,
-    files: Object.assign({ "/etc/seed": SEED }, ...services.map(({ files }) => files)),
+    files: Object.assign(
+      { "/etc/seed": SEED, ...UNHURRIED },
+      ...services.map(({ files }) => files),
+    ),
     packages: [],
     installed: true,
     device: DEVICE,
