@@ -61,7 +61,7 @@ const BASE: Value = {
       replicas: { "serveur-a": replica(1), "serveur-b": replica(2) },
     },
   },
-  groups: { web: { resources: '["volume:data"]' } },
+  groups: { web: { resources: '["volume:data"]' }, db: { resources: '["ip:192.0.2.77/24"]' } },
 };
 
 const program = '["/bin/true"]';
