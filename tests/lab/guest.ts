@@ -20,6 +20,8 @@ export interface GuestPlan {
   readonly cards: readonly { readonly address: string; readonly cable: string }[];
   /** Bytes of a disk /dev/vdc; 0: none. */
   readonly disk: number;
+  /** It has /dev/vdd of the same size. */
+  readonly spareDisk: boolean;
 }
 
 /** A guest. What is on its disks outlives its power. */
@@ -49,8 +51,10 @@ export class Guest {
     await Deno.mkdir(directory);
     const root = ["-f", "qcow2", "-F", "raw", "-b", image.root, `${directory}/root.qcow2`];
     await mustRun(["qemu-img", "create", "-q", ...root]);
-    await Deno.writeFile(`${directory}/data.img`, new Uint8Array());
-    await Deno.truncate(`${directory}/data.img`, plan.disk);
+    for (const disk of [`${directory}/data.img`, `${directory}/spare.img`]) {
+      await Deno.writeFile(disk, new Uint8Array());
+      await Deno.truncate(disk, plan.disk);
+    }
     return new Guest(plan, directory, image, programs);
   }
 
@@ -162,6 +166,7 @@ export class Guest {
       ...disk(`${this.#directory}/root.qcow2`, "qcow2"),
       ...disk(`${this.#programs},readonly=on`, "raw"),
       ...disk(`${this.#directory}/data.img`, "raw"),
+      ...(this.#plan.spareDisk ? disk(`${this.#directory}/spare.img`, "raw") : []),
       ...cards.flatMap(({ address, cable }, index) => [
         ...["-netdev", `stream,id=net${index},server=off,addr.type=unix,addr.path=${cable}`],
         ...[

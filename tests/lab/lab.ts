@@ -83,7 +83,7 @@ export class Lab {
         const [memoryMiB, disk] = name === "temoin"
           ? [384, 0]
           : [plan.memoryMiB ?? 512, (plan.sizeMiB + 40) * MIB];
-        const guest = { name, memoryMiB, disk, cards };
+        const guest = { name, memoryMiB, disk, cards, spareDisk: plan.spareDisk === true };
         lab.#guests.push(await Guest.create(guest, `${lab.#directory}/${index}`, image, programs));
       }
       createKeyFile(`${lab.#directory}/key`);

@@ -7,6 +7,7 @@ import { parseArgs } from "node:util";
 import { printError, printLine } from "../../src/cli/output.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
+import { bench } from "./bench.ts";
 import { Lab, lackForLab } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
@@ -32,6 +33,7 @@ const TRIALS = [
   ...INSTALLATION,
 ];
 const USAGE = "deno task lab [--long] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
+  "deno task lab [--long] bench\n" +
   `trials: ${TRIALS.map(({ name }) => name).join(", ")}`;
 
 function settings() {
@@ -46,12 +48,13 @@ function settings() {
   });
   const minutes = Number(values.minutes);
   if (!(minutes >= 0)) throw new TypeError(`--minutes ${values.minutes} is no number`);
-  const named = positionals.map((name) => {
+  const isBench = positionals.join() === "bench";
+  const named = isBench ? [] : positionals.map((name) => {
     const trial = TRIALS.find((each) => each.name === name);
     if (trial === undefined) throw new TypeError(`there is no trial ${name}`);
     return trial;
   });
-  return { ...values, end: minutes * 60_000, trials: named.length > 0 ? named : TRIALS };
+  return { ...values, isBench, end: minutes * 60_000, trials: named.length > 0 ? named : TRIALS };
 }
 
 /** What another executable has passed says nothing of this one. */
@@ -106,6 +109,7 @@ async function main({ trials, long, end, ...how }: ReturnType<typeof settings>):
     printError(`the lab needs ${lackForLab()}; as root: apt install ${Lab.PACKAGES}`);
     return 1;
   }
+  if (how.isBench) return await bench(long ? 15 : 5).then(() => 0);
   const path = how.ledger ?? await ownLedger();
   const ledger = new Ledger(path, long);
   for (const some of Map.groupBy(trials, ({ plan }) => plan).values()) {

@@ -18,6 +18,8 @@ export interface Plan {
   readonly sizeMiB: number;
   /** Of each server; default: 512. */
   readonly memoryMiB?: number;
+  /** Each server has one more disk like that of the volume, /dev/vdd. */
+  readonly spareDisk?: boolean;
   /** Seconds. */
   readonly deadtime: number;
   /** What the group has between its volume and its address, in TOML. */
