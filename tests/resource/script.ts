@@ -109,6 +109,7 @@ export class Script {
       case "failed":
       case "startFailed":
       case "started":
+      case "replaced":
         return effect.type;
       case "note":
         return "";

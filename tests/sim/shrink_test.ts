@@ -31,9 +31,11 @@ function plantBug(world: World): void {
 /** A drawn world in which the bug shows after many faults. */
 function findWorld(): { options: Options; outcome: Outcome } {
   for (let seed = 1; seed < 200; seed++) {
-    const options = drawOptions(seed, 10 * MINUTE);
+    const options = drawOptions(seed, 4 * MINUTE);
     // There a peer switches off whoever pauses: one fault is enough.
     if (options.mode === "fencing") continue;
+    // Each attempt replays the world: a small one does.
+    if (options.guards || options.runners + options.witnesses > 3) continue;
     const outcome = simulate(options, { prepare: plantBug });
     if (outcome.violation?.startsWith("planted") && outcome.faults.length >= 20) {
       return { options, outcome };

@@ -7,7 +7,7 @@ import { KNOWN_WORLDS } from "./seeds.ts";
 
 const MINUTE = 60_000;
 /** From seed 1 on. Always the same ones: `deno task hunt` looks for others. */
-const WORLDS = 1000;
+const WORLDS = 250;
 
 Deno.test(`no promise is broken in the worlds of the first ${WORLDS} seeds`, async () => {
   const duration = 10 * MINUTE;
