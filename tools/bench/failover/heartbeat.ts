@@ -87,7 +87,7 @@ class Heartbeat implements Cluster {
   }
 
   async upgrade(node: NodeName): Promise<void> {
-    await this.#room.ask(node, "heartbeat", [PROGRAM, "-k"]);
+    await this.#room.stop(node, "heartbeat");
     await this.start(node);
   }
 

@@ -88,6 +88,15 @@ export class MachineRoom {
     return success ? new TextDecoder().decode(stdout) : null;
   }
 
+  /** Tells the oldest process of this name to end, and waits half a minute for all of that name. */
+  async stop(node: NodeName, name: string): Promise<void> {
+    const running = () => this.processes(node, [name]);
+    Deno.kill(Math.min(...await running()), "SIGTERM");
+    for (let n = 0; n < 600 && (await running()).length > 0; n++) {
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    }
+  }
+
   /** Processes of a node with one of these names; without names, all but the service. */
   async processes(node: NodeName, names: readonly string[] = []): Promise<number[]> {
     const pids = await this.#site.pids(node);

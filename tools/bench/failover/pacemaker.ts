@@ -92,13 +92,7 @@ op monitor interval=10s
 
   /** As a restart of the units; by hand, in maintenance-mode, resources would stay where they are. */
   async upgrade(node: NodeName): Promise<void> {
-    for (const name of ["pacemakerd", "corosync"]) {
-      const running = () => this.#room.processes(node, [name]);
-      for (const pid of await running()) Deno.kill(pid, "SIGTERM");
-      for (let n = 0; n < 600 && (await running()).length > 0; n++) {
-        await new Promise((resolve) => setTimeout(resolve, 50));
-      }
-    }
+    for (const name of ["pacemakerd", "corosync"]) await this.#room.stop(node, name);
     await this.start(node);
   }
 
