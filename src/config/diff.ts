@@ -132,9 +132,19 @@ function groupsDiffer(
     }
     if (part !== "resources") return liveIf(GROUP_LIVE.includes(part));
     const isLive = keepsVolumes(was.resources, is.resources);
-    liveIf(isLive);
+    add(
+      isLive ? "live" : "restart",
+      `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`,
+    );
     for (const moved of isLive ? movesOut(running, next, was) : []) add({ refused: TWICE }, moved);
   });
+}
+
+function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
+  const byId = ({ resources }: GroupConfig) => resources.map((one) => ({ ...one, name: one.id }));
+  const texts: string[] = [];
+  named("", byId(before), byId(after), (_name, _part, text) => texts.push(text.slice(1)));
+  return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
 
 /** Resources that leave a group and enter another. */
@@ -256,6 +266,8 @@ const SECRETS = ["environment", "parameters"];
 
 /** What a text may say of a value: it goes to logs, to the other nodes, and to whoever looks at `status`. */
 function discreet(key: string, value: unknown): unknown {
+  // Those of a mount may hold a password.
+  if (key === "options") return "…";
   if (Array.isArray(value) && value.length > 1) {
     if (COMMAND_LINES.includes(key)) return [value[0], "…"];
     if (key === "args") return ["…"];

@@ -64,13 +64,27 @@ Deno.test("resources behind the volumes change live; a volume, and what is befor
     ['"20GiB"', '"20GiB"\nprotocol = "B"'],
   ]);
   assert.deepEqual(restart, ['volumes.data.protocol was "C", becomes "B"']);
-  assert.match(live.join(), /^groups\.web\.resources was /);
+  assert.deepEqual(live, [
+    "groups.web.resources differ: ip:192.0.2.3/24 is taken out; ip:192.0.2.4/24 is new",
+  ]);
   const { keeps, stops, starts } = groups![0]!;
   assert.deepEqual([keeps[0], stops, starts], ["volume:data", ["ip:192.0.2.3/24"], [
     "ip:192.0.2.4/24",
   ]]);
   const before = differences([['"volume:data",', '"ip:192.0.2.4/24", "volume:data",']]);
-  assert.match(before.restart.join(), /^groups\.web\.resources was /);
+  assert.match(before.restart.join(), /^groups\.web\.resources differ: ip:192.0.2.4\/24 is new$/);
+});
+
+Deno.test("of a changed resource the keys are told, and no password", () => {
+  const share = (keys: string) =>
+    configOf(
+      edited(['"volume:logs",', `"volume:logs", { kind = "mount", path = "/mnt", ${keys} },`]),
+    );
+  const after = share('options = "password=hunter2", restarts = 7');
+  assert.deepEqual(diffConfigs(share('options = "ro", restarts = 1'), after, "a").live, [
+    "groups.web.resources differ: mount:/mnt.restarts was 1, becomes 7; " +
+    'mount:/mnt.options differs in what is not shown: "…"',
+  ]);
 });
 
 Deno.test("a new group and its ties come live, and go by a restart", () => {
