@@ -8,12 +8,14 @@ import { hasSystemd, showUnit } from "./systemctl.ts";
 
 /** A script that is not told to start what runs. */
 export abstract class AskingScriptKind extends ScriptKind {
+  readonly #id: string;
   readonly #starts: AskFirst;
   /** Whether its status is believed before a start; else the agent goes by what it has done itself. */
   protected readonly asks: boolean = true;
 
   constructor(config: ResourceBase, context: ResourceContext) {
     super(config, context);
+    this.#id = config.id;
     this.#starts = new AskFirst(config, context);
   }
 
@@ -47,6 +49,6 @@ export abstract class AskingScriptKind extends ScriptKind {
     if (guard === undefined || !hasSystemd()) return;
     const script = this.commands()[0]?.[0] ?? "";
     const name = /^\/etc\/(?:rc\.d\/)?init\.d\/([\w.-]+?)(?:\.sh)?$/.exec(script)?.[1];
-    if (name !== undefined) guard.addUnit(await showUnit(`${name}.service`, signal));
+    if (name !== undefined) guard.addUnit(this.#id, await showUnit(`${name}.service`, signal));
   }
 }

@@ -145,8 +145,8 @@ export class ContainerKind implements ResourceKind {
     for (
       const [prefix, Slice] of [["libpod", "machine.slice"], ["docker", "system.slice"]] as const
     ) {
-      const Id = `${prefix}-${id}.scope`;
-      this.#context.guard?.addUnit({ Id, Slice, LoadState: "loaded", ControlGroup: "" });
+      const scope = { Id: `${prefix}-${id}.scope`, Slice, LoadState: "loaded", ControlGroup: "" };
+      this.#context.guard?.addUnit(this.#config.id, scope);
     }
   }
 

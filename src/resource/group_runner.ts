@@ -281,6 +281,7 @@ export class GroupRunner {
         return this.#pass(effect.type, effect.resource);
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
+        this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
         // A new address may be anybody's.
         [this.#next, this.#adopts, this.#probeDuplicates] = [null, false, true];
         return this.#callbacks.mended();

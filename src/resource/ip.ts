@@ -102,7 +102,7 @@ export class IpKind implements ResourceKind {
       this.#context.addresses,
     );
     if (!this.#suspended) this.#keeper.hold();
-    this.#context.guard?.addAddress({ address, prefix, on });
+    this.#context.guard?.addAddress(this.#config.id, { address, prefix, on });
   }
 
   /** Whoever has the address may be the group's next owner: it is asked for at the next start. */

@@ -120,9 +120,9 @@ export class SystemdKind implements ResourceKind {
 
   /** Before the start, in which the agent may die; and after it, when systemd knows all parts. */
   async #tellGuard(state: UnitState, signal: AbortSignal): Promise<void> {
-    const { guard } = this.#context;
-    guard?.addUnit(state);
-    for (const part of unitsIn(state.ConsistsOf)) guard?.addUnit(await showUnit(part, signal));
+    const [{ guard }, { id }] = [this.#context, this.#config];
+    guard?.addUnit(id, state);
+    for (const part of unitsIn(state.ConsistsOf)) guard?.addUnit(id, await showUnit(part, signal));
   }
 
   /** Has systemd do it, and waits. Null when it is done, else what systemctl said. */

@@ -1,6 +1,11 @@
 /** The guard with real programs; in cgroups where this machine lets the test make some. */
 import assert from "node:assert/strict";
-import type { CommandResource, ProcessResource, ResourceConfig } from "../../src/config/types.ts";
+import type {
+  CommandResource,
+  GroupConfig,
+  ProcessResource,
+  ResourceConfig,
+} from "../../src/config/types.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/cgroup.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
@@ -232,3 +237,27 @@ guardTest("a lease that comes late gives no time, and takes no firing back", asy
     cell.close();
   }
 });
+
+guardTest(
+  "a unit that a push has taken out of the group is out of its guard's reach",
+  async (dir, make) => {
+    const [stays, leaves] = ["stays", "leaves"].map((id) => program(["sleep", "1000"], { id }));
+    const group = make([stays!, leaves!]);
+    await group.start();
+    const cell = leftCells(dir, "web")[0]!;
+    try {
+      const claims = [["stays", "part"], ["leaves", "part"], ["leaves", "own"]] as const;
+      for (const [resource, unit] of claims) cell.claim(resource, "unitCgroupName", `/no/${unit}`);
+      group.runner.follow({ name: "web", resources: [stays!] } as unknown as GroupConfig);
+      await eventually("it is struck", () => cell.entries("unitCgroupName").join() === "/no/part");
+      const size = cell.get("planSize");
+      cell.claim("leaves", "unitCgroupName", "/no/own");
+      assert.deepEqual([cell.entries("unitCgroupName"), cell.get("planSize")], [[
+        "/no/part",
+        "/no/own",
+      ], size]);
+    } finally {
+      cell.close();
+    }
+  },
+);

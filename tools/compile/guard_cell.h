@@ -31,7 +31,7 @@ static struct cell {
     int64_t epoch;     /* in which all of the group runs; 0: it starts or stops */
     int64_t deaths;    /* of agents in a row, should this one die now */
     int64_t unused;
-    char plan[];       /* a letter, a text and NUL each; only ever added to */
+    char plan[];       /* a letter, a text and NUL each; added to, or struck out by its letter */
 } *cell;
 
 enum entry {

@@ -1,5 +1,6 @@
 /** The file that an agent and the guard of a group both map; tools/compile/guard_cell.h says what its words mean. */
 
+import { Buffer } from "node:buffer";
 import { removeCgroup } from "../../os/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { closeDisk } from "../../os/files.ts";
@@ -37,6 +38,9 @@ const ENTRY = {
   systemctl: "S",
   address: "A",
   refuge: "R",
+  // The guard passes over these two.
+  claim: "O",
+  struck: "-",
 } as const;
 
 /** As `end`: all of the group is ended, or about to be. */
@@ -134,11 +138,26 @@ export class Cell {
   /** Tells the guard of one more thing. Processes, of which each restart brings one, leave room for the rest. */
   add(kind: keyof typeof ENTRY, text: string): void {
     if (this.entries(kind).includes(text)) return;
+    if (this.#retag(ENTRY.struck + text, ENTRY[kind])) return;
     const bytes = new TextEncoder().encode(`${ENTRY[kind]}${text}\0`);
     const size = this.get("planSize");
     if (size + bytes.length > this.#plan.length / (kind === "process" ? 2 : 1)) return;
     this.#plan.set(bytes, size);
     this.#set("planSize", size + bytes.length);
+  }
+
+  /** The same for what has a name outside the group, and is the group's only as long as this resource is. */
+  claim(resource: string, kind: keyof typeof ENTRY, text: string): void {
+    this.add(kind, text);
+    this.add("claim", JSON.stringify([resource, ENTRY[kind] + text]));
+  }
+
+  /** Strikes out what none of these resources has claimed: it may run for somebody else now. */
+  keepClaimsOf(resources: readonly string[]): void {
+    const claims = this.entries("claim").map((text) => JSON.parse(text) as [string, string]);
+    for (const [entry, all] of Map.groupBy(claims, ([, entry]) => entry)) {
+      if (!all.some(([resource]) => resources.includes(resource))) this.#retag(entry, ENTRY.struck);
+    }
   }
 
   /** What the guard was told of this kind. */
@@ -163,6 +182,14 @@ export class Cell {
     unmap(this.#address, BYTES);
     closeDisk(this.#fd);
     this.#address = null;
+  }
+
+  /** One byte changes, so the guard may be reading. False: there is no such entry. */
+  #retag(entry: string, tag: string): boolean {
+    const plan = Buffer.concat([Uint8Array.of(0), this.#plan.subarray(0, this.get("planSize"))]);
+    const at = plan.indexOf(`\0${entry}\0`);
+    if (at >= 0) this.#plan[at] = tag.charCodeAt(0);
+    return at >= 0;
   }
 
   #set(word: typeof WORDS[number], value: number): void {

@@ -66,7 +66,7 @@ export class GroupGuard implements Reach {
   /** Called when a guard has ended the group. */
   onFired: () => void = () => {};
   readonly #options: GuardOptions;
-  /** Messages that take them away, by address. */
+  /** Messages that take them away, by resource. */
   readonly #addresses = new Map<string, string>();
   readonly #left: Cell[];
   #life: Life | null = null;
@@ -185,25 +185,33 @@ export class GroupGuard implements Reach {
   }
 
   /** A unit runs for the group, or is about to. */
-  addUnit(unit: UnitPlace): void {
+  addUnit(resource: string, unit: UnitPlace): void {
     const cell = this.#life?.cell;
     if (cell === undefined || unit.LoadState !== "loaded") return;
     cell.add("systemctl", findProgram("systemctl", Deno.env.get("PATH") ?? "/usr/bin:/bin"));
-    cell.add("unit", unit.Id);
+    cell.claim(resource, "unit", unit.Id);
     const name = unitCgroupName(unit);
     if (name === null) return;
     const directory = cgroupDirectory(name);
-    if (directory !== null) cell.add("unitCgroup", directory);
-    cell.add("unitCgroupName", name);
+    if (directory !== null) cell.claim(resource, "unitCgroup", directory);
+    cell.claim(resource, "unitCgroupName", name);
   }
 
   /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
-  addAddress({ address, prefix, on }: KeptAddress): void {
+  addAddress(resource: string, { address, prefix, on }: KeptAddress): void {
     if (on.loopback) return;
     const message = Buffer.from(addressDeletion(on.index, address, prefix)).toString("hex");
-    this.#addresses.set(address, message);
+    this.#addresses.set(resource, message);
     this.#life ??= this.#begin();
-    this.#life?.cell.add("address", message);
+    this.#life?.cell.claim(resource, "address", message);
+  }
+
+  /** The group has these resources now. Units and addresses of others are left alone. */
+  follow(resources: readonly string[]): void {
+    this.#life?.cell.keepClaimsOf(resources);
+    for (const id of this.#addresses.keys()) {
+      if (!resources.includes(id)) this.#addresses.delete(id);
+    }
   }
 
   /** True once for each time that the guard has fired. */
@@ -276,7 +284,7 @@ export class GroupGuard implements Reach {
     }
     const refuge = refugeDirectory();
     if (refuge !== null) cell.add("refuge", refuge);
-    for (const message of this.#addresses.values()) cell.add("address", message);
+    for (const [resource, message] of this.#addresses) cell.claim(resource, "address", message);
     cell.bequeath("deaths", 1);
     return this.#tend(cell);
   }

@@ -19,8 +19,8 @@ export interface Reach {
   admit(signal: AbortSignal): Promise<void>;
   /** For a child that starts something; undefined: there is no guard. */
   enclosure(): Enclosure | undefined;
-  /** A unit runs for the group, or is about to. */
-  addUnit(unit: UnitPlace): void;
-  /** An address is up for the group. */
-  addAddress(kept: KeptAddress): void;
+  /** A unit runs for the resource of this id, or is about to. */
+  addUnit(resource: string, unit: UnitPlace): void;
+  /** An address is up for it. */
+  addAddress(resource: string, kept: KeptAddress): void;
 }
