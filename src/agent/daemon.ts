@@ -66,16 +66,18 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
     tell(manager, "READY=1");
     const { watchdogInterval: interval } = manager;
-    if (interval !== undefined) {
-      watchdog = setInterval(() => {
-        if (agent?.getsOn !== false) tell(manager, "WATCHDOG=1");
-      }, interval / 3);
-    }
+    const feed = () => {
+      if (interval !== undefined && agent?.getsOn) tell(manager, "WATCHDOG=1");
+    };
+    if (interval !== undefined) watchdog = setInterval(feed, interval / 3);
+    // Its count goes on through a restart in place, which is to have all of the interval.
+    feed();
     if (program.stops) stop();
     if (await agent.ended === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);
       agent.leave();
+      feed();
       program.become(stops);
     }
     end = agent.leavesSomething ? "left" : "in order";

@@ -53,6 +53,8 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   const [before, first] = [await identities(owner), (await committed(lab)).length];
   const log = await lab.logFromNow(owner);
   await blow(owner);
+  // A reload succeeds even so.
+  assert.doesNotMatch(await log(), /nothing was done/);
   await lab.until("the group runs again", async () => (await log()).includes("web runs here"));
   await waitForCommits(lab);
   await lab.waitInSync();
