@@ -460,7 +460,8 @@ export class Agent {
     this.#file.close();
     this.#keys.close();
     await this.#volumes.close();
-    await Promise.all([this.#api.close(), this.#port.close()]);
+    const parts = [this.#api, this.#port, this.#pushes, this.#seenVotes];
+    await Promise.all(parts.map((part) => part.close()));
     this.#links.close();
     this.#store.close();
     this.#note("info", "agent-ended", `agent of ${this.#init.node.name} ended`);

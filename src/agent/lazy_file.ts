@@ -1,10 +1,14 @@
-/** A small file of the state directory for which nobody waits. */
+/** A small file of the state directory for which no decision waits. */
+import { pause } from "../resource/process_group.ts";
+
+/** Milliseconds: a disk that hangs does not keep an agent from ending. */
+const PATIENCE = 10_000;
 
 /** Replaces it whole, behind the agent's back. */
 export class LazyFile {
   readonly #path: string;
   #next: string | null = null;
-  #writing = false;
+  #writing: Promise<void> | null = null;
 
   constructor(path: string) {
     this.#path = path;
@@ -13,11 +17,17 @@ export class LazyFile {
   /** Writes a text when the last one is written; only the newest counts. */
   keep(text: string): void {
     this.#next = text;
-    if (!this.#writing) void this.#write();
+    this.#writing ??= this.#write();
+  }
+
+  /** Resolves when all that was to be kept is in place, or cannot be. */
+  async written(): Promise<void> {
+    const over = new AbortController();
+    await Promise.race([this.#writing, pause(PATIENCE, over.signal)]);
+    over.abort();
   }
 
   async #write(): Promise<void> {
-    this.#writing = true;
     for (let text = this.#next; text !== null; text = this.#next) {
       this.#next = null;
       try {
@@ -34,6 +44,6 @@ export class LazyFile {
         // A full disk is named where it matters; what was kept before still finds most.
       }
     }
-    this.#writing = false;
+    this.#writing = null;
   }
 }

@@ -40,4 +40,9 @@ export class PushWatch {
     if (pushed !== null && pushed !== running && pushed !== this.#told) this.#waits(pushed);
     this.#told = pushed;
   }
+
+  /** Before the agent ends: without the file its next run takes an old configuration for new. */
+  close(): Promise<void> {
+    return this.#file.written();
+  }
 }

@@ -1,6 +1,6 @@
 /**
- * How far this node has seen the other voters, kept beside its own votes (`cluster/voters/seen_votes.ts`). Nobody
- * waits for it: an older file finds a little less.
+ * How far this node has seen the other voters, kept beside its own votes (`cluster/voters/seen_votes.ts`). No
+ * decision waits for it: an older file finds a little less.
  *
  * @module
  */
@@ -39,5 +39,10 @@ export class SeenVotesFile {
   /** Writes it when the last one is written; only the newest counts. */
   keep(seen: Readonly<Record<string, SeenVotes>>): void {
     this.#file.keep(JSON.stringify(seen));
+  }
+
+  /** Before the agent ends: its next run is to find a voter that was restored meanwhile. */
+  close(): Promise<void> {
+    return this.#file.written();
   }
 }

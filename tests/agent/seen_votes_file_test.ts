@@ -7,7 +7,8 @@ Deno.test("what was seen of the voters is there in the next run, the newest of i
     const file = new SeenVotesFile(directory);
     assert.deepEqual(file.read(), {});
     for (let votes = 1; votes <= 20; votes++) file.keep({ w: { voterId: "1", run: 1, votes } });
-    while (file.read()["w"]?.votes !== 20) await new Promise((resolve) => setTimeout(resolve, 5));
+    await file.close();
+    assert.equal(file.read()["w"]?.votes, 20);
     await Deno.writeTextFile(`${directory}/seen-votes.json`, '{"w":');
     assert.deepEqual(file.read(), {}, "a damaged one is worth as much as none");
   } finally {
