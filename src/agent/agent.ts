@@ -460,7 +460,7 @@ export class Agent {
     this.#file.close();
     this.#keys.close();
     await this.#volumes.close();
-    const parts = [this.#api, this.#port, this.#pushes, this.#seenVotes];
+    const parts = [this.#api, this.#port, this.#pushes, this.#seenVotes, this.#groups.addresses];
     await Promise.all(parts.map((part) => part.close()));
     this.#links.close();
     this.#store.close();

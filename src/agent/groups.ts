@@ -77,7 +77,8 @@ export class Groups {
   #held = false;
   #textHash: string | undefined;
   readonly #runtimeDir: string;
-  readonly #addresses: ServedAddresses;
+  /** Those that groups have had here. */
+  readonly addresses: ServedAddresses;
 
   /**
    * Nothing is started before the core says so.
@@ -92,7 +93,7 @@ export class Groups {
     const configured = config.groups.flatMap(({ resources }) =>
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
     );
-    this.#addresses = new ServedAddresses(config.paths.state, configured);
+    this.addresses = new ServedAddresses(config.paths.state, configured);
     this.#textHash = config.textHash;
     this.#runtimeDir = config.paths.runtime;
     for (const group of config.groups) {
@@ -313,7 +314,7 @@ export class Groups {
       instance: this.#instance,
       runtimeDir: this.#runtimeDir,
       addressLifetime: Math.ceil(this.#deadtime / 1000),
-      addresses: this.#addresses,
+      addresses: this.addresses,
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
       output: (text, id) =>

@@ -1,4 +1,5 @@
 /** A small file of the state directory for which no decision waits. */
+import { dirname } from "node:path";
 import { pause } from "../resource/process_group.ts";
 
 /** Milliseconds: a disk that hangs does not keep an agent from ending. */
@@ -40,6 +41,8 @@ export class LazyFile {
         await file.write(new TextEncoder().encode(text));
         await file.syncData();
         await Deno.rename(`${this.#path}.new`, this.#path);
+        using directory = await Deno.open(dirname(this.#path));
+        await directory.sync();
       } catch {
         // A full disk is named where it matters; what was kept before still finds most.
       }
