@@ -6,6 +6,8 @@ import type { FrameError } from "../wire/frame.ts";
 
 /** Between two lines, milliseconds: at first, and at most. */
 const PAUSES = { first: 10_000, most: 12 * 3_600_000 } as const;
+/** Longer than the pauses of what keeps coming, as a probe of a monitor does; milliseconds. */
+const CALM = 3_600_000;
 /** For so long after the last one with another key its sender counts as there, milliseconds. */
 const RECENT = 30_000;
 
@@ -27,7 +29,7 @@ export class RefusedFrames {
     this.#counts.set(error, (this.#counts.get(error) ?? 0) + 1);
     if (error === "key" || error === "hmac") this.#otherKeyAt = now;
     // After a calm it is news again.
-    if (now - this.#refusedAt >= PAUSES.first && now - this.#toldAt >= this.#pause) {
+    if (now - this.#refusedAt >= CALM && now - this.#toldAt >= this.#pause) {
       this.#pause = PAUSES.first;
     }
     this.#refusedAt = now;

@@ -21,3 +21,13 @@ Deno.test("what comes from elsewhere is no other key, and is news again after a 
   assert.ok(!refused.add("magic", 1000));
   assert.ok(refused.add("magic", DAY));
 });
+
+Deno.test("who sends seldom fills no journal either", () => {
+  // Breaks when each pause between two datagrams passes for a calm: 8,640 lines a day at 10 s.
+  for (const every of [10_000, 60_000, 300_000]) {
+    const refused = new RefusedFrames();
+    let lines = 0;
+    for (let now = 0; now < DAY; now += every) if (refused.add("hmac", now)) lines++;
+    assert.ok(lines <= 12, `${lines} lines in a day`);
+  }
+});
