@@ -149,7 +149,10 @@ export function readJournal(dir: string): JournalEntry[] {
   return [...readEntries(`${dir}/${OLD_FILE}`), ...readEntries(`${dir}/${FILE}`)];
 }
 
-/** Entries above `after` from the files, without holding up the thread that asks. */
+/**
+ * Entries above `after` from the files, without holding up the thread that asks: other threads read, and of
+ * what stands before the page one line in a piece is parsed.
+ */
 async function readPage(dir: string, after: number, most: number): Promise<JournalEntry[]> {
   const page: JournalEntry[] = [];
   for (const name of [OLD_FILE, FILE]) {
@@ -160,13 +163,21 @@ async function readPage(dir: string, after: number, most: number): Promise<Journ
     for (let at = 0; at < bytes.length;) {
       const end = bytes.indexOf(0x0a, at + PIECE) + 1 || bytes.length;
       const last = page.at(-1)?.id ?? after;
-      page.push(...parseJournal(bytes.subarray(at, end)).filter(({ id }) => id > last));
-      if (page.length >= most) return page.slice(0, most);
+      const piece = bytes.subarray(at, end);
       at = end;
+      if (endsBy(piece, last)) continue;
+      page.push(...parseJournal(piece).filter(({ id }) => id > last));
+      if (page.length >= most) return page.slice(0, most);
       await new Promise((resolve) => setTimeout(resolve, 0));
     }
   }
   return page;
+}
+
+/** Whether the last of these lines is an entry, and none above `id`. */
+function endsBy(lines: Uint8Array, id: number): boolean {
+  const [entry] = parseJournal(lines.subarray(lines.lastIndexOf(0x0a, -2) + 1));
+  return entry !== undefined && entry.id <= id;
 }
 
 function readEntries(path: string): JournalEntry[] {

@@ -138,3 +138,17 @@ withDirectory("timers run while an old page is read", async (dir) => {
   assert.deepEqual([page.length, page[0]!.id, page.at(-1)!.id], [PAGE, 2001, 2000 + PAGE]);
   await journal.close();
 });
+
+withDirectory("an old page costs its own entries, not all before it", async (dir) => {
+  // Breaks when a search through the journal parses all of it for each page, beside the heartbeats.
+  const journal = Journal.open(dir, OPTIONS);
+  for (let n = 1; n <= 12_000; n++) journal.append(note(`note ${n}`));
+  await journal.written();
+  const { parse } = JSON;
+  let parsed = 0;
+  JSON.parse = (text) => (parsed++, parse(text));
+  const page = await journal.after(8000).finally(() => JSON.parse = parse);
+  await journal.close();
+  assert.deepEqual([page.length, page[0]!.id, page.at(-1)!.id], [PAGE, 8001, 8000 + PAGE]);
+  assert.ok(parsed < 2 * PAGE, `${parsed} lines were parsed`);
+});
