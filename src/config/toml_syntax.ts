@@ -4,6 +4,7 @@
  */
 import type { ParseError } from "toml-eslint-parser";
 import type { Place } from "./problem.ts";
+import { commaBefore, type Lack, unclosedBefore } from "./toml_brackets.ts";
 
 /** What is wrong, and where. */
 export interface SyntaxFault {
@@ -30,6 +31,8 @@ const OPEN_HEADER = [
   "Unterminated table-key",
   "The key, equals sign, and value must be on the same line",
 ];
+
+const NO_COMMA = "Expected comma (,) token";
 
 /** Quotes as word processors and web pages set them. */
 const SET_QUOTE = /[\u00ab\u00bb\u2018-\u201f\u2039\u203a]/;
@@ -65,9 +68,18 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
       return { at: endOfPrevious, message: "this table header has no closing ]" };
     }
   }
+  // Without its closing quote a string seems to have brackets of its own.
+  const unclosed = /string/.test(error.message) ? undefined : unclosedBefore(text, error.index);
+  if (unclosed !== undefined) return placed(text, unclosed);
+  if (error.message === NO_COMMA) return placed(text, commaBefore(text, error.index));
   const typed = typedFault(line);
   if (typed !== undefined) return { at: at(typed.column), message: typed.message };
   return { at: at(error.column), message: PLAIN_WORDS[error.message] ?? error.message };
+}
+
+function placed(text: string, { index, message }: Lack): SyntaxFault {
+  const lines = text.slice(0, index).split("\n");
+  return { at: { line: lines.length, column: lines.at(-1)!.length + 1, key: "" }, message };
 }
 
 /** What people type in place of TOML, if this line has such a thing. */

@@ -24,6 +24,40 @@ bad("header without its end", [["[nodes.w]", "[nodes.w"]], [
   "12:9: this table header has no closing ]",
 ]);
 
+// Breaks when a line further down is blamed, where the parser noticed it.
+
+bad("array without its end", [['prefer = ["a"]', 'prefer = ["a" # ]']], [
+  "29:10: this array has no closing ]",
+]);
+
+bad("array without its end, before a header", [['100.1:6940"]', '100.1:6940"']], [
+  "9:9: this array has no closing ]",
+]);
+
+bad("array without its end, at the end", [['/24",\n]', '/24",']], [
+  "30:13: this array has no closing ]",
+]);
+
+bad("inline table without its end", [['1:6941" }', '1:6941"']], [
+  "19:5: this inline table has no closing }",
+]);
+
+bad("inline table without its end, in an array", [['"volume:logs"', '{ kind = "volume"']], [
+  "32:3: this inline table has no closing }",
+]);
+
+bad("a string without its end has the bracket", [['["a"]', '["a]']], [
+  "29:14: this string has no closing quote",
+]);
+
+bad("comma missing at the end of a line", [['"volume:data",', '"volume:data" # first']], [
+  "31:16: a comma is missing here",
+]);
+
+bad("comma missing in an inline table", [['a = { disk = "/dev/sdb",', 'a = { disk = "/dev/sdb"']], [
+  "19:24: a comma is missing here",
+]);
+
 bad("text without quotes", [['"1s"', "one second"]], [
   '5:12: text needs quotes; write deadtime = "one second"',
 ]);

@@ -1,0 +1,47 @@
+/**
+ * Brackets and commas that a TOML text lacks. The parser notices them only at what comes next, often lines
+ * further down, where nothing is wrong.
+ */
+
+/** Where in the text, and what. */
+export interface Lack {
+  readonly index: number;
+  readonly message: string;
+}
+
+const TEXTS_AND_COMMENTS = /"""[^]*?"""|'''[^]*?'''|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#.*/g;
+const CLOSING: Readonly<Record<string, string>> = { "[": "]", "{": "}" };
+
+/** An array or inline table that begins before `index` and never ends. */
+export function unclosedBefore(text: string, index: number): Lack | undefined {
+  const code = codeOf(text);
+  const count = (sign: string) => code.split(sign).length;
+  const lacking = ["[", "{"].filter((sign) => count(sign) > count(CLOSING[sign]!));
+  const open: number[] = [];
+  for (const { 0: sign, index: at } of code.matchAll(/[[\]{}]/g)) {
+    if (sign in CLOSING) open.push(at);
+    else if (CLOSING[code[open.at(-1) ?? -1] ?? ""] === sign) open.pop();
+    else break;
+  }
+  const at = open.findLast((at) => at < index && lacking.includes(code[at]!));
+  // Else it begins the header of a table.
+  if (at === undefined || at === open[0] && !code.slice(0, at).trimEnd().endsWith("=")) return;
+  const what = code[at] === "[" ? "array" : "inline table";
+  return { index: at, message: `this ${what} has no closing ${CLOSING[code[at]!]}` };
+}
+
+/** The comma that belongs behind the last value before `index`. */
+export function commaBefore(text: string, index: number): Lack {
+  return {
+    index: codeOf(text).slice(0, index).trimEnd().length,
+    message: "a comma is missing here",
+  };
+}
+
+/** Of the same length, without comments and without what stands within quotes. */
+function codeOf(text: string): string {
+  return text.replace(
+    TEXTS_AND_COMMENTS,
+    (part) => (part[0] === "#" ? " " : "x").repeat(part.length),
+  );
+}
