@@ -7,7 +7,7 @@
 
 import { formatNetwork } from "./address.ts";
 import { firstChanged, keepsVolumes } from "./resource_changes.ts";
-import type { Config, GroupConfig } from "./types.ts";
+import type { Config, GroupConfig, NodeConfig, ReplicaConfig } from "./types.ts";
 
 /** Each as one line: key, what it was, what it becomes. */
 export interface Differences {
@@ -257,7 +257,21 @@ function each(
 function shown(key: string, value: unknown): string {
   if (value === undefined) return "not set";
   if (value === Infinity) return '"never"';
-  return JSON.stringify(discreet(key, value), discreet);
+  return JSON.stringify(discreet(key, asWritten(key, value)), discreet);
+}
+
+/** Links and replicas in the words of the file, without what was made of them. */
+function asWritten(key: string, value: unknown): unknown {
+  if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
+  if (key !== "replicas") return value;
+  return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {
+    const { node, disk, metaDisk, more = [] } = replica;
+    const all = [replica, ...more].map(({ host, port }) =>
+      host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`
+    );
+    const address = more.length === 0 ? all[0] : all;
+    return [node, { disk, address, ...(metaDisk !== "internal" && { meta_disk: metaDisk }) }];
+  }));
 }
 
 /** Command lines of which only the program is told, and values that only their names are told of. */

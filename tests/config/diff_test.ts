@@ -175,3 +175,16 @@ Deno.test("a replica's place needs a restart at its own node, and everywhere if 
   ]);
   assert.match(given.restart.join(), /^volumes\.data\.replicas/);
 });
+
+Deno.test("links and replicas are told in the words of the file", () => {
+  // Breaks when `status` shows hundreds of characters of hosts and ports for one address.
+  const { live } = differences([["192.0.2.9:6940", "192.0.2.8:6940"], ["2.2:6941", "2.7:6941"]]);
+  const replicas = (b: string) =>
+    `{"a":{"disk":"/dev/sdb","address":"192.0.2.1:6941"},"b":{"disk":"/dev/sdb","address":"${b}"}}`;
+  assert.deepEqual(live, [
+    'nodes.w.links was ["udp://192.0.2.9:6940"], becomes ["udp://192.0.2.8:6940"]',
+    `volumes.data.replicas was ${replicas("192.0.2.2:6941")}, becomes ${
+      replicas("192.0.2.7:6941")
+    }`,
+  ]);
+});
