@@ -187,6 +187,7 @@ Deno.test("who was a voter before does not join with what it held then", () => {
     answer(world, 2, "a", 60 * DEADTIME) ?? "",
     /w, which was a voter before, to forget/,
   );
+  assert.match(world.view("w").config.waitsFor ?? "", /^w, which was a voter before/, "there, too");
   assert.equal(voters(world), "a b v");
   world.crash("w");
   world.node("w").voterLog = [];

@@ -241,7 +241,9 @@ export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string
   const wanted = state.pushed.nodes.map(({ name }) => name);
   const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));
   const stale = absent.find((name) =>
-    (state.membership.peers.get(name)?.heartbeat?.holds ?? 0) > 0
+    name === state.self.node
+      ? [...state.acceptor.accepted.keys()].some((register) => register !== "cluster")
+      : (state.membership.peers.get(name)?.heartbeat?.holds ?? 0) > 0
   );
   if (stale !== undefined) {
     return `${stale}, which was a voter before, to forget that: stop its agent, move voter.log ` +
