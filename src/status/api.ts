@@ -133,7 +133,8 @@ function serveOnce(
   handler: (request: Request) => Promise<Response>,
 ): Serving {
   const path = `${runtimeDir}/${SOCKET}`;
-  Deno.mkdirSync(runtimeDir, { recursive: true, mode: 0o755 });
+  // Whom an export names has to get to its socket, whatever the agent's umask is.
+  underUmask(0o022, () => Deno.mkdirSync(runtimeDir, { recursive: true, mode: 0o755 }));
   const lock = Deno.openSync(`${runtimeDir}/${LOCK}`, { create: true, write: true, mode: 0o600 });
   try {
     if (!lock.tryLockSync(true)) {
@@ -179,9 +180,13 @@ function listenPrivately(
   path: string,
   handler: (request: Request) => Promise<Response>,
 ): Deno.HttpServer<Deno.UnixAddr> {
-  const before = Deno.umask(0o177);
+  return underUmask(0o177, () => Deno.serve({ path, onListen: () => {} }, handler));
+}
+
+function underUmask<T>(mask: number, make: () => T): T {
+  const before = Deno.umask(mask);
   try {
-    return Deno.serve({ path, onListen: () => {} }, handler);
+    return make();
   } finally {
     Deno.umask(before);
   }

@@ -174,3 +174,15 @@ withDirectory(
     stopped.close();
   },
 );
+
+withDirectory("all may enter a runtime directory that is made under any umask", async (dir) => {
+  // Breaks when the group that an export names does not get to its socket.
+  const before = Deno.umask(0o027);
+  try {
+    await serveApi(`${dir}/run`, PROVIDER).close();
+    assert.equal(Deno.umask(), 0o027);
+  } finally {
+    Deno.umask(before);
+  }
+  assert.equal(Deno.statSync(`${dir}/run`).mode! & 0o777, 0o755);
+});
