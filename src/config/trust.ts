@@ -34,9 +34,13 @@ function distrustOf(name: string, path: string, user: number): Distrust | undefi
   const mode = info.mode ?? 0;
   // A device or pipe is somebody's way to hand a text over.
   if (!info.isFile && !info.isDirectory) return undefined;
-  if ((mode & 0o002) !== 0 && (mode & STICKY) === 0) {
-    const text = `${path}: everybody on this machine may change ${name}; chmod o-w ${path}`;
-    return { severity: "error", text };
+  if ((mode & 0o002) !== 0) {
+    // As /tmp, or a tmpfs that was mounted without a mode: what is there is safe, what is not yet is not.
+    const isSticky = info.isDirectory && (mode & STICKY) !== 0;
+    const may = isSticky ? "put files among" : "change";
+    const text = `${path}: everybody on this machine may ${may} ${name}; ` +
+      (isSticky ? "give it a directory that only its user may write" : `chmod o-w ${path}`);
+    return { severity: isSticky ? "warning" : "error", text };
   }
   if (info.uid === null || info.uid === 0 || info.uid === user) return undefined;
   const text = `${path}: user ${info.uid} owns ${name} and may change it, and the agent with it; ` +

@@ -18,7 +18,10 @@ Deno.test("what others may change is told, and what everybody may change is refu
     }]);
     // As in /tmp, where nobody can remove what is another's.
     Deno.chmodSync(directory, 0o1777);
-    assert.deepEqual(look(directory), []);
+    assert.deepEqual(look(directory).map(({ severity }) => severity), ["warning"]);
+    // On a file that bit guards nothing.
+    Deno.chmodSync(file, 0o1666);
+    assert.deepEqual(look(file).map(({ severity }) => severity), ["error"]);
     Deno.chmodSync(file, 0o644);
     if (Deno.uid() !== 0) return;
     Deno.chownSync(file, 1234, 1234);
