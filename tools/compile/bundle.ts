@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { Script } from "node:vm";
 
 /**
  * What the bundle does before the program's own first line: gives the environment, which the launcher
@@ -20,6 +21,22 @@ function prelude(variables: readonly string[]): string {
   }
 }
 `;
+}
+
+/** An import that the bundler leaves to the runtime. */
+const BUILT_IN = /^import [^;"]*"node:[^"]+";$/gm;
+
+/**
+ * The same program as a module of a few imports and one string. Deno parses each module for its
+ * imports before V8 sees it, in each Worker anew: for the whole program that is half of a start, and
+ * so of the pause in a restart.
+ *
+ * @throws {SyntaxError} when the program has what only a module may have, such as `import.meta`
+ */
+function unparsed(module: string): string {
+  const body = `(async () => {${module.replace(BUILT_IN, "")}})()\n//# sourceURL=bascule.js`;
+  new Script(body);
+  return [...module.match(BUILT_IN) ?? [], `await eval(${JSON.stringify(body)});\n`].join("\n");
 }
 
 /**
@@ -44,5 +61,5 @@ export async function bundle(
   if (!success) {
     throw new Error(`cannot bundle ${entry}: ${new TextDecoder().decode(stderr).trim()}`);
   }
-  return prelude(borrowed) + new TextDecoder().decode(stdout);
+  return prelude(borrowed) + unparsed(new TextDecoder().decode(stdout));
 }

@@ -5,7 +5,7 @@
  * It is a small launcher, the deno executable and the bundled program (launcher.c says how it starts).
  * Without a C compiler, and with `denort`, it is what `deno compile` makes, which lacks the guard: that
  * is part of the launcher. The program is bundled first either way, so both forms run the same code
- * and a worker is `new Worker(import.meta.url)`.
+ * and a worker is `new Worker(Deno.mainModule)`.
  *
  * @module
  */
