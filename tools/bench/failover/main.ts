@@ -129,6 +129,7 @@ async function measure(how: Settings, directory: string): Promise<void> {
     await rounds(how, trials, results);
   } finally {
     for (const trial of trials) await trial.end();
+    for (const site of sites) await site.switchOff();
   }
   for (const line of tables(results)) printLine(line);
 }

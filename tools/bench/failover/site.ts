@@ -75,6 +75,11 @@ export class Site {
     await this.#namespaces.powerCut(hostName(this.#index, node));
   }
 
+  /** Ends all that runs here, so that nothing writes to a directory that is to be removed. */
+  async switchOff(): Promise<void> {
+    for (const host of HOSTS) await this.#namespaces.powerCut(hostName(this.#index, host));
+  }
+
   /** The machine is there again, with nothing running and nothing but its own address. */
   async powerOn(node: NodeName): Promise<void> {
     const { nic } = this;
