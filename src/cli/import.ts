@@ -14,6 +14,7 @@ import { ImportError, type SourceFile, type Surroundings } from "../import/draft
 import { importConfiguration, includesOf } from "../import/import.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { reasonOf } from "./new_file.ts";
 import { printError, printLine, writeText } from "./output.ts";
 
 /** A configuration is a few kilobytes; whatever is larger is another file. */
@@ -55,7 +56,7 @@ export function runImport(
   } catch (error) {
     const why = error instanceof Deno.errors.AlreadyExists
       ? "exists already and is left as it is; name another file"
-      : `cannot be written, ${error instanceof Error ? error.message : String(error)}`;
+      : `cannot be written, ${reasonOf(error)}`;
     throw new CommandError(`${output}: ${why}`);
   }
   printLine(`${output}: written; its first lines say what is left to do`);
@@ -90,16 +91,13 @@ function readAll(paths: readonly string[]): SourceFile[] {
 
 function readText(name: string): string {
   try {
-    const { size } = Deno.statSync(name);
+    const { size, isDirectory } = Deno.statSync(name);
+    if (isDirectory) throw new Error("it is a directory; name the files in it");
     if (size > MAX_BYTES) throw new Error(`it has ${size} bytes; is this a configuration?`);
     // Old files are often in Latin-1, in comments at least.
     return new TextDecoder().decode(Deno.readFileSync(name)).replaceAll("\r\n", "\n");
   } catch (error) {
-    const why = error instanceof Deno.errors.NotFound
-      ? "no such file"
-      : error instanceof Error
-      ? error.message
-      : String(error);
+    const why = error instanceof Deno.errors.NotFound ? "no such file" : reasonOf(error);
     throw new CommandError(`${name}: cannot be read, ${why}`, EXIT.usage);
   }
 }

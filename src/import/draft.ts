@@ -118,11 +118,16 @@ export class Draft {
 
   /** The node of this name, new if nobody spoke of it yet. */
   node(name: string): NodeDraft {
-    const known = this.nodes.get(name);
+    const known = this.nodes.get(this.spellingOf(name));
     if (known !== undefined) return known;
     const node = { name, witness: false, links: [], lines: [], notes: [] };
     this.nodes.set(name, node);
     return node;
+  }
+
+  /** A node's name as the first file has it: host names know no case, and Heartbeat lowers it. */
+  spellingOf(node: string): string {
+    return [...this.nodes.keys()].find((name) => name.toLowerCase() === node.toLowerCase()) ?? node;
   }
 
   /** The volumes of a DRBD resource; all of them for `all`. */

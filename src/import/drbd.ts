@@ -228,7 +228,7 @@ class Resource {
         const disk = host.disks.get(number)?.disk;
         if (disk === undefined) return [];
         const addresses = host.addresses.map((each) => shifted(each, shift));
-        return [{ node: host.name, disk, addresses }];
+        return [{ node: draft.spellingOf(host.name), disk, addresses }];
       }),
       settings: this.#settings(),
       notes,

@@ -31,8 +31,8 @@ const OWN_SCRIPTS = new Set(
 /** Reads a `haresources`. */
 export function importHaresources(file: SourceFile, draft: Draft): void {
   for (const { words, line } of wordLines(file)) {
-    const [node = "", ...items] = words;
-    draft.node(node);
+    const [written = "", ...items] = words;
+    const node = draft.node(written).name;
     if (items.length === 0) continue;
     const resources: ResourceDraft[] = [];
     const notes: string[] = [];

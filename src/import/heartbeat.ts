@@ -86,12 +86,12 @@ export function importHeartbeat(file: SourceFile, draft: Draft): void {
     } else if (directive === "watchdog" && values[0]?.startsWith("/")) {
       cluster.watchdog = values[0];
     } else if (directive === "auto_failback") {
-      const back = values[0] === "off" ? "never" : "now";
+      const back = isNo(values[0]) ? "never" : "now";
       cluster.failback = tomlText(back);
     } else if (directive === "nice_failback") {
       // Before auto_failback, and the other way round.
-      cluster.failback ??= tomlText(values[0] === "on" ? "never" : "now");
-    } else if (/^(crm|pacemaker)$/.test(directive) && /^(off|no|false|0)$/.test(values[0] ?? "")) {
+      cluster.failback ??= tomlText(isNo(values[0]) ? "now" : "never");
+    } else if (/^(crm|pacemaker)$/.test(directive) && isNo(values[0])) {
       continue;
     } else if (directive === "respawn" && /ipfail/.test(values.join(" "))) {
       if (cluster.ping.length === 0 && !/^\s*ping/m.test(file.text)) {
@@ -101,6 +101,12 @@ export function importHeartbeat(file: SourceFile, draft: Draft): void {
       note(WHY_NOT[directive] ?? "has no counterpart");
     }
   }
+  // Heartbeat's default, "legacy", fails back.
+  cluster.failback ??= tomlText("now");
+}
+
+function isNo(value = ""): boolean {
+  return /^(off|no?|false|0)$/i.test(value);
 }
 
 /** A ping target, if it is an address. */

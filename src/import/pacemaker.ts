@@ -326,7 +326,7 @@ function groupOf(
   const forget = milliseconds(meta["failure-timeout"] ?? "");
   return {
     name: draft.groupName(named.id),
-    prefer: [...new Set(wanted.map(({ attributes }) => attributes.node!))],
+    prefer: [...new Set(wanted.map(({ attributes }) => draft.spellingOf(attributes.node!)))],
     // Each member of a group adds its own.
     failback: tomlText(
       best > stickiness * primitivesOf(named.element).length ? "now" : "never",

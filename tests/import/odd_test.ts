@@ -345,3 +345,22 @@ Deno.test("import: a text of words in lines is no haresources", () => {
   ];
   for (const [text, why] of refused) assert.throws(() => imported(text), why);
 });
+
+Deno.test("import: a node is one, in whatever case the files write its name", () => {
+  // Breaks when a third node that does not exist passes for the witness.
+  const second = DRBD.replace("r0", "r1").replace("drbd0", "drbd1").replace("on a", "on A");
+  const text = imported(`${DRBD}\n${second}`, "node A B", "A 10.0.0.9/24 drbddisk::r0");
+  assert.deepEqual(text.match(/^\[nodes\..*/gm), ["[nodes.a]", "[nodes.b]"]);
+  assert.match(text, /- a witness: /);
+  assert.doesNotMatch(text, /^A = |"A"/m);
+});
+
+Deno.test("import: failback is what Heartbeat makes of each word, and of none", () => {
+  const failback = (line: string) =>
+    /^failback = "(.*)"/m.exec(imported(`node a b\n${line}`, "a 10.0.0.9/24"))?.[1];
+  const stays = ["auto_failback no", "auto_failback OFF", "auto_failback 0", "nice_failback yes"];
+  for (const line of stays) assert.equal(failback(line), "never", line);
+  for (const line of ["auto_failback yes", "auto_failback legacy", "nice_failback off", ""]) {
+    assert.equal(failback(line), "now", line);
+  }
+});
