@@ -3,19 +3,22 @@
  *
  * @module
  */
+import { basename, dirname } from "node:path";
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer, string } from "@optique/core/valueparser";
 import type { Config, ResourceConfig } from "../config/types.ts";
+import { idOf } from "../resource/output/file_name.ts";
 import { pause } from "../resource/process_group.ts";
 import { type LogLine, LogReader } from "../status/log_reader.ts";
 import { formatTime, harmless, isOutputRead } from "../status/logging.ts";
+import { logFilesOf } from "../status/resource_logs.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { groupName } from "./names.ts";
-import { reasonOf } from "./new_file.ts";
+import { reasonOf, statIfThere } from "./new_file.ts";
 import { type GlobalOptions, openConfig } from "./options.ts";
 import { printError, printLine } from "./output.ts";
 
@@ -58,13 +61,26 @@ async function runLogs(options: LogsOptions): Promise<number> {
   const { group, last, follow, json } = options;
   const config = openConfig(options);
   const { state } = config.paths;
-  const resources = chosen(config, options);
-  const readers = resources.map(({ id }) => new LogReader(state, group, id));
+  const resources = resourcesOf(config, group).filter(({ id }) => isMeant(id, options));
+  const readers = new Map<string, LogReader>();
+  // A push brings resources and takes them away, so the files say which there are.
+  const look = () =>
+    readable(state, () => {
+      for (const id of [...resources.map(({ id }) => id), ...idsWithLog(state, group)]) {
+        if (!isMeant(id, options) || readers.has(id)) continue;
+        readers.set(id, new LogReader(state, group, id));
+      }
+      return newLines([...readers.values()]);
+    });
   const print = (lines: readonly LogLine[]) => {
     for (const line of lines) printLine(json ? JSON.stringify(line) : formatLogLine(line));
   };
   try {
-    const lines = newLines(readers, state);
+    const lines = look();
+    if (readers.size === 0) {
+      const known = resourcesOf(config, group).map(({ id }) => id);
+      throw unknown(config, `${group} has no resource ${options.resource}`, known);
+    }
     print(lines.slice(Math.max(0, lines.length - last)));
     for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
     if (lines.length === 0) {
@@ -73,42 +89,47 @@ async function runLogs(options: LogsOptions): Promise<number> {
     }
     while (follow && isOutputRead()) {
       await pause(FOLLOW_INTERVAL);
-      print(newLines(readers, state));
+      print(look());
     }
     return EXIT.done;
   } finally {
-    for (const reader of readers) reader.close();
+    for (const reader of readers.values()) reader.close();
   }
 }
 
-function chosen(
-  { file, groups }: Config,
-  { group, resource }: LogsOptions,
-): readonly ResourceConfig[] {
-  const unknown = (what: string, known: readonly string[]) => {
-    const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
-    return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
-  };
-  const all = groups.find(({ name }) => name === group)?.resources;
-  if (all === undefined) {
-    throw unknown(
-      `there is no group ${group}`,
-      groups.map(({ name }) => name),
-    );
-  }
-  if (resource === undefined) return all;
-  const named = all.filter(({ id, kind }) => id === resource || id === `${kind}:${resource}`);
-  if (named.length > 0) return named;
-  throw unknown(`${group} has no resource ${resource}`, all.map(({ id }) => id));
+function resourcesOf(config: Config, group: string): readonly ResourceConfig[] {
+  const resources = config.groups.find(({ name }) => name === group)?.resources;
+  if (resources !== undefined) return resources;
+  throw unknown(config, `there is no group ${group}`, config.groups.map(({ name }) => name));
+}
+
+function unknown({ file }: Config, what: string, known: readonly string[]): CommandError {
+  const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
+  return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
+}
+
+function isMeant(id: string, { resource = id }: LogsOptions): boolean {
+  return resource === id || resource === id.slice(id.indexOf(":") + 1);
+}
+
+function idsWithLog(state: string, group: string): string[] {
+  const folder = dirname(logFilesOf(state, group, "").now);
+  if (statIfThere(folder) === undefined) return [];
+  return [...Deno.readDirSync(folder)].filter(({ name }) => name.endsWith(".log"))
+    .flatMap(({ name }) => idOf(basename(name, ".log")) ?? []);
 }
 
 /** By the clock; but each resource keeps its order where that was set back. */
-function newLines(readers: readonly LogReader[], state: string): LogLine[] {
+function newLines(readers: readonly LogReader[]): LogLine[] {
+  return readers.flatMap((reader) => {
+    let at = 0;
+    return reader.read().map((line) => ({ line, at: at = Math.max(at, Date.parse(line.time)) }));
+  }).sort((a, b) => a.at - b.at).map(({ line }) => line);
+}
+
+function readable(state: string, read: () => LogLine[]): LogLine[] {
   try {
-    return readers.flatMap((reader) => {
-      let at = 0;
-      return reader.read().map((line) => ({ line, at: at = Math.max(at, Date.parse(line.time)) }));
-    }).sort((a, b) => a.at - b.at).map(({ line }) => line);
+    return read();
   } catch (error) {
     const mend = error instanceof Deno.errors.PermissionDenied
       ? "become root"

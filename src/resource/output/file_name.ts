@@ -11,3 +11,13 @@ export function fileNameOf(id: string): string {
   if (name.length <= LONGEST) return name;
   return name.slice(0, LONGEST) + createHash("sha256").update(id).digest("hex").slice(0, 16);
 }
+
+/** The id that {@linkcode fileNameOf} has made a name of; undefined: it was cut short, or is no such name. */
+export function idOf(name: string): string | undefined {
+  try {
+    const id = decodeURIComponent(name);
+    return fileNameOf(id) === name ? id : undefined;
+  } catch {
+    return undefined;
+  }
+}
