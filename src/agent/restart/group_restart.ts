@@ -1,6 +1,7 @@
 /** `bascule restart GROUP [RESOURCE]`: stopped and started where it runs, without a handover. */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/facts.ts";
+import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { pause } from "../../resource/process_group.ts";
 import type { Groups } from "../groups.ts";
 
@@ -23,6 +24,7 @@ export async function restartGroup(
   if (state.maintenance) {
     return 'nothing is restarted in maintenance; end it with "bascule maintenance off"';
   }
+  if (knownGroup(state, group)?.stopped) return `${name} is stopped; say "bascule start ${name}"`;
   const owner = runsAt(state, group);
   if (owner === null) return `${name} runs nowhere now; see "bascule explain ${name}"`;
   if (owner !== state.self.node) return `${name} runs on ${owner}: say it there`;

@@ -12,11 +12,16 @@ const LOOK = 1000;
 const TURN = 15;
 const ATTEMPTS = 5;
 
-/** Waits for this node's turn and restarts. Resolves to why it gave up; null: it has begun, or is not needed any more. */
+/**
+ * Waits for this node's turn and restarts. Resolves to why it gave up; null: it has begun, or is not needed any more.
+ *
+ * @param wait between two looks; tests put in their own
+ */
 export async function restartInTurn(
   state: ClusterState,
   pushed: Config,
   restart: () => Promise<string | null>,
+  wait = () => pause(LOOK),
 ): Promise<string | null> {
   const before = nodesBefore(state);
   const isThrough = (node: string) => {
@@ -24,15 +29,21 @@ export async function restartInTurn(
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.configHash === pushed.hash &&
       peer.heartbeat.phase === "running";
   };
-  for (let look = 0; look < TURN * before.length && !before.every(isThrough); look++) {
-    await pause(LOOK);
-  }
-  for (let attempt = 1;; attempt++) {
-    await pause(LOOK);
+  for (let look = 0; look < TURN * before.length && !before.every(isThrough); look++) await wait();
+  for (let attempts = 0;;) {
+    await wait();
     if (state.shutdown || pushedConfig(state)?.hash !== pushed.hash) return null;
+    if (!isAtRest(state)) continue;
     const refusal = await restart();
-    if (refusal === null || attempt === ATTEMPTS) return refusal;
+    if (refusal === null || ++attempts === ATTEMPTS) return refusal;
   }
+}
+
+/** Else a restart is refused, however long that takes: a group here starts, stops, or has only its volumes. */
+function isAtRest(state: ClusterState): boolean {
+  return [...state.groups.values()].every((group) =>
+    group.phase === "idle" || group.phase === "running" && !knownGroup(state, group)?.stopped
+  );
 }
 
 /** Owners go last: their holds need the others. */
