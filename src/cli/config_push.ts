@@ -16,12 +16,15 @@ import type { ConfigStatus, StatusDocument } from "../status/types.ts";
 import { restartOrder } from "../status/warnings.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "./ask_agent.ts";
 import { defineCommand } from "./command.ts";
-import { type CopyOptions, copyToNodes } from "./copy/copy.ts";
+import { type Changed, type CopyOptions, copyToNodes } from "./copy/copy.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { nodeName } from "./names.ts";
 import { openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
 import { sshOptions } from "./ssh.ts";
+
+const IN_VAIN = "nothing is pushed, as a service would be stopped in vain";
+const COPIED = "the files that were copied stay, and an agent that is started runs them";
 
 /** The command `config push`. */
 export const configPushCommand = defineCommand(
@@ -61,14 +64,15 @@ export async function runConfigPush(
   const directory = runtimeDirectory(options);
   if (copy && !hasSocket(directory)) {
     await copyToNodes(config, options);
+    if (dryRun) return EXIT.done;
     printLine("no agent runs here, so nothing is pushed: an agent that is started runs its file");
     return EXIT.done;
   }
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
   if (before.problem !== null) throw new CommandError(before.problem, EXIT.usage);
   for (const line of differenceLines(before)) printLine(line);
+  const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   if (before.groups !== undefined && before.refused.length === 0) {
-    const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
     printLine(
       before.restart.length === 0 ? "with the push:" : "when the agents have been restarted:",
     );
@@ -76,18 +80,18 @@ export async function runConfigPush(
   }
   if (copy) {
     checkPushable(before, config);
-    await copyToNodes(config, options);
+    const [lack] = await copyToNodes(config, options, changedAtOnce(before, status));
     if (dryRun) return EXIT.done;
+    if (lack !== undefined) throw new CommandError(`${IN_VAIN}: ${lack}\n${COPIED}`);
   }
-  await askAgent(directory, "POST", "/v1/command", { type: "push", hash });
+  await askAgent(directory, "POST", "/v1/command", { type: "push", hash }).catch((error) => {
+    throw copy && error instanceof CommandError
+      ? new CommandError(`${error.message}\n${COPIED}`)
+      : error;
+  });
   // This agent may be restarting already, and is asked nothing more.
   if (config.cluster.quorum === "majority" && restartsItself(before.restart)) {
-    printLine(
-      `configuration ${
-        hash.slice(0, 12)
-      } is in force; the agents restart in place by themselves, ` +
-        'one after the other, and their groups go on; see "bascule status"',
-    );
+    for (const line of selfRestartLines(status, hash)) printLine(line);
     return EXIT.done;
   }
   const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
@@ -103,6 +107,27 @@ function checkPushable({ file, running, refused }: ConfigStatus, config: Config)
     );
   }
   if (refused.length > 0) throw new CommandError(`nothing is copied: ${refused.join("\n")}`);
+}
+
+/** The running groups whose owners stop resources as soon as the push is made. */
+function changedAtOnce({ groups = [], restart }: ConfigStatus, status: StatusDocument): Changed[] {
+  const isChanged = (name: string) => groups.some(({ group }) => group === name);
+  return status.groups.flatMap(({ name, owner, state }) =>
+    restart.length === 0 && isChanged(name) && owner !== null && state === "running"
+      ? [{ group: name, owner }]
+      : []
+  );
+}
+
+/** What follows a push that agents take up by a restart in place, and what keeps one from that. */
+export function selfRestartLines({ groups }: StatusDocument, hash: string): string[] {
+  return [
+    `configuration ${hash.slice(0, 12)} is in force; the agents restart in place by themselves, ` +
+    'one after the other, and their groups go on; see "bascule status"',
+    ...groups.filter(({ owner, state }) => owner !== null && state === "stopped")
+      .map(({ name, owner }) => `${owner} waits with that until "bascule start ${name}"`),
+    'an agent with NBD clients of other programs does not: say "bascule restart --disconnect" there',
+  ];
 }
 
 /** What differs between the running configuration and the file. */

@@ -134,3 +134,34 @@ withMachines("the copy is pushed; what could not be is not copied", async (machi
     await journal.close();
   }
 });
+
+// Breaks when a mistyped path that is pushed from the witness or a standby takes the service down.
+withMachines("nothing is pushed that the owner could not start again", async (machines) => {
+  const copy = await sender(machines);
+  const text = textFor(machines.home).replace("/bin/sh", "/usr/local/shell");
+  await Deno.writeTextFile(`${machines.dir}/a/etc/bascule.toml`, text);
+  const change = { group: "web", isNew: false, keeps: [], stops: [], restarts: [], starts: [] };
+  const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
+  let pushes = 0;
+  const api = serveApi(machines.dir, {
+    status: () => ({
+      ...DOCUMENT,
+      groups: [{ name: "web", owner: "b", state: "running", resources: [] }],
+    }),
+    config: () => ({ ...RUNNING, file: configOf(text).hash, groups: [change] }),
+    command: () => Promise.resolve(++pushes === 1 ? "no quorum" : null),
+    journal,
+  });
+  try {
+    const agent = `--runtime-dir=${machines.dir}`;
+    assert.match(await copy(agent), /^1,.*in vain: b: process:two: .*\nthe files .* stay/s);
+    assert.equal(pushes, 0);
+    await machines.sh(
+      "echo 'mount -t tmpfs local /usr/local; ln -s /bin/sh /usr/local/shell' >b.boot",
+    );
+    assert.match(await copy(agent), /^1,.*no quorum\nthe files .* stay/s);
+  } finally {
+    await api.close();
+    await journal.close();
+  }
+});

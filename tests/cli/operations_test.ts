@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { changeLine, differenceLines, outcomeLines } from "../../src/cli/config_push.ts";
+import {
+  changeLine,
+  differenceLines,
+  outcomeLines,
+  selfRestartLines,
+} from "../../src/cli/config_push.ts";
 import { explainGroup } from "../../src/cli/explain.ts";
 import { statusLines } from "../../src/cli/status_table.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
@@ -130,6 +135,13 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
   };
   assert.equal(changeLine(change, DOCUMENT), "web: serveur-a keeps k; restarts r; starts s");
   assert.match(changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT), /stops all of it/);
+});
+
+Deno.test("push promises no restart in place that will be refused", () => {
+  const groups = [{ name: "web", owner: "serveur-b", state: "stopped", resources: [] }] as const;
+  const [, stopped, clients] = selfRestartLines({ ...DOCUMENT, groups }, "bbbb");
+  assert.match(stopped!, /^serveur-b waits .*"bascule start web"/);
+  assert.match(clients!, /NBD clients.*--disconnect/);
 });
 
 Deno.test("status shows maintenance, pings, and every configuration that is not the pushed one", () => {

@@ -28,8 +28,21 @@ export interface CopyOptions extends GlobalOptions, SshOptions {
   readonly dryRun: boolean;
 }
 
-/** Says what each node got; throws a {@link CommandError} that says what each has if one fails. */
-export async function copyToNodes(config: Config, options: CopyOptions): Promise<void> {
+/** A running group that gets other resources. */
+export interface Changed {
+  readonly group: string;
+  readonly owner: string;
+}
+
+/**
+ * Says what each node got; throws a {@link CommandError} that says what each has if one fails. Gives what the
+ * owners of `changed` groups lack to start them again.
+ */
+export async function copyToNodes(
+  config: Config,
+  options: CopyOptions,
+  changed: readonly Changed[] = [],
+): Promise<string[]> {
   const nodes = receivers(config, options);
   const parcelsFor = pack(config, options.except);
   const lock = lockFolderOf(config.file);
@@ -58,7 +71,9 @@ export async function copyToNodes(config: Config, options: CopyOptions): Promise
       printLine(`${remotes[index]!.name}: ${paths.length === 0 ? "has the same files" : news}`);
     }
     for (const name of options.without) printLine(`${name}: left out; copy again when it is back`);
-    if (!options.dryRun) await Promise.all(remotes.map(reportLacks));
+    if (options.dryRun) return [];
+    await Promise.all(remotes.map(reportLacks));
+    return await lacksOfOwners(remotes, changed);
   } finally {
     await Promise.all(remotes.map((remote) => remote.close()));
     lock.close();
@@ -84,6 +99,19 @@ async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
 async function reportLacks(remote: RemoteNode): Promise<void> {
   const lacks = await remote.ask({ type: "inspect" }).catch((error) => [reasonOf(error)]);
   for (const text of lacks) printError(`warning: ${remote.name}: ${text}`);
+}
+
+async function lacksOfOwners(
+  remotes: readonly RemoteNode[],
+  changed: readonly Changed[],
+): Promise<string[]> {
+  const lacks: string[] = [];
+  for (const { group, owner } of changed) {
+    const asked = remotes.find(({ name }) => name === owner)?.ask({ type: "lack", group });
+    // An older program does not know the question, and has warned of all that it found.
+    for (const text of await asked?.catch(() => []) ?? []) lacks.push(`${owner}: ${text}`);
+  }
+  return lacks;
 }
 
 /** Takes a step on all nodes at once. If some fail, throws why, and what `outcome` makes of it. */

@@ -21,6 +21,8 @@ export type Order =
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
   | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly Parcel[] }
   | { readonly type: "replace" | "keep" | "inspect" }
+  /** What the node lacks to start a group as the new file has it. */
+  | { readonly type: "lack"; readonly group: string }
   /** After the greeting, in place of the rest, and as often as it takes. `replaceKey` is final. */
   | { readonly type: "stageKey"; readonly parcel: Parcel }
   | { readonly type: "replaceKey" };

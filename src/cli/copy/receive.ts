@@ -6,6 +6,7 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/problem.ts";
 import { checkTlsFiles } from "../../config/tls_files.ts";
 import type { Config, TlsConfig } from "../../config/types.ts";
+import { lackOf } from "../../resource/prerequisites.ts";
 import { hostFindings } from "../check_host.ts";
 import type { Command } from "../command.ts";
 import { CommandError, EXIT } from "../exit.ts";
@@ -78,6 +79,11 @@ class Receiver {
           this.#config!,
           this.#config!.nodes.find(({ name }) => name === this.#node),
         );
+      case "lack": {
+        const group = this.#config!.groups.find(({ name }) => name === order.group);
+        const lack = await lackOf(group?.resources ?? [], this.#node);
+        return lack === null ? [] : [lack];
+      }
     }
   }
 
