@@ -2,6 +2,7 @@
 import type { GroupRecord } from "../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
+import { newVolumeFitness } from "./new_volume.ts";
 import { replicaFitness } from "./replica_fitness.ts";
 
 /** What stands against a node that the list of voters lacks. */
@@ -58,7 +59,9 @@ export function objection(input: OwnershipInput, facts: NodeFacts): string | nul
   const against = nodeObjection(facts);
   if (against !== null || input.record === null) return against;
   for (const volume of input.volumes) {
-    const unfit = replicaFitness(input, input.record, volume, facts);
+    const unfit = Object.hasOwn(input.record.volumes, volume.name)
+      ? replicaFitness(input, input.record, volume, facts)
+      : newVolumeFitness(input, volume, facts.node);
     if (unfit !== null) return unfit;
   }
   return facts.joining ? JOINING : null;

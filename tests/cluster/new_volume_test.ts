@@ -1,0 +1,52 @@
+/** A group with a record gains a volume: who may take it then. */
+import assert from "node:assert/strict";
+import { decide } from "../../src/cluster/ownership/decide.ts";
+import type { NodeFacts } from "../../src/cluster/ownership/input.ts";
+import type { ReplicaHealth } from "../../src/cluster/protocol/messages.ts";
+import { makeConfig } from "./configs.ts";
+import { CALM, factsAbout, GENERATION, healthOf } from "./decisions.ts";
+
+const { groups: [GROUP], volumes: [DATA] } = makeConfig();
+const BLANK = { blank: "zero", generation: "0".repeat(16) } as const;
+
+function node(name: string, logs: Partial<ReplicaHealth>, change: Partial<NodeFacts> = {}) {
+  const replicas = {
+    data: healthOf(`${name}-data`),
+    logs: { ...healthOf(`${name}-logs`), ...logs },
+  };
+  return factsAbout(name, { replicas, ...change });
+}
+
+/** What `a` decides about the released group, whose record names only `data`. */
+function says(a: NodeFacts, b: NodeFacts, upToDate = ["a-data", "b-data"]): string {
+  const volumes = { data: { generation: GENERATION, upToDate } };
+  const { action, to, why } = decide({
+    ...CALM,
+    group: GROUP!,
+    volumes: [DATA!, { ...DATA!, name: "logs" }],
+    self: { node: "a", incarnation: 1 },
+    nodes: [a, b, factsAbout("w", { replicas: {}, sameConfig: false })],
+    record: { version: 9, epoch: 3, owner: null, volumes },
+    waitedFor: 60_000,
+  });
+  return `${action} ${to ?? why.text}`;
+}
+
+// Breaks when the handover that a push asks for leaves the group on no node, for good.
+Deno.test("a group that has gained a volume is taken by who holds the data of old and new", () => {
+  assert.equal(says(node("a", BLANK), node("b", BLANK)), "take a");
+  assert.equal(says(node("a", BLANK), node("b", {})), "wait b");
+  assert.equal(says(node("a", { disk: "Outdated" }), node("b", {})), "wait b");
+  assert.equal(says(node("a", BLANK), node("b", BLANK), ["b-data"]), "wait b");
+  // No part is taken, as no record could say who keeps the new volume.
+  assert.match(says(node("a", BLANK), node("b", {}), ["a-data"]), /^wait No node/);
+});
+
+// Breaks when a blank replica overwrites data, or two groups serve one volume.
+Deno.test("a volume that a group has gained waits for all its replicas, under one file", () => {
+  const beside = (b: NodeFacts) => says(node("a", {}), b);
+  assert.match(beside(node("b", BLANK, { alive: false })), /^wait .*b was not heard/);
+  assert.match(beside(node("b", BLANK, { sameConfig: false })), /^wait .*b runs another conf/);
+  assert.match(beside(node("b", { replicaId: "" })), /^wait .*volume create logs/);
+  assert.match(beside(node("b", { generation: "f".repeat(16) })), /^wait .*different data/);
+});
