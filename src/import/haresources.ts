@@ -11,6 +11,8 @@ import {
   quoted,
   type ResourceDraft,
   type SourceFile,
+  tomlArray,
+  tomlTable,
   tomlText,
 } from "./draft.ts";
 import { wordLines } from "./heartbeat.ts";
@@ -27,6 +29,9 @@ const OWN_SCRIPTS = new Set(
   ("AudibleAlarm Delay ICP IPsrcaddr LVM LinuxSCSI MailTo OCF Raid1 SendArp ServeRAID WAS " +
     "WinPopup Xinetd apache db2 ids portblock").split(" "),
 );
+
+/** Seconds: what `Delay` waits without arguments, and what it is given beyond its wait. */
+const DELAY = { start: 10, stop: 30, room: 30 } as const;
 
 /** Reads a `haresources`. */
 export function importHaresources(file: SourceFile, draft: Draft): void {
@@ -75,6 +80,9 @@ function readItem(
       if (!isDevice(device)) break;
       return [mountResource(draft, before, { device, path, type, options })];
     }
+    case "Delay":
+      if (args.every((each) => /^\d{1,5}$/.test(each))) return [delay(args)];
+      break;
     case "drbdupper":
       return "a volume has two replicas; what was on a stacked device is on the volume below it";
   }
@@ -86,6 +94,20 @@ function readItem(
     "not be started at boot",
   ];
   return [{ toml: tomlText(`lsb:${script}`), notes }];
+}
+
+/** `Delay[::START[::STOP]]`, in seconds. Heartbeat had no timeouts, and a status of it sleeps, too. */
+function delay(args: readonly string[]): ResourceDraft {
+  const [start = DELAY.start, stop = Math.max(start, DELAY.stop)] = args.map(Number);
+  const toml = tomlTable([
+    ["kind", tomlText("heartbeat")],
+    ["script", tomlText("Delay")],
+    ["args", tomlArray(args)],
+    ["monitor_interval", tomlText("0s")],
+    ["start_timeout", tomlText(`${start + DELAY.room}s`)],
+    ["stop_timeout", tomlText(`${stop + DELAY.room}s`)],
+  ]);
+  return { toml, notes: ["it is not monitored: its status takes 30 s"] };
 }
 
 /** `ADDRESS[/PREFIX[/INTERFACE[/BROADCAST]]]`. */

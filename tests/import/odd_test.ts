@@ -364,3 +364,13 @@ Deno.test("import: failback is what Heartbeat makes of each word, and of none", 
     assert.equal(failback(line), "now", line);
   }
 });
+
+Deno.test("import: a Delay has the time that it takes, and is not asked", () => {
+  // Breaks when the status, which sleeps for 30 s, keeps the group from starting anywhere.
+  const text = imported("node a b", "a 10.0.0.9/24 Delay::45::0");
+  assert.match(
+    text,
+    /"45", "0"\], monitor_interval = "0s", start_timeout = "75s", stop_\w+ = "30s"/,
+  );
+  assert.doesNotMatch(text, /- groups\./);
+});
