@@ -40,7 +40,7 @@ const SYMBOLS = {
   EVP_CipherUpdate: { parameters: ["pointer", "buffer", "buffer", "buffer", "i32"], result: "i32" },
   EVP_CipherFinal_ex: { parameters: ["pointer", "buffer", "buffer"], result: "i32" },
   EVP_CIPHER_CTX_ctrl: { parameters: ["pointer", "i32", "i32", "buffer"], result: "i32" },
-  // The same again, with pointers where null is passed for each frame.
+  // Functions from above under other names, with pointers where null is passed for each frame.
   setNonce: {
     name: "EVP_CipherInit_ex",
     parameters: ["pointer", "pointer", "pointer", "pointer", "buffer", "i32"],

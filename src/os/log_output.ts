@@ -106,7 +106,7 @@ export class LogOutput {
     return written === -ERRNO.EINTR ? 0 : written;
   }
 
-  /** The same for a file; a write that is not over is asked for again with the same bytes. */
+  /** Tries to write to a file until `end`; a write that is not over is asked for again with the same bytes. */
   #tryAside(bytes: Uint8Array, end: number): number {
     this.#aside ??= new WriteAside(this.#fd, bytes);
     const written = this.#aside.result(end - performance.now());

@@ -49,7 +49,7 @@ export class GroupRunner {
   readonly #running = new Map<number, Running>();
   readonly #lacks = new Lacks();
   readonly #queue: RunnerEvent[] = [];
-  #taking = false;
+  #handling = false;
   #closed = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
@@ -246,14 +246,14 @@ export class GroupRunner {
       this.#queue.push({ type: "lost", resources });
     }
     this.#queue.push(event);
-    if (this.#taking) return;
-    this.#taking = true;
+    if (this.#handling) return;
+    this.#handling = true;
     try {
       for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
         for (const effect of this.#runner.step(performance.now(), next)) this.#carryOut(effect);
       }
     } finally {
-      this.#taking = false;
+      this.#handling = false;
     }
     this.#setTimer();
     const isUp = this.#runner.states().every((state) => UP.includes(state));

@@ -219,7 +219,7 @@ export function interfaceOf(resource: IpResource, node: string): NetworkInterfac
   );
 }
 
-/** The same, and throws also while it is down. */
+/** The interface of an address on this node; throws if there is none, or while it is down. */
 export function usableInterface(resource: IpResource, node: string): NetworkInterface {
   const found = interfaceOf(resource, node);
   if (!found.up) {

@@ -56,7 +56,7 @@ export class Runner {
     this.#do = new Orders(this.#slots);
   }
 
-  /** Takes an event; gives what is to be done, in order. */
+  /** Handles an event; gives what is to be done, in order. */
   step(now: number, event: RunnerEvent): RunnerEffect[] {
     this.#handle(now, event);
     this.#checkDeadlines(now);

@@ -16,7 +16,7 @@ function bascule(...args: string[]): Promise<Ended> {
   return basculeIn({}, ...args);
 }
 
-/** The same, with these variables in its environment. */
+/** Runs the program with these variables in its environment. */
 async function basculeIn(env: Record<string, string>, ...args: string[]): Promise<Ended> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", "--quiet", MAIN, ...args],

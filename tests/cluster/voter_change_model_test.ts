@@ -28,7 +28,7 @@ interface State {
   readonly refuses: Readonly<Record<VoterName, number>>;
   /** Voters that held the new list when they granted. */
   readonly newly: Readonly<Record<VoterName, boolean>>;
-  /** The same at v for takes from anybody. */
+  /** Ticks of refusal left at v, for takes from anybody. */
   readonly joining: number;
   /** v was told that a owns the group. */
   readonly told: boolean;

@@ -26,7 +26,7 @@ export interface PairOptions {
   readonly portB?: number;
   /** Disk of a, formatted by `formatReplica`, in place of a file of its own. */
   readonly diskA?: string;
-  /** The same of b. */
+  /** Disk of b, in place of a file of its own. */
   readonly diskB?: string;
 }
 

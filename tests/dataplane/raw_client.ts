@@ -30,7 +30,7 @@ export class RawClient {
     return client;
   }
 
-  /** The same as {@linkcode RawClient.established}, with structured replies. */
+  /** A client behind its handshake, with structured replies. */
   static async chunked(where: Where): Promise<RawClient> {
     const client = await RawClient.greeted(where);
     await client.write(option(8));

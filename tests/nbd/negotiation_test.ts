@@ -31,7 +31,7 @@ const ERR_TOO_BIG = 0x80000009;
 
 /** HAS_FLAGS, FLUSH, FUA, TRIM, WRITE_ZEROES, MULTI_CONN, CACHE, FAST_ZERO. */
 const FLAGS = 0x0d6d;
-/** The same and DF. */
+/** `FLAGS` and DF. */
 const FLAGS_STRUCTURED = 0x0ded;
 const SIZE = "0000000000100000";
 

@@ -135,7 +135,7 @@ await deviceTest("ext4", "a container whose files are on it is ended, too", asyn
     assert.equal(await isClaimed(loop.device), false);
     assert.ok(!lives(pid));
   });
-  // The same below the mount point is none of its business.
+  // Such a process below the mount point is none of its business.
   await beside([...command, loop.path, root], "sleep", async () => {
     assert.equal((await kind.leftover()).state, "stopped");
   });

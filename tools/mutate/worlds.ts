@@ -150,7 +150,7 @@ export const RELEASE_UNANSWERED: DirectedWorld = {
   ],
 };
 
-/** The same, but another node takes over, shows that it has nothing of the write, and goes. */
+/** An owner is killed with a write that only its disk has; another node takes over, shows nothing of it, and goes. */
 export const TAKEOVER_SHOWS: DirectedWorld = {
   options: READERS,
   faults: [

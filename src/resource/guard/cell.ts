@@ -146,7 +146,7 @@ export class Cell {
     this.#set("planSize", size + bytes.length);
   }
 
-  /** The same for what has a name outside the group, and is the group's only as long as this resource is. */
+  /** Adds to the plan what has a name outside the group, and is the group's only as long as this resource is. */
   claim(resource: string, kind: keyof typeof ENTRY, text: string): void {
     this.add(kind, text);
     this.add("claim", JSON.stringify([resource, ENTRY[kind] + text]));

@@ -24,7 +24,7 @@ export function runAgent(
   runProgram(site, host, home, [Deno.execPath(), "run", "-A", "--quiet", ...flags, MAIN]);
 }
 
-/** The same with any command line for `bascule`. */
+/** Runs an agent on a host, with any command line for `bascule`. */
 export function runProgram(
   site: Site,
   host: HostName,
