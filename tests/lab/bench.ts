@@ -103,7 +103,8 @@ export async function compare(lab: Lab, count: number): Promise<void> {
 
 /** All of it, on machines of its own. */
 export async function bench(rounds: number): Promise<void> {
-  const lab = await Lab.create(BENCH);
+  // In User-mode Linux system calls cost a hundred times more, and DRBD makes none.
+  const lab = await Lab.create(BENCH, true);
   try {
     await lab.explained(async () => {
       await lab.settle();

@@ -46,7 +46,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     await lab.witness.must(`ping -c 1 -w 60 ${VIRTUAL_ADDRESS}`);
 
     assert.ok(await files.writeOne(lab.b), "the other server writes on");
-    await lab.a.powerOn();
+    lab.a.powerOn();
     await lab.settle();
     await files.verify(lab.a);
     await lab.waitUntilNothingIsLeft(lab.b);
@@ -55,7 +55,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
 };
 
 async function play(context: Deno.TestContext): Promise<void> {
-  const lab = await Lab.create(PLAIN);
+  const lab = await Lab.create(PLAIN, true);
   try {
     for (const [name, scene] of Object.entries(SCENES)) {
       const settled = () => lab.settle().then(() => scene(lab));
@@ -67,6 +67,6 @@ async function play(context: Deno.TestContext): Promise<void> {
   }
 }
 
-const needs = Deno.env.has("BASCULE_LAB") ? lackForLab() : "BASCULE_LAB=quick";
+const needs = Deno.env.has("BASCULE_LAB") ? lackForLab(true) : "BASCULE_LAB=quick";
 if (needs === "") Deno.test({ name: NAME, fn: play, timeout: 30 * 60_000 });
 else Deno.test.ignore(`not run here (needs ${needs}): ${NAME}`, () => {});

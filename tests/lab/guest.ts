@@ -1,67 +1,47 @@
 /**
- * One emulated machine: a processor without help of the host's, a kernel of its own, disks, network cards,
- * and a port through which a test runs commands in it.
+ * One machine: a kernel of its own, disks, network cards, and a port through which a test runs commands in it.
  *
  * @module
  */
 import { must as mustRun, type Outcome } from "../e2e/network.ts";
-import type { Image } from "./image.ts";
+import { commandOf, control, type Hardware } from "./hardware.ts";
 import { Machine } from "./machine.ts";
+import type { Room } from "./network.ts";
 import { dirname } from "node:path";
 
 /** Longest that a guest may take for one command, its boot included, milliseconds: it is slow. */
 const PATIENCE = 300_000;
 
-/** What a machine is made of. */
-export interface GuestPlan {
-  readonly name: string;
-  readonly memoryMiB: number;
-  /** Address with its prefix length, and socket of the switch's cable, for each network card. */
-  readonly cards: readonly { readonly address: string; readonly cable: string }[];
-  /** Bytes of a disk /dev/vdc; 0: none. */
-  readonly disk: number;
-  /** It has /dev/vdd of the same size. */
-  readonly spareDisk: boolean;
-}
-
 /** A guest. What is on its disks outlives its power. */
 export class Guest {
   readonly name: string;
-  readonly #plan: GuestPlan;
-  readonly #directory: string;
-  readonly #image: Image;
-  readonly #programs: string;
+  readonly #hardware: Hardware;
+  readonly #room: Room;
   #machine: Machine | null = null;
 
-  private constructor(plan: GuestPlan, directory: string, image: Image, programs: string) {
-    this.name = plan.name;
-    this.#plan = plan;
-    this.#directory = directory;
-    this.#image = image;
-    this.#programs = programs;
+  private constructor(hardware: Hardware, room: Room) {
+    this.name = hardware.name;
+    this.#hardware = hardware;
+    this.#room = room;
   }
 
-  /** Makes its disks in `directory`. `programs` is a disk that all may share, its /usr/local/bin. */
-  static async create(
-    plan: GuestPlan,
-    directory: string,
-    image: Image,
-    programs: string,
-  ): Promise<Guest> {
+  /** Makes its directory, and its data disks of so many bytes. */
+  static async create(hardware: Hardware, bytes: number, room: Room): Promise<Guest> {
+    const { directory, emulated, image, disks } = hardware;
     await Deno.mkdir(directory);
     const root = ["-f", "qcow2", "-F", "raw", "-b", image.root, `${directory}/root.qcow2`];
-    await mustRun(["qemu-img", "create", "-q", ...root]);
-    for (const disk of [`${directory}/data.img`, `${directory}/spare.img`]) {
+    if (emulated) await mustRun(["qemu-img", "create", "-q", ...root]);
+    for (const disk of disks) {
       await Deno.writeFile(disk, new Uint8Array());
-      await Deno.truncate(disk, plan.disk);
+      await Deno.truncate(disk, bytes);
     }
-    return new Guest(plan, directory, image, programs);
+    return new Guest(hardware, room);
   }
 
   /** Switches it on. The first command waits until it has booted. */
-  async powerOn(): Promise<void> {
+  powerOn(): void {
     if (this.#machine !== null) throw new Error(`${this.name} has power already`);
-    this.#machine = await Machine.start(this.#directory, this.#hardware());
+    this.#machine = new Machine([...this.#room.enter, ...commandOf(this.#hardware)], this.#console);
   }
 
   /** Cuts its power, if it has any. */
@@ -84,17 +64,17 @@ export class Guest {
 
   /** The file of this machine that is its /dev/vdc. */
   get disk(): string {
-    return `${this.#directory}/data.img`;
+    return this.#hardware.disks[0]!;
   }
 
-  /** The machine stands still, its clocks too, until {@linkcode resume}. */
+  /** An emulated machine stands still, its clocks too, until {@linkcode resume}. */
   async pause(): Promise<void> {
-    await this.#running.control("stop");
+    await control(this.#hardware, "stop");
   }
 
   /** Undoes {@linkcode pause}. */
   async resume(): Promise<void> {
-    await this.#running.control("cont");
+    await control(this.#hardware, "cont");
   }
 
   /** Runs a line of bash in it to its end. */
@@ -134,52 +114,15 @@ export class Guest {
 
   /** What its kernel said since the power came. */
   get console(): string {
-    return Deno.readTextFileSync(`${this.#directory}/console`);
+    return Deno.readTextFileSync(this.#console);
+  }
+
+  get #console(): string {
+    return `${this.#hardware.directory}/console`;
   }
 
   get #running(): Machine {
     if (this.#machine === null) throw new Error(`${this.name} has no power`);
     return this.#machine;
   }
-
-  /** Arguments of QEMU. Nehalem: newer instructions are slower to emulate than they are of use. */
-  #hardware(): string[] {
-    const { name, memoryMiB, cards } = this.#plan;
-    const kernel = ["console=ttyS0", "quiet", "panic=1", "mitigations=off", "net.ifnames=0"]
-      .concat([
-        // The emulator translates a library anew for each address that it is loaded to.
-        "norandmaps",
-        "cryptomgr.notests",
-        "init_on_alloc=0",
-        `systemd.hostname=${name}`,
-        ...cards.map(({ address }) => `lab.address=${address}`),
-      ]);
-    const disk = (
-      path: string,
-      format: string,
-    ) => ["-drive", `file=${path},format=${format},if=virtio`];
-    return [
-      ...["-accel", "tcg,tb-size=256", "-machine", "q35", "-cpu", "Nehalem", "-m", `${memoryMiB}`],
-      ...["-nodefaults", "-display", "none", "-device", "virtio-rng-pci", "-device", "i6300esb"],
-      ...["-kernel", this.#image.kernel, "-initrd", this.#image.initrd],
-      ...["-append", kernel.join(" "), "-serial", `file:${this.#directory}/console`],
-      ...disk(`${this.#directory}/root.qcow2`, "qcow2"),
-      ...disk(`${this.#programs},readonly=on`, "raw"),
-      ...disk(`${this.#directory}/data.img`, "raw"),
-      ...(this.#plan.spareDisk ? disk(`${this.#directory}/spare.img`, "raw") : []),
-      ...cards.flatMap(({ address, cable }, index) => [
-        ...["-netdev", `stream,id=net${index},server=off,addr.type=unix,addr.path=${cable}`],
-        ...[
-          "-device",
-          `virtio-net-pci,netdev=net${index},romfile=,mac=${hardwareAddress(address)}`,
-        ],
-      ]),
-    ];
-  }
-}
-
-/** One that is as unique as the IPv4 address. */
-function hardwareAddress(address: string): string {
-  const bytes = address.replace(/\/.*/, "").split(".");
-  return ["52:54", ...bytes.map((byte) => Number(byte).toString(16).padStart(2, "0"))].join(":");
 }

@@ -1,8 +1,8 @@
 /**
- * A cluster of emulated machines for a test: two servers with a disk each and a witness, on two networks,
+ * A cluster of guests for a test: two servers with a disk each and a witness, on two networks,
  * each with its own kernel and systemd, running the compiled `dist/bascule` as a user installs it.
  *
- * A test says what happens and waits for conditions, never for a time. Emulated machines are slow, and
+ * A test says what happens and waits for conditions, never for a time. Guests are slow, and
  * slower still when this one is busy.
  *
  * @module
@@ -17,15 +17,16 @@ import type { StatusDocument } from "../../src/status/types.ts";
 import { writePackage } from "../../tools/package/debian.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { Guest } from "./guest.ts";
-import { guestImage } from "./image.ts";
+import { USER_MODE } from "./hardware.ts";
+import { guestImage, type Image } from "./image.ts";
 import { installedImage } from "./installed_image.ts";
-import { Switch } from "./network.ts";
+import { Room, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
 const PATIENCE = 300_000;
 const MIB = 1 << 20;
-const TOOLS = "qemu-system-x86_64 qemu-img apt-get dpkg-deb cpio depmod mke2fs xz".split(" ");
+const TOOLS = "apt-get dpkg-deb cpio depmod mke2fs xz ip".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
 const GUARDIAN = 'read -r _; rm -rf "$1"';
 
@@ -35,26 +36,31 @@ echo /sys/block/nbd*/pid /sys/block/loop*/loop /run/bascule/*.dev
 grep -h -s -E ' /srv |^[0-9]+ \\(.*\\) D ' /proc/mounts /proc/[0-9]*/stat
 ip -o address show to ${VIRTUAL_ADDRESS}`;
 
-/** What this machine lacks for a lab; empty: nothing. */
-export function lackForLab(): string {
-  return Deno.uid() !== 0 ? "root" : TOOLS.filter((tool) => !hasTool(tool)).join(", ");
+/** What this machine lacks for a lab of that make; empty: nothing. */
+export function lackForLab(emulated: boolean): string {
+  const tools = [...TOOLS, ...emulated ? ["qemu-system-x86_64", "qemu-img"] : [USER_MODE]];
+  return Deno.uid() !== 0 ? "root" : tools.filter((tool) => !hasTool(tool)).join(", ");
 }
 
 /** The machines and what connects them. */
 export class Lab {
   /** What has the programs that a lab needs on this machine. */
-  static readonly PACKAGES = "qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils";
+  static readonly PACKAGES =
+    "user-mode-linux qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils iproute2";
   readonly plan: Plan;
   /** Of the volume, which a trial may enlarge. */
   sizeMiB: number;
   /** For clients, and between the servers. */
-  readonly networks = [new Switch(), new Switch()] as const;
+  readonly networks: readonly [Switch, Switch];
+  readonly #room: Room;
   readonly #directory: string;
   readonly #guardian: Deno.ChildProcess;
   #guests: Guest[] = [];
 
-  private constructor(plan: Plan, directory: string) {
+  private constructor(plan: Plan, directory: string, room: Room, networks: [Switch, Switch]) {
     this.plan = plan;
+    this.#room = room;
+    this.networks = networks;
     this.sizeMiB = plan.sizeMiB;
     this.#directory = directory;
     this.#guardian = new Deno.Command("sh", {
@@ -68,24 +74,16 @@ export class Lab {
   }
 
   /** Makes the machines, installs bascule on each, and brings the group up. */
-  static async create(plan: Plan): Promise<Lab> {
+  static async create(plan: Plan, emulated: boolean): Promise<Lab> {
     const image = await (plan.installed ? installedImage() : guestImage(plan.packages));
     const executable = await basculeExecutable();
-    const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }));
+    const room = await Room.create();
+    const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), room, [
+      await Switch.create(room, "lan"),
+      await Switch.create(room, "own"),
+    ]);
     try {
-      const programs = await lab.#makePrograms(executable);
-      for (const [index, name] of ["serveur-a", "serveur-b", "temoin"].entries()) {
-        const cards = lab.networks.map((network, number) => {
-          const cable = `${lab.#directory}/${name}-${number}`;
-          network.lay(name, cable);
-          return { address: `10.89.${number}.${index + 1}/24`, cable };
-        });
-        const [memoryMiB, disk] = name === "temoin"
-          ? [384, 0]
-          : [plan.memoryMiB ?? 512, (plan.sizeMiB + 40) * MIB];
-        const guest = { name, memoryMiB, disk, cards, spareDisk: plan.spareDisk === true };
-        lab.#guests.push(await Guest.create(guest, `${lab.#directory}/${index}`, image, programs));
-      }
+      await lab.#makeGuests({ emulated, image, programs: await lab.#makePrograms(executable) });
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
       if (!plan.fresh) await lab.explained(() => lab.#format());
@@ -124,8 +122,8 @@ export class Lab {
   }
 
   /** Whether all cables of a guest lose everything. */
-  isolate({ name }: Guest, isolated: boolean): void {
-    for (const network of this.networks) network.lose(name, isolated);
+  async isolate({ name }: Guest, isolated: boolean): Promise<void> {
+    for (const network of this.networks) await network.lose(name, isolated);
   }
 
   /** Waits until both replicas are up to date, and lets server a run the group if it does not. */
@@ -261,7 +259,7 @@ export class Lab {
   /** Switches everything off and removes it. */
   async remove(): Promise<void> {
     for (const guest of this.#guests) await guest.powerCut();
-    for (const network of this.networks) await network.remove();
+    await this.#room.remove();
     await this.#guardian.stdin.close();
     await this.#guardian.status;
   }
@@ -282,6 +280,21 @@ export class Lab {
   async #format(): Promise<void> {
     await this.a.must(`bascule volume format data --type ${this.plan.type} --yes`);
     await this.owner();
+  }
+
+  async #makeGuests(shared: { emulated: boolean; image: Image; programs: string }): Promise<void> {
+    const { memoryMiB = 512, sizeMiB, spareDisk } = this.plan;
+    for (const [index, name] of ["serveur-a", "serveur-b", "temoin"].entries()) {
+      const cards = [];
+      for (const [number, network] of this.networks.entries()) {
+        cards.push({ address: `10.89.${number}.${index + 1}/24`, tap: await network.lay(name) });
+      }
+      const directory = `${this.#directory}/${index}`;
+      const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
+      const own = name === "temoin" ? { memoryMiB: 384, disks: [] } : { memoryMiB, disks };
+      const hardware = { ...shared, ...own, name, cards, directory };
+      this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#room));
+    }
   }
 
   /** A disk with the executable on it, or its package. */
@@ -311,7 +324,7 @@ export class Lab {
 
   /** Boots a guest and puts everything in place that a user would. */
   async #install(guest: Guest): Promise<void> {
-    await guest.powerOn();
+    guest.powerOn();
     if (this.plan.fresh) return;
     if (this.plan.installed) await guest.must("mkdir /etc/bascule");
     const unit = await Deno.readTextFile(`${ROOT}/config/bascule.service`);

@@ -32,7 +32,7 @@ const TRIALS = [
   ...KINDS,
   ...INSTALLATION,
 ];
-const USAGE = "deno task lab [--long] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
+const USAGE = "deno task lab [--long] [--emulated] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
   "deno task lab [--long] bench\n" +
   `trials: ${TRIALS.map(({ name }) => name).join(", ")}`;
 
@@ -42,6 +42,7 @@ function settings() {
     allowPositionals: true,
     options: {
       long: { type: "boolean", default: false },
+      emulated: { type: "boolean", default: false },
       minutes: { type: "string", default: "1440" },
       ledger: { type: "string" },
     },
@@ -54,7 +55,9 @@ function settings() {
     if (trial === undefined) throw new TypeError(`there is no trial ${name}`);
     return trial;
   });
-  return { ...values, isBench, end: minutes * 60_000, trials: named.length > 0 ? named : TRIALS };
+  const trials = (named.length > 0 ? named : TRIALS)
+    .map((trial) => values.emulated ? { ...trial, emulated: true } : trial);
+  return { ...values, isBench, end: minutes * 60_000, trials };
 }
 
 /** What another executable has passed says nothing of this one. */
@@ -85,14 +88,14 @@ async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger):
   }
 }
 
-/** Trials of one plan. After a failure the next trial gets new machines. */
+/** Trials of one plan and make. After a failure the next trial gets new machines. */
 async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): Promise<void> {
   let lab: Lab | null = null;
   try {
     for (const trial of trials) {
       for (const round of ledger.open(trial)) {
         if (performance.now() > end) return;
-        lab ??= await Lab.create(trial.plan);
+        lab ??= await Lab.create(trial.plan, trial.emulated === true);
         if (await playRound(lab, trial, round, ledger)) continue;
         await lab.remove();
         lab = null;
@@ -105,15 +108,19 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
 }
 
 async function main({ trials, long, end, ...how }: ReturnType<typeof settings>): Promise<number> {
-  if (lackForLab() !== "") {
-    printError(`the lab needs ${lackForLab()}; as root: apt install ${Lab.PACKAGES}`);
+  const makes = Map.groupBy(trials, ({ emulated }) => how.isBench || emulated === true);
+  const lack = [...makes.keys()].map(lackForLab).find((tools) => tools !== "");
+  if (lack !== undefined) {
+    printError(`the lab needs ${lack}; as root: apt install ${Lab.PACKAGES}`);
     return 1;
   }
   if (how.isBench) return await bench(long ? 15 : 5).then(() => 0);
   const path = how.ledger ?? await ownLedger();
   const ledger = new Ledger(path, long);
-  for (const some of Map.groupBy(trials, ({ plan }) => plan).values()) {
-    await playAll(some, ledger, end);
+  for (const ofMake of makes.values()) {
+    for (const some of Map.groupBy(ofMake, ({ plan }) => plan).values()) {
+      await playAll(some, ledger, end);
+    }
   }
   printLine(`\nAll rounds in ${path}:`);
   for (const line of trials.flatMap((trial) => ledger.report(trial))) printLine(line);

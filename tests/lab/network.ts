@@ -1,132 +1,84 @@
 /**
- * The networks between guests: a switch for each, in this process, which the cards of the emulated
- * machines are plugged into.
+ * The networks between guests: a bridge for each, in a network namespace of their own, with a tap device for
+ * each card. The namespace has no address and no way out.
  *
  * A cable that loses everything silently keeps its carrier, so no machine notices; no driver or packet
  * filter in a guest is needed for it.
  *
  * @module
  */
-import { Buffer } from "node:buffer";
+import { must } from "../e2e/network.ts";
 
-/** Most that waits for a machine that takes nothing, bytes; what comes then is lost, as on any switch. */
-const QUEUE = 1 << 20;
+/** Says that the namespace is there, and keeps it until nobody holds its standard input any more. */
+const HOLDER = "echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; echo; read -r _";
 
-/** Before each frame, QEMU writes its length in four bytes; it stays with the frame on its whole way. */
-const LENGTH = 4;
+/** Where bridges and machines are. It goes with this process, however that ends. */
+export class Room {
+  readonly #holder: Deno.ChildProcess;
 
-/** An Ethernet switch. */
-export class Switch {
-  readonly #cables = new Map<string, Cable>();
-  /** Behind which cable a hardware address was seen last. */
-  readonly #places = new Map<string, Cable>();
-
-  /** Lays a cable, at whose end, the socket `path`, machines can be plugged in one after the other. */
-  lay(name: string, path: string): void {
-    this.#cables.set(name, new Cable(path, (frame, from) => this.#pass(frame, from)));
+  private constructor(holder: Deno.ChildProcess) {
+    this.#holder = holder;
   }
 
-  /** Whether the cable of `name` loses everything, in both directions, without a word to anybody. */
-  lose(name: string, everything: boolean): void {
-    const cable = this.#cables.get(name);
-    if (cable === undefined) throw new Error(`there is no cable ${name}`);
-    cable.lossy = everything;
+  /** An empty one. */
+  static async create(): Promise<Room> {
+    const holder = new Deno.Command("unshare", {
+      args: ["--net", "sh", "-c", HOLDER],
+      stdin: "piped",
+      stdout: "piped",
+    }).spawn();
+    for await (const _ of holder.stdout) return new Room(holder);
+    throw new Error("no network namespace can be made: see above");
   }
 
-  /** Removes all cables. */
+  /** What runs the command line after it in here. */
+  get enter(): string[] {
+    return ["nsenter", `--net=/proc/${this.#holder.pid}/ns/net`];
+  }
+
+  /** Runs `ip` in here. */
+  async ip(words: string): Promise<void> {
+    await must([...this.enter, "ip", ...words.split(" ")]);
+  }
+
+  /** With all bridges and cables. */
   async remove(): Promise<void> {
-    for (const cable of this.#cables.values()) await cable.remove();
-  }
-
-  #pass(frame: Uint8Array, from: Cable): void {
-    const address = (at: number) => frame.subarray(at, at + 6).toHex();
-    this.#places.set(address(LENGTH + 6), from);
-    const to = this.#places.get(address(LENGTH));
-    for (const cable of to === undefined ? this.#cables.values() : [to]) {
-      if (cable !== from) cable.send(frame);
-    }
+    await this.#holder.stdin.close();
+    await this.#holder.status;
   }
 }
 
-/** One cable, with a machine at its end or none. */
-class Cable {
-  lossy = false;
-  readonly #listener: Deno.UnixListener;
-  readonly #receive: (frame: Uint8Array, from: Cable) => void;
-  readonly #accepting: Promise<void>;
-  #machine: Deno.UnixConn | null = null;
-  #sending: Promise<void> = Promise.resolve();
-  #waiting: Uint8Array[] = [];
-  #bytes = 0;
+/** An Ethernet switch. */
+export class Switch {
+  readonly #room: Room;
+  readonly #bridge: string;
 
-  constructor(path: string, receive: (frame: Uint8Array, from: Cable) => void) {
-    this.#listener = Deno.listen({ transport: "unix", path });
-    this.#receive = receive;
-    this.#accepting = this.#accept();
+  private constructor(room: Room, bridge: string) {
+    this.#room = room;
+    this.#bridge = bridge;
   }
 
-  /** Sends a frame to the machine, if there is one that takes it. */
-  send(frame: Uint8Array): void {
-    if (this.lossy || this.#machine === null || this.#bytes > QUEUE) return;
-    this.#waiting.push(frame);
-    this.#bytes += frame.length;
-    if (this.#bytes === frame.length) this.#sending = this.#drain(this.#machine);
+  /** Without cables. `bridge`: a name of five letters at most. */
+  static async create(room: Room, bridge: string): Promise<Switch> {
+    await room.ip(`link add ${bridge} up type bridge`);
+    return new Switch(room, bridge);
   }
 
-  async remove(): Promise<void> {
-    this.#listener.close();
-    this.#unplug();
-    await this.#accepting;
+  /** Lays a cable, and gives its tap device, into which machines can be plugged one after the other. */
+  async lay(name: string): Promise<string> {
+    const tap = this.#tap(name);
+    await this.#room.ip(`tuntap add ${tap} mode tap`);
+    await this.#room.ip(`link set ${tap} up master ${this.#bridge}`);
+    return tap;
   }
 
-  #unplug(): void {
-    this.#machine?.close();
-    this.#machine = null;
+  /** Whether the cable of `name` loses everything, in both directions, without a word to anybody. */
+  lose(name: string, everything: boolean): Promise<void> {
+    const where = everything ? "nomaster" : `master ${this.#bridge}`;
+    return this.#room.ip(`link set ${this.#tap(name)} ${where}`);
   }
 
-  async #accept(): Promise<void> {
-    for await (const machine of this.#listener) {
-      this.#machine = machine;
-      try {
-        await this.#read(machine);
-      } catch {
-        // The machine lost its power, or the cable is removed.
-      }
-      this.#unplug();
-      await this.#sending;
-    }
-  }
-
-  async #read(machine: Deno.UnixConn): Promise<void> {
-    const buffer = new Uint8Array(1 << 18);
-    const view = new DataView(buffer.buffer);
-    for (let filled = 0;;) {
-      const count = await machine.read(buffer.subarray(filled));
-      if (count === null) return;
-      filled += count;
-      let at = 0;
-      while (filled - at >= LENGTH) {
-        const end = at + LENGTH + view.getUint32(at);
-        if (end > filled) break;
-        if (!this.lossy) this.#receive(buffer.slice(at, end), this);
-        at = end;
-      }
-      buffer.copyWithin(0, at, filled);
-      filled -= at;
-    }
-  }
-
-  /** Everything that waits, and what comes meanwhile. */
-  async #drain(machine: Deno.UnixConn): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const frames = Buffer.concat(this.#waiting);
-      this.#waiting = [];
-      try {
-        for (let at = 0; at < frames.length;) at += await machine.write(frames.subarray(at));
-      } catch {
-        // The machine has no power any more.
-      }
-      this.#bytes -= frames.length;
-    }
+  #tap(name: string): string {
+    return `${this.#bridge}-${name}`;
   }
 }

@@ -17,6 +17,8 @@ export interface Trial {
   readonly about: string;
   /** Trials with the same plan share their machines. */
   readonly plan: Plan;
+  /** It needs what only QEMU has: a clock that can stand still, or a watchdog card. */
+  readonly emulated?: boolean;
   /** How often, and how often with `--long`; absent: once. */
   readonly rounds?: readonly [number, number];
   /** Begins, and ends, with all agents running. What it draws follows from `round`. */

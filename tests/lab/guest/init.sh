@@ -4,8 +4,13 @@
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs devtmpfs /dev
-while read -r module; do insmod "/modules/$module"; done </modules/order
-until [ -b /dev/vda ] && [ -b /dev/vdb ]; do usleep 20000; done
+if [ -b /dev/ubda ]; then
+  # User-mode Linux: its disks get the names that they have under QEMU.
+  for disk in /dev/ubd?; do ln -s "$disk" "/dev/vd${disk#/dev/ubd}"; done
+else
+  while read -r module; do insmod "/modules/$module"; done </modules/order
+  until [ -b /dev/vda ] && [ -b /dev/vdb ]; do usleep 20000; done
+fi
 
 card=0
 for word in $(cat /proc/cmdline); do
@@ -19,6 +24,7 @@ done
 
 mount /dev/vda /root
 mount -o ro /dev/vdb /root/usr/local/bin
+[ ! -b /dev/ubda ] || mount -t hostfs -o ro,/usr/lib/uml/modules none /root/usr/lib/modules
 mount --move /dev /root/dev
 umount /proc /sys
 exec switch_root /root /lib/systemd/systemd

@@ -78,7 +78,7 @@ async function play(lab: Lab): Promise<Figures> {
   const said = await log();
   const after = (what: string) => Number(new RegExp(`^(\\S+) .*${what}`, "m").exec(said)![1]) - cut;
 
-  await victim.powerOn();
+  victim.powerOn();
   await lab.waitInSync();
   await lab.compareReplicas();
   const gaps = rows.slice(before).map(({ at }, index) => at - rows[before + index - 1]!.at);

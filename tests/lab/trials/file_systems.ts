@@ -37,7 +37,7 @@ async function cutPower(lab: Lab): Promise<void> {
   await owner.powerCut();
   await lab.waitForOwner(lab.other(owner));
   await waitForCount(lab);
-  await owner.powerOn();
+  owner.powerOn();
   await lab.waitInSync();
 }
 

@@ -84,7 +84,7 @@ export const INSTALLATION: readonly Trial[] = [{
     await lab.waitInSync();
     const rebooted = await secondsOf(async () => {
       await Promise.all(lab.guests.map((guest) => guest.shutDown()));
-      await Promise.all(lab.guests.map((guest) => guest.powerOn()));
+      for (const guest of lab.guests) guest.powerOn();
       await serves(lab, word);
     });
     await lab.waitInSync();

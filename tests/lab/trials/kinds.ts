@@ -85,7 +85,7 @@ function takeovers(
       );
       for (const { client } of services) await answers(lab, client, word);
       for (const log of logs) assert.doesNotMatch(await log(), /did not st|restarting it|by force/);
-      if (isCut) await from.powerOn();
+      if (isCut) from.powerOn();
       else {
         await lab.waitUntilNothingIsLeft(from);
         assert.doesNotMatch(await from.must("ss -Hltn"), /:(21|53|8[0-3]|873|2049|5432) /);

@@ -53,7 +53,7 @@ export const MACHINES: readonly Trial[] = [{
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);
     const [clients, servers] = lab.networks;
-    clients.lose("serveur-a", true);
+    await clients.lose("serveur-a", true);
     await lab.until("the link is seen as lost", async () => {
       const node = (await lab.status(lab.b))?.nodes.find(({ name }) => name === "serveur-a");
       return node?.links.some(({ up }) => !up) === true;
@@ -62,13 +62,13 @@ export const MACHINES: readonly Trial[] = [{
     await lab.until("files are still written", () => Promise.resolve(files.count > before));
     await lab.waitForOwner(lab.a);
 
-    servers.lose("serveur-a", true);
+    await servers.lose("serveur-a", true);
     await lab.until("the other server has the address", () => hasAddress(lab.b));
     assert.ok(!await hasAddress(lab.a), "both servers have the address");
     await lab.waitForOwner(lab.b);
     await files.verify(lab.b);
 
-    for (const network of lab.networks) network.lose("serveur-a", false);
+    await lab.isolate(lab.a, false);
     await ended;
     await lab.waitInSync();
     assert.ok(!await hasAddress(lab.a), "both servers have the address");
@@ -77,6 +77,7 @@ export const MACHINES: readonly Trial[] = [{
 }, {
   name: "standstill",
   about: "the active server stands still and comes back: it lets go, and nothing synced is lost",
+  emulated: true,
   plan: PLAIN,
   async play(lab) {
     // Breaks when a machine whose clock stood still takes up its work where it was.

@@ -15,10 +15,10 @@ const FIO =
   "--time_based --runtime=2h";
 const PROGRAM = "/run/programs/bascule";
 
-/** An emulated machine needs longer than a hold to start the program: the lease has to do. */
+/** A guest needs longer than a hold to start the program: the lease has to do. */
 const PLAN: Plan = {
   ...DATABASE,
-  deadtime: 60,
+  deadtime: 45,
   memoryMiB: 1024,
   resources: [
     ...DATABASE.resources,

@@ -14,9 +14,9 @@ async function kill(guest: Guest): Promise<() => Promise<unknown>> {
 }
 
 /** Silences all cables; gives what mends them. */
-function cut(lab: Lab, guest: Guest): () => Promise<unknown> {
-  lab.isolate(guest, true);
-  return () => Promise.resolve(lab.isolate(guest, false));
+async function cut(lab: Lab, guest: Guest): Promise<() => Promise<unknown>> {
+  await lab.isolate(guest, true);
+  return () => lab.isolate(guest, false);
 }
 
 async function moveAway(lab: Lab): Promise<void> {
@@ -29,7 +29,7 @@ async function moveAway(lab: Lab): Promise<void> {
 async function blowAndReturn(lab: Lab, chance: Chance): Promise<void> {
   const owner = await lab.owner();
   const victim = chance.is(0.85) ? owner : lab.other(owner);
-  const mend = chance.is(0.5) ? await kill(victim) : cut(lab, victim);
+  const mend = chance.is(0.5) ? await kill(victim) : await cut(lab, victim);
   if (chance.is(0.3)) await lab.sleep(chance.between(0, 1.5 * lab.plan.deadtime));
   else await lab.waitForOwner(lab.other(victim)).then(() => waitForCount(lab));
   await mend();
@@ -42,7 +42,7 @@ async function killForGood(lab: Lab, chance: Chance): Promise<void> {
   const start = await kill(victim);
   await lab.waitForOwner(lab.other(victim));
   await waitForCount(lab);
-  const mend = cut(lab, lab.other(victim));
+  const mend = await cut(lab, lab.other(victim));
   await lab.witness.must("ip neighbour flush all");
   await lab.sleep(chance.between(0.5, 1.5) * lab.plan.deadtime);
   await mend();

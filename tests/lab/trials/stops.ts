@@ -68,7 +68,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     await aroundStop(lab, async () => {
       shutdown = await secondsOf(() => Promise.all(lab.guests.map((guest) => guest.shutDown())));
       await lab.compareDisks();
-      await Promise.all(lab.guests.map((guest) => guest.powerOn()));
+      for (const guest of lab.guests) guest.powerOn();
     });
     return { shutdown };
   },
@@ -80,12 +80,12 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     await waitForCount(lab);
     const owner = await lab.owner();
     await owner.must("dmesg --clear");
-    for (const guest of lab.guests) lab.isolate(guest, true);
+    for (const guest of lab.guests) await lab.isolate(guest, true);
     const write = owner.run("echo late >/srv/late && sync /srv/late");
     const ended = await Promise.race([write, lab.sleep(180)]);
     assert.equal(ended, undefined, "a write did not wait");
     assert.doesNotMatch(await owner.must("dmesg"), TROUBLE);
-    for (const guest of lab.guests) lab.isolate(guest, false);
+    for (const guest of lab.guests) await lab.isolate(guest, false);
     const recovery = await secondsOf(() => waitForCount(lab));
     // The others may be quicker to take over than the owner is to be heard.
     const [{ code }, now] = [await write, await lab.owner()];

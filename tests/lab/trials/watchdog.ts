@@ -51,6 +51,7 @@ export const WATCHDOG: readonly Trial[] = [{
   name: "watchdog",
   about: "the agent of the active server is killed and stays dead: the service runs once",
   plan: PLAN,
+  emulated: true,
   async play(lab) {
     // Breaks when what outlives its agent runs on beside the new owner's.
     await arm(lab);
@@ -75,6 +76,7 @@ export const WATCHDOG: readonly Trial[] = [{
   name: "self-fence",
   about: "a stop fails for good: the machine resets itself, and says why before",
   plan: PLAN,
+  emulated: true,
   async play(lab) {
     // Breaks when a group is taken over though something of it may still run.
     await arm(lab);

@@ -1,0 +1,100 @@
+/**
+ * The two makes of guest, both with Debian's Linux 6.1 and neither with help of the host's processor.
+ *
+ * QEMU emulates a whole PC with its clock and its watchdog card, on any host, and takes some thirty times as long
+ * for a program. User-mode Linux is a kernel that runs as a process: programs compute at full speed, and pay for
+ * system calls and page faults.
+ *
+ * @module
+ */
+import type { Image } from "./image.ts";
+
+/** What a machine is made of. */
+export interface Hardware {
+  /** By QEMU; else it is User-mode Linux. */
+  readonly emulated: boolean;
+  readonly name: string;
+  readonly memoryMiB: number;
+  /** Address with its prefix length, and tap device, of each network card. */
+  readonly cards: readonly { readonly address: string; readonly tap: string }[];
+  readonly image: Image;
+  /** A disk that all may share, its /usr/local/bin. */
+  readonly programs: string;
+  /** Files of /dev/vdc and those after it. */
+  readonly disks: readonly string[];
+  /** For what it writes to its root disk, and its sockets. */
+  readonly directory: string;
+}
+
+/** Where Debian's user-mode-linux has its kernel. */
+export const USER_MODE = "linux.uml";
+
+/** What switches it on, as `Machine` wants it. */
+export function commandOf(hardware: Hardware): string[] {
+  return hardware.emulated ? qemu(hardware) : userMode(hardware);
+}
+
+/** Gives QEMU a command of its monitor, and waits until it is done. */
+export async function control({ directory }: Hardware, command: "stop" | "cont"): Promise<void> {
+  const monitor = await Deno.connect({ transport: "unix", path: `${directory}/monitor` });
+  await monitor.write(new TextEncoder().encode(`${command}\n`));
+  let said = "";
+  // It prompts before the command and after it.
+  for await (const text of monitor.readable.pipeThrough(new TextDecoderStream())) {
+    if ((said += text).split("(qemu)").length > 2) return;
+  }
+  throw new Error(`the machine ended before it could ${command}`);
+}
+
+function kernelWords({ name, cards }: Hardware): string[] {
+  const addresses = cards.map(({ address }) => `lab.address=${address}`);
+  return ["quiet", "panic=1", "net.ifnames=0", `systemd.hostname=${name}`, ...addresses];
+}
+
+/** Nehalem: newer instructions are slower to emulate than they are of use. */
+function qemu(hardware: Hardware): string[] {
+  const { memoryMiB, cards, image, programs, disks, directory } = hardware;
+  // The emulator translates a library anew for each address that it is loaded to.
+  const quick = ["norandmaps", "mitigations=off", "cryptomgr.notests", "init_on_alloc=0"];
+  const disk = (
+    path: string,
+    format = "raw",
+  ) => ["-drive", `file=${path},format=${format},if=virtio`];
+  return [
+    "qemu-system-x86_64",
+    ...["-accel", "tcg,tb-size=256", "-machine", "q35", "-cpu", "Nehalem", "-m", `${memoryMiB}`],
+    ...["-nodefaults", "-display", "none", "-device", "virtio-rng-pci", "-device", "i6300esb"],
+    ...["-kernel", image.kernel, "-initrd", image.initrd, "-serial", "file:/dev/stderr"],
+    ...["-append", ["console=ttyS0", ...kernelWords(hardware), ...quick].join(" ")],
+    ...["-monitor", `unix:${directory}/monitor,server=on,wait=off`],
+    ...["-chardev", "stdio,id=commands,signal=off", "-device", "virtio-serial-pci"],
+    ...["-device", "virtserialport,chardev=commands"],
+    ...disk(`${directory}/root.qcow2`, "qcow2"),
+    ...[`${programs},readonly=on`, ...disks].flatMap((path) => disk(path)),
+    ...cards.flatMap(({ address, tap }, index) => [
+      ...["-netdev", `tap,id=net${index},ifname=${tap},script=no,downscript=no`],
+      ...["-device", `virtio-net-pci,netdev=net${index},romfile=,mac=${hardwareAddress(address)}`],
+    ]),
+  ];
+}
+
+function userMode(hardware: Hardware): string[] {
+  const { memoryMiB, cards, image, programs, disks, directory } = hardware;
+  return [
+    // Its memory is a file there.
+    ...["env", "TMPDIR=/dev/shm", USER_MODE, `mem=${memoryMiB}M`, `uml_dir=${directory}`],
+    ...[`initrd=${image.initrd}`, ...kernelWords(hardware)],
+    ...["con=null", "con0=null,fd:2", "ssl=null", "ssl0=fd:0,fd:1"],
+    ...[`ubd0=${directory}/root.cow,${image.root}`, `ubd1r=${programs}`],
+    ...disks.map((path, index) => `ubd${2 + index}=${path}`),
+    ...cards.map(({ address, tap }, index) =>
+      `eth${index}=tuntap,${tap},${hardwareAddress(address)}`
+    ),
+  ];
+}
+
+/** One that is as unique as the IPv4 address. */
+function hardwareAddress(address: string): string {
+  const bytes = address.replace(/\/.*/, "").split(".");
+  return ["52:54", ...bytes.map((byte) => Number(byte).toString(16).padStart(2, "0"))].join(":");
+}
