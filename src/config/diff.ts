@@ -118,6 +118,10 @@ function groupsDiffer(
       groups.find((each) => each.name === name)
     );
     const liveIf = (holds: boolean) => add(holds ? "live" : "restart", text);
+    if (was !== undefined && (is === undefined || part === "resources")) {
+      const isLive = is !== undefined && keepsVolumes(was.resources, is.resources);
+      for (const moved of movesOut(running, next, was, isLive)) add({ refused: TWICE }, moved);
+    }
     if (is === undefined) return add("restart", text);
     if (was === undefined) {
       // Only an agent that may run a group opens the watchdog, at its start.
@@ -136,7 +140,6 @@ function groupsDiffer(
       isLive ? "live" : "restart",
       `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`,
     );
-    for (const moved of isLive ? movesOut(running, next, was) : []) add({ refused: TWICE }, moved);
   });
 }
 
@@ -147,12 +150,24 @@ function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
 
-/** Resources that leave a group and enter another. */
-function movesOut(running: Config, next: Config, { name, resources }: GroupConfig): string[] {
+/**
+ * Resources that leave a group and enter another. Where agents are restarted for that, a new group and a volume
+ * wait until they all run the same file.
+ */
+function movesOut(
+  running: Config,
+  next: Config,
+  { name, resources }: GroupConfig,
+  isLive: boolean,
+): string[] {
+  const isOld = (group: GroupConfig) => running.groups.some(({ name }) => name === group.name);
+  const targets = next.groups.filter((group) => isLive || isOld(group));
   const has = ({ groups }: Config, group: string, id: string) =>
     groups.some((each) => each.name === group && each.resources.some((one) => one.id === id));
-  return resources.filter(({ id }) => !has(next, name, id)).flatMap(({ id }) =>
-    next.groups.filter((to) => has(next, to.name, id) && !has(running, to.name, id))
+  return resources.filter(({ id, kind }) => kind !== "volume" && !has(next, name, id)).flatMap((
+    { id },
+  ) =>
+    targets.filter((to) => has(next, to.name, id) && !has(running, to.name, id))
       .map((to) => `${id} goes from groups.${name} to groups.${to.name}`)
   );
 }

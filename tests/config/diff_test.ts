@@ -188,3 +188,14 @@ Deno.test("links and replicas are told in the words of the file", () => {
     }`,
   ]);
 });
+
+// Breaks when a restarted node starts a service that the other still runs in its former group.
+Deno.test("a service goes into no running group by the push that takes its own away", () => {
+  const withGroups = (text: string) => configOf(`${edited()}\n${text}`);
+  const running = withGroups(
+    `[groups.x]\nresources = ["lsb:x"]\n[groups.y]\nresources = ["lsb:y"]`,
+  );
+  const refused = (text: string) => diffConfigs(running, withGroups(text), "a").refused.join();
+  assert.match(refused(`[groups.x]\nresources = ["lsb:x", "lsb:y"]`), /^lsb:y goes from groups.y/);
+  assert.equal(refused(`[groups.z]\nresources = ["lsb:x", "lsb:y"]`), "");
+});
