@@ -17,7 +17,7 @@ import type {
   ReplicaHealth,
 } from "./protocol/messages.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
-import { awaitedAtFirst, mendOf, strangeState } from "./register/strange_state.ts";
+import { awaitedAtFirst, awaitedToAdmit, mendOf, strangeState } from "./register/strange_state.ts";
 import {
   type ClusterState,
   knownCluster,
@@ -157,7 +157,9 @@ export function view(state: ClusterState, now: number): ClusterView {
   const { config, self, groups } = state;
   const { have, votes, expected, needed, missing } = countVotes(state);
   const strange = strangeState(state);
-  const problem = strange === null ? awaitedAtFirst(state) : mendOf(strange);
+  const problem = strange !== null
+    ? mendOf(strange)
+    : awaitedAtFirst(state) ?? (have ? null : awaitedToAdmit(state));
   const records: Record<string, GroupRecord | null> = {};
   for (const [name, group] of groups) records[name] = knownGroup(state, group);
   return {

@@ -102,6 +102,26 @@ export function awaitedAtFirst(state: ClusterState): string | null {
     "yet: for the first one all have to be heard once";
 }
 
+/**
+ * Why voters that are heard make no majority though they are enough, in words: one of them begins anew, and those
+ * who could admit it are away. Null: it is not so. For a node without a quorum.
+ */
+export function awaitedToAdmit(state: ClusterState): string | null {
+  const { cluster, nodes } = state.config;
+  const stating = (version: number | null) =>
+    nodes.map(({ name }) => name).filter((name) => statedVersion(state, name) === version);
+  const [blank, away] = [stating(0), stating(null)];
+  const remember = nodes.length - blank.length - away.length;
+  if (cluster.quorum !== "majority" || [remember, blank.length, away.length].includes(0)) {
+    return null;
+  }
+  const has = blank.length === 1 ? "has" : "have";
+  return `${
+    blank.join(", ")
+  } ${has} a new state, or lost the old one, and no vote before a majority ` +
+    `of the others admits that: bring back ${away.join(", ")}`;
+}
+
 function statedVersion(state: ClusterState, node: string): number | null {
   if (node === state.self.node) return ownVotersVersion(state);
   const peer = state.membership.peers.get(node);

@@ -1,0 +1,25 @@
+/** What a node says that hears enough machines, and too few votes. */
+import assert from "node:assert/strict";
+import { DEADTIME, makeConfig } from "./configs.ts";
+import { World } from "./world.ts";
+
+Deno.test("a voter without its state is named while the one who could admit it is away", () => {
+  // Breaks when status says "NO QUORUM, 2 of 3 votes" and nothing else.
+  for (const restarts of [false, true]) {
+    const world = new World({ config: makeConfig({ volume: false }) });
+    world.startAll();
+    world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+    world.run(2 * DEADTIME);
+    for (const name of restarts ? ["a", "b", "w"] : ["b", "w"]) world.crash(name);
+    world.node("w").voterLog = [];
+    for (const name of restarts ? ["a", "w"] : ["w"]) world.start(name);
+    world.run(4 * DEADTIME);
+    for (const at of ["a", "w"]) {
+      assert.match(world.view(at).quorum.problem ?? "", /^w has a new state.*bring back b$/);
+    }
+    world.start("b");
+    world.until("all vote", () => world.view("a").quorum.votes === 3, 20 * DEADTIME);
+    world.until("it runs", () => world.owner() !== null, 20 * DEADTIME);
+    assert.equal(world.view("a").quorum.problem, undefined);
+  }
+});
