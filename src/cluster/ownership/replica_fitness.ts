@@ -17,7 +17,8 @@ export function replicaFitness(
 ): string | null {
   const { name } = volume;
   const replica = facts.replicas[name];
-  if (replica === undefined || replica.replicaId === "") return `has no replica of ${name}`;
+  if (replica === undefined) return `has not opened its replica of ${name}`;
+  if (replica.replicaId === "") return `has no replica of ${name}`;
   const twin = twinOf(name, facts, input.nodes, record);
   if (twin !== null) {
     return `has the same replica of ${name} as ${twin}: one of the disks is a copy`;
