@@ -11,6 +11,8 @@ import type { ClusterState } from "./state/cluster_state.ts";
 /** An effect that is carried out at once when its turn comes. */
 export type PromptEffect = Exclude<ClusterEffect, { type: "persist" }>;
 
+type Ending = Extract<ClusterEffect, { type: "suspend" | "stop" }>;
+
 /** What the queue asks for. */
 export interface EffectPorts {
   /** Does what an effect says; called in the order in which they may be carried out. */
@@ -69,8 +71,8 @@ export class EffectQueue {
 
   /** Carries an effect out, or keeps it until the votes before it are durable. */
   add(effect: ClusterEffect): void {
-    const waits = this.#effects.length > 0 && !WAITS_FOR_NONE.has(effect.type) &&
-      !this.#overtakes(effect);
+    const waits = this.#effects.length > 0 && !WAITS_FOR_NONE.has(effect.type);
+    if (waits && endsByForce(effect)) return this.#overtake(effect);
     if (!waits && effect.type !== "persist") return this.#carryOut(effect);
     if (!waits || !isHeartbeat(effect)) this.#effects.push(effect);
     else this.#late = this.#saysAlive(effect) ? null : effect;
@@ -118,19 +120,19 @@ export class EffectQueue {
   }
 
   /**
-   * What ends here by force does so at once, unless its beginning still waits: then nothing of it is up. What
-   * waits and would bring the group's addresses back, or stop it once more, must not follow.
+   * What ends here by force does so at once, or right behind a start of the group that still waits, ahead of
+   * later votes. What waits and would bring the group's addresses back, or stop it once more, must not follow.
    */
-  #overtakes(effect: ClusterEffect): boolean {
-    if (effect.type !== "suspend" && !(effect.type === "stop" && effect.forced)) return false;
-    const { group } = effect;
-    if (this.#effects.some((each) => each.type === "start" && each.group === group)) return false;
-    const left = this.#effects.filter((each) =>
-      !(each.type === "resume" || (each.type === "stop" && effect.type === "stop")) ||
-      each.group !== group
-    );
-    this.#effects.splice(0, this.#effects.length, ...left);
-    return true;
+  #overtake(effect: Ending): void {
+    const isOwn = (each: ClusterEffect, type: "start" | "stop" | "resume") =>
+      each.type === type && each.group === effect.group;
+    const left = this.#effects.splice(0).filter((each) => !isOwn(each, "resume"));
+    const start = left.findLastIndex((each) => isOwn(each, "start"));
+    const behind = left.splice(start + 1)
+      .filter((each) => effect.type !== "stop" || !isOwn(each, "stop"));
+    this.#effects.push(...left, ...start < 0 ? [] : [effect], ...behind);
+    // A group that goes on in a new epoch is up before that start.
+    if (start < 0 || effect.type === "suspend") this.#carryOut(effect);
   }
 
   /**
@@ -157,6 +159,10 @@ export class EffectQueue {
     });
     return true;
   }
+}
+
+function endsByForce(effect: ClusterEffect): effect is Ending {
+  return effect.type === "suspend" || (effect.type === "stop" && effect.forced);
 }
 
 function isHeartbeat(effect: ClusterEffect): effect is Extract<ClusterEffect, { type: "send" }> {

@@ -50,14 +50,18 @@ Deno.test("a lost lease and a forced stop wait for no vote, all else does", () =
   assert.deepEqual(done, ["suspend", "stop", "lease"]);
 });
 
-Deno.test("what ends a group does not overtake its start", () => {
+Deno.test("what ends a group follows a start that waits, ahead of later votes", () => {
+  // Breaks when a start that is too late brings the address up for as long as the next vote takes.
   const { done, queue, take } = slowDisk();
   const record = { version: 1, epoch: 1, owner: null, volumes: {} } as unknown as GroupRecord;
-  take(vote(), { type: "start", group: "web", record }, SUSPEND, stop(true));
+  take(vote(), { type: "start", group: "web", record }, vote(2), SUSPEND);
+  assert.deepEqual(done.splice(0), ["suspend"], "what is up from an earlier epoch");
+  take(stop(true));
   assert.deepEqual(done, []);
   queue.durable();
   queue.drain();
-  assert.deepEqual(done, ["start", "suspend", "stop"]);
+  assert.deepEqual(done, ["start", "stop", "suspend"]);
+  assert.ok(!queue.isEmpty);
 });
 
 Deno.test("a lost lease takes the addresses of a group that waits to be stopped in order", () => {

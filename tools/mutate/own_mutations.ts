@@ -285,8 +285,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     },
     patches: [{
       file: "src/cluster/effect_queue.ts",
-      before: 'each.type === "start" && each.group === group)) return false;',
-      after: 'each.type !== "start")) return false;',
+      before: "waits && endsByForce(effect)",
+      after: "false && endsByForce(effect)",
     }],
   },
   {
