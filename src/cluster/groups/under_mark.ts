@@ -1,4 +1,5 @@
 /** The one start that rests on no quorum: under the `sole` mark of an earlier run. */
+import type { GroupRecord } from "../protocol/messages.ts";
 import { isForgotten } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
@@ -34,7 +35,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
     // Whoever raised its epoch has written to it since.
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
-  if (!marked || isStopped(state, group)) return false;
+  if (!marked || mayBeStopped(state, group, epoch)) return false;
   if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
   if (adopts) group.left = null;
   else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
@@ -57,9 +58,12 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   return true;
 }
 
-function isStopped(state: ClusterState, group: Group): boolean {
-  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value ?? {};
-  return "stopped" in accepted || knownGroup(state, group)?.stopped === true;
+/** A stopped group's volumes bear marks, too: only a record of the marked epoch tells which kind of life it was. */
+function mayBeStopped(state: ClusterState, group: Group, epoch: number): boolean {
+  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value;
+  const records = [knownGroup(state, group), accepted as GroupRecord | undefined];
+  return records.some((record) => record?.stopped) ||
+    !records.some((record) => record && record.epoch >= epoch);
 }
 
 /** Without a quorum only those can come that have a mark here, too. */
