@@ -11,7 +11,7 @@ import {
   whyUnfit,
 } from "./container_engine.ts";
 import { EndWatch } from "./end_watch.ts";
-import { childEnvironment, operationOutput } from "./kind.ts";
+import { operationOutput } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "./kind.ts";
 import { Lacking } from "./lacking.ts";
 import { pause, within } from "./process_group.ts";
@@ -31,6 +31,11 @@ const DOWN: readonly string[] = [
 const ASK_INTERVAL = 250;
 /** Shares of a stop's time: until the engine KILLs the container, and until a forced stop does without the engine. */
 const SHARES = { container: 0.8, engine: 0.5 } as const;
+/**
+ * Podman's conmon has to outlive the guard, to tell of the container's end. So it bears no mark of the group, and
+ * podman is not told that it runs in a unit, where it would leave conmon in the group's cgroup.
+ */
+const APART = { INVOCATION_ID: "" };
 
 /** `"container:NAME"`: one that each node has. The cluster starts and stops it, and never makes or removes it. */
 export class ContainerKind implements ResourceKind {
@@ -39,6 +44,8 @@ export class ContainerKind implements ResourceKind {
   readonly #watch: EndWatch;
   /** Its first process, with which all others end. */
   #first: ProcessIdentity | undefined;
+  /** The first process that was seen last, also after a stop. */
+  #seen: ProcessIdentity | undefined;
   /** The last start did not get as far as to tell the engine. */
   #refused = false;
 
@@ -109,8 +116,12 @@ export class ContainerKind implements ResourceKind {
 
   async #look(signal: AbortSignal): Promise<ContainerState | null> {
     const state = await inspect(this.#config, signal);
-    if (state !== null) this.#first = identityOf(localPid(state)) ?? this.#first;
-    return state;
+    if (state === null) return null;
+    this.#first = identityOf(localPid(state)) ?? this.#first;
+    this.#seen = this.#first ?? this.#seen;
+    // Podman hears of an end by its conmon alone: without that one it says "running" for good.
+    const isOver = this.#seen?.pid === state.pid && !isRunning(this.#seen);
+    return isOver && !isDown(state) ? { ...state, status: "dead" } : state;
   }
 
   /** At boot the engine's daemon may come later than the agent. */
@@ -195,7 +206,7 @@ export class ContainerKind implements ResourceKind {
     const { code, text } = await runCommand({
       command,
       title: command.join(" "),
-      environment: childEnvironment(this.#context, id),
+      environment: APART,
       directory: "/",
       enclosure: words[0] === "start" ? this.#context.guard?.enclosure() : undefined,
       // Engines answer with the name.

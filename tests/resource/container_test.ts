@@ -86,6 +86,33 @@ withDirectory(
   },
 );
 
+// Breaks when a container whose conmon was killed passes for running, or blocks its group.
+withDirectory(
+  "a container has ended with its first process, whatever is said",
+  async (dir, ends) => {
+    const parent = shim(dir, ID);
+    const pid = ends(await numberIn(`${dir}/pid`));
+    const kind = new ContainerKind(engine(dir, `container) is running ${pid} ;;`), testContext());
+    await kind.start(never());
+    Deno.kill(pid, "SIGKILL");
+    await parent.status;
+    assert.match((await kind.monitor(never())).reason!, /web is dead/);
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    await assert.rejects(kind.start(never()), /web is dead/);
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+  },
+);
+
+withDirectory("what an engine leaves running is not taken for the group's own", async (dir) => {
+  const config = engine(dir, "start) env >up ;; *) [ -e up ] && is running 0 || is created 0 ;;");
+  const kind = new ContainerKind(config, { ...testContext(), instance: dir });
+  await kind.start(never());
+  await kind.stop(never(), false).catch(() => {});
+  const environment = Deno.readTextFileSync(`${dir}/up`);
+  assert.match(environment, /^INVOCATION_ID=$/m);
+  assert.doesNotMatch(environment, /BASCULE_INSTANCE/);
+});
+
 withDirectory("the guard freezes and ends a container that a daemon runs", async (dir, ends) => {
   await installLauncher(dir);
   await using _parent = shim(dir, ID);
