@@ -59,7 +59,9 @@ export class Guest {
     await machine.off();
     clearTimeout(timer);
     this.#machine = null;
-    if (!this.console.includes("Power down")) throw new Error(`${this.name} did not shut down`);
+    if (!/Power down|System halted/.test(this.console)) {
+      throw new Error(`${this.name} did not shut down`);
+    }
   }
 
   /** The file of this machine that is its /dev/vdc. */
