@@ -8,6 +8,7 @@
 import { formatNetwork } from "./address.ts";
 import { firstChanged, keepsVolumes } from "./resource_changes.ts";
 import type { Config, GroupConfig, NodeConfig, ReplicaConfig } from "./types.ts";
+import { formatDuration, formatSize } from "./units.ts";
 
 /** Each as one line: key, what it was, what it becomes. */
 export interface Differences {
@@ -275,8 +276,14 @@ function shown(key: string, value: unknown): string {
   return JSON.stringify(discreet(key, asWritten(key, value)), discreet);
 }
 
-/** Links and replicas in the words of the file, without what was made of them. */
+/** Keys whose numbers are milliseconds. */
+const DURATION =
+  /^(keepalive|initdead|timeout)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
+
+/** A value in the words of the file, without what was made of it. */
 function asWritten(key: string, value: unknown): unknown {
+  if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
+  if (typeof value === "number" && key === "size") return formatSize(value);
   if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {

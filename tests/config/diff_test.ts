@@ -21,7 +21,7 @@ Deno.test("placement and pings are taken over by a running agent", () => {
   assert.deepEqual(live, [
     'groups.web.prefer was ["a"], becomes ["b"]',
     'groups.web.failback was "never", becomes {"after":600000}',
-    'groups.web.failure_timeout was 600000, becomes "never"',
+    'groups.web.failure_timeout was "10m", becomes "never"',
     'groups.web.ping was [], becomes ["192.0.2.254"]',
   ]);
 });
@@ -127,7 +127,7 @@ Deno.test("the status port is opened, moved and closed by the running agents", (
 Deno.test("a volume grows in the running agents", () => {
   const { live, restart, refused } = differences([['"20GiB"', '"30GiB"']]);
   assert.deepEqual([restart, refused], [[], []]);
-  assert.deepEqual(live, ["volumes.data.size was 21474836480, becomes 32212254720"]);
+  assert.deepEqual(live, ['volumes.data.size was "20GiB", becomes "30GiB"']);
 });
 
 Deno.test("what would let two owners be, or misunderstand each other, is refused with the mend", () => {
@@ -141,7 +141,7 @@ Deno.test("what would let two owners be, or misunderstand each other, is refused
   assert.ok(restart.every((line) => /warntime|initdead|shrink_after|timeout/.test(line)));
   assert.equal(refused.length, 3);
   assert.match(refused[0]!, /cluster\.name .*stop every agent, copy the file/);
-  assert.match(refused[1]!, /cluster\.deadtime was 1000, becomes 3000: leases of two lengths/);
+  assert.match(refused[1]!, /cluster\.deadtime was "1s", becomes "3s": leases of two lengths/);
   assert.match(refused[2]!, /volumes\.data\.size .*only grows/);
 });
 
