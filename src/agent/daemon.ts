@@ -66,8 +66,9 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
     tell(manager, "READY=1");
     const { watchdogInterval: interval } = manager;
+    let isHeard = true;
     const feed = () => {
-      if (interval !== undefined && agent?.getsOn) tell(manager, "WATCHDOG=1");
+      if (interval !== undefined && agent?.getsOn) isHeard = tell(manager, "WATCHDOG=1", isHeard);
     };
     if (interval !== undefined) watchdog = setInterval(feed, interval / 3);
     // Its count goes on through a restart in place, which is to have all of the interval.
@@ -117,17 +118,20 @@ function openState({ config, node }: DaemonOptions) {
   return { voter, journal, alerts, note, close };
 }
 
-/** Its socket may be full, gone or refused: that is no reason to leave the cluster. */
-function tell({ notify }: ServiceManager, state: string): void {
+/** Its socket may be full, gone or refused: that is no reason to leave the cluster. Gives whether it was told. */
+function tell({ notify }: ServiceManager, state: string, complains = true): boolean {
   try {
     notify(state);
+    return true;
   } catch (error) {
+    if (!complains) return false;
     const reason = error instanceof Error ? error.message : String(error);
     logText(
       "warning",
       `systemd was not told ${state}: ${reason}; this agent goes on, but a unit with Type=notify or ` +
         "WatchdogSec ends it unless that socket is served",
     );
+    return false;
   }
 }
 
