@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { loadConfig, runtimeDespiteMistakes } from "../config/load.ts";
+import { directoryDespiteMistakes, loadConfig } from "../config/load.ts";
 import { SOCKET } from "../status/api.ts";
 import { AgentRefused, AgentUnreachable, request } from "../status/client.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -17,7 +17,7 @@ export function runtimeDirectory(options: GlobalOptions): string {
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     // The agent runs on with what it read before, and is needed most while the file is broken.
-    const directory = runtimeDespiteMistakes(options.config);
+    const directory = directoryDespiteMistakes(options.config, "runtime");
     if (directory === undefined || !hasSocket(directory)) throw error;
     return directory;
   }

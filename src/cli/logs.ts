@@ -9,7 +9,8 @@ import { message } from "@optique/core/message";
 import { optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer, string } from "@optique/core/valueparser";
-import type { Config, ResourceConfig } from "../config/types.ts";
+import { directoryDespiteMistakes, loadConfig } from "../config/load.ts";
+import type { ResourceConfig } from "../config/types.ts";
 import { idOf } from "../resource/output/file_name.ts";
 import { pause } from "../resource/process_group.ts";
 import { type LogLine, LogReader } from "../status/log_reader.ts";
@@ -59,9 +60,8 @@ interface LogsOptions extends GlobalOptions {
 /** Exit code 0, also when nothing was printed; 2 for a name that the configuration does not have. */
 async function runLogs(options: LogsOptions): Promise<number> {
   const { group, last, follow, json } = options;
-  const config = openConfig(options);
-  const { state } = config.paths;
-  const resources = resourcesOf(config, group).filter(({ id }) => isMeant(id, options));
+  const { state, written } = sourceOf(options);
+  const resources = written.filter(({ id }) => isMeant(id, options));
   const readers = new Map<string, LogReader>();
   // A push brings resources and takes them away, so the files say which there are.
   const look = () =>
@@ -78,8 +78,8 @@ async function runLogs(options: LogsOptions): Promise<number> {
   try {
     const lines = look();
     if (readers.size === 0) {
-      const known = resourcesOf(config, group).map(({ id }) => id);
-      throw unknown(config, `${group} has no resource ${options.resource}`, known);
+      const known = [...new Set([...written.map(({ id }) => id), ...idsWithLog(state, group)])];
+      throw unknown(options.config, `${group} has no resource ${options.resource}`, known);
     }
     print(lines.slice(Math.max(0, lines.length - last)));
     for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
@@ -97,13 +97,22 @@ async function runLogs(options: LogsOptions): Promise<number> {
   }
 }
 
-function resourcesOf(config: Config, group: string): readonly ResourceConfig[] {
-  const resources = config.groups.find(({ name }) => name === group)?.resources;
-  if (resources !== undefined) return resources;
-  throw unknown(config, `there is no group ${group}`, config.groups.map(({ name }) => name));
+/** The state directory, and the group's resources in the file. A mistake in the file keeps no log from being read. */
+function sourceOf(options: LogsOptions): { state: string; written: readonly ResourceConfig[] } {
+  const { config: file, group } = options;
+  if (loadConfig(file, options.paths).config === undefined) {
+    const state = options.paths.state ?? directoryDespiteMistakes(file, "state");
+    if (state !== undefined && readable(state, () => idsWithLog(state, group)).length > 0) {
+      return { state, written: [] };
+    }
+  }
+  const { paths, groups } = openConfig(options);
+  const written = groups.find(({ name }) => name === group)?.resources;
+  if (written !== undefined) return { state: paths.state, written };
+  throw unknown(file, `there is no group ${group}`, groups.map(({ name }) => name));
 }
 
-function unknown({ file }: Config, what: string, known: readonly string[]): CommandError {
+function unknown(file: string, what: string, known: readonly string[]): CommandError {
   const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
   return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
 }
@@ -127,7 +136,7 @@ function newLines(readers: readonly LogReader[]): LogLine[] {
   }).sort((a, b) => a.at - b.at).map(({ line }) => line);
 }
 
-function readable(state: string, read: () => LogLine[]): LogLine[] {
+function readable<T>(state: string, read: () => T): T {
   try {
     return read();
   } catch (error) {

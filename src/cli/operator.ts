@@ -14,7 +14,7 @@ import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "./ask_agent.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { groupName, nodeName } from "./names.ts";
-import { type GlobalOptions, localNode, openConfig } from "./options.ts";
+import { type GlobalOptions, localNode, nodeNamed, openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
 
 const nodeArgument = optional(argument(nodeName, {
@@ -160,7 +160,8 @@ async function runStart(options: GlobalOptions & { readonly group: string }): Pr
 async function ownName(options: GlobalOptions): Promise<string> {
   if (!isBrokenUnderAgent(options)) return localNode(openConfig(options), options).name;
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
-  return options.node ?? status.node;
+  const { node = status.node } = options;
+  return nodeNamed(status.nodes, node)?.name ?? node;
 }
 
 async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {

@@ -87,7 +87,15 @@ export function localNode(config: Config, options: GlobalOptions): NodeConfig {
 /** The node of `--node` or of this host, for commands that work elsewhere, too; undefined: no node. */
 export function findLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
   if (options.node === undefined) return nodeOfHost(config.nodes, Deno.hostname());
-  return config.nodes.find(({ name }) => name === options.node);
+  return nodeNamed(config.nodes, options.node);
+}
+
+/** Names are host names, whose case means nothing. */
+export function nodeNamed<Node extends { readonly name: string }>(
+  nodes: readonly Node[],
+  wanted: string,
+): Node | undefined {
+  return nodes.find(({ name }) => name.toLowerCase() === wanted.toLowerCase());
 }
 
 /**
@@ -99,8 +107,7 @@ export function nodeOfHost(
   hostname: string,
 ): NodeConfig | undefined {
   const host = hostname.toLowerCase();
-  const named = (wanted: string) => nodes.find(({ name }) => name.toLowerCase() === wanted);
-  const found = named(host) ?? named(host.split(".")[0]!);
+  const found = nodeNamed(nodes, host) ?? nodeNamed(nodes, host.split(".")[0]!);
   if (found !== undefined) return found;
   const inDomains = nodes.filter(({ name }) => name.toLowerCase().startsWith(`${host}.`));
   return inDomains.length === 1 ? inDomains[0] : undefined;

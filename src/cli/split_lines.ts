@@ -19,7 +19,8 @@ export function splitLines(found: VolumeStatus | undefined, node: string): strin
 }
 
 function viewText({ dirtyBlocks, lastWrite, primarySince }: SplitView): string {
-  const at = (time: number) => time === 0 ? "not known" : new Date(time).toISOString();
-  return `${count(dirtyBlocks, "block")} written since, the last about ${at(lastWrite)}; ` +
-    `Primary since ${at(primarySince)}`;
+  const at = (words: string, time: number) =>
+    time === 0 ? "" : words + new Date(time).toISOString();
+  return `${count(dirtyBlocks, "block")} written since` + at(", the last about ", lastWrite) +
+    at("; Primary since ", primarySince);
 }

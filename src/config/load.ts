@@ -31,13 +31,15 @@ export function loadConfig(path: string, paths: Partial<PathsConfig> = {}): Pars
 }
 
 /**
- * The runtime directory that a file names though it has mistakes, in its syntax too: the agent runs on with
+ * The directory that a file names though it has mistakes, in its syntax too: the agent runs on with
  * what it read before. Undefined when there is no such file.
  */
-export function runtimeDespiteMistakes(path: string): string | undefined {
+export function directoryDespiteMistakes(path: string, key: keyof PathsConfig): string | undefined {
   const text = readText(path, new Problems());
-  const written = /^(?!\s*#).*\bruntime\s*=\s*(["'])(.+?)\1/m.exec(text ?? "")?.[2];
-  return text === undefined ? undefined : written ?? DEFAULT_PATHS.runtime;
+  const written = new RegExp(String.raw`^(?!\s*#).*\b${key}\s*=\s*(["'])(.+?)\1`, "m").exec(
+    text ?? "",
+  )?.[2];
+  return text === undefined ? undefined : written ?? DEFAULT_PATHS[key];
 }
 
 function readText(path: string, problems: Problems): string | undefined {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { nodeOfHost } from "../../src/cli/options.ts";
+import { findLocalNode, type GlobalOptions, nodeOfHost } from "../../src/cli/options.ts";
+import { makeConfig } from "../cluster/configs.ts";
 
 Deno.test("a host is found by its name in any case, with and without its domain", () => {
   const find = (host: string, ...names: readonly string[]) =>
@@ -18,4 +19,9 @@ Deno.test("a host is found by its name in any case, with and without its domain"
   assert.equal(find("a", "a.lyon", "a.paris"), undefined);
   assert.equal(find("a.nice", "a.lyon", "b"), undefined);
   assert.equal(find("serveur", "serveur-a"), undefined);
+});
+
+Deno.test("--node names a node whatever its case", () => {
+  const node = findLocalNode(makeConfig(), { node: "A" } as GlobalOptions);
+  assert.equal(node?.name, "a");
 });

@@ -25,9 +25,8 @@ Deno.test("before a discard both sides are summed up: how much differs, who wrot
   assert.deepEqual(splitLines({ ...VOLUME, split: SPLIT }, "serveur-a"), [
     "volume data: both replicas have data of their own (the target was written apart from the " +
     "source); at most 8 blocks of 4 KiB differ",
-    "  serveur-a: 3 blocks written since, the last about 2026-01-02T03:04:05.000Z; " +
-    "Primary since not known",
-    "  serveur-b: 5 blocks written since, the last about not known; " +
+    "  serveur-a: 3 blocks written since, the last about 2026-01-02T03:04:05.000Z",
+    "  serveur-b: 5 blocks written since; " +
     "Primary since 2026-01-03T00:00:00.000Z",
   ]);
   const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "serveur-a");
