@@ -122,7 +122,7 @@ async function awaitDevice(
     }
     const failure = group.failed?.[node];
     if (failure !== undefined) {
-      if (++cleanups > CLEANUPS) throw new CommandError(`${group.name} fails before: ${failure}`);
+      if (++cleanups > CLEANUPS) throw new CommandError(whyFailed(group, failure));
       await cleanUp(config, group);
     }
     const reason = upToDate.length > 0 && !upToDate.includes(node)
@@ -134,6 +134,12 @@ async function awaitDevice(
       printError(`waiting for volume ${name}: ${told = reason}`);
     }
   }
+}
+
+/** A script or an OCF agent that mounts the device is not held back as a `mount` is. */
+function whyFailed({ name }: GroupStatus, failure: string): string {
+  return `${name} fails before: ${failure}; to get at its volumes alone, say "bascule stop ${name}", ` +
+    `this again, and "bascule start ${name}"`;
 }
 
 function whyTaken(volume: string, { owner }: GroupStatus, path: string | undefined): string {
