@@ -278,7 +278,13 @@ export class Lab {
   }
 
   async #format(): Promise<void> {
-    await this.a.must(`bascule volume format data --type ${this.plan.type} --yes`);
+    const format = `bascule volume format data --type ${this.plan.type} --yes`;
+    if (!this.plan.ownMount) await this.a.must(format);
+    else {
+      const failed = async () => (await this.status(this.a))?.groups[0]?.failed ?? {};
+      await this.until("it has failed", async () => Object.keys(await failed()).length === 2);
+      await this.a.must(`set -e; bascule stop web; ${format}; bascule start web || true`);
+    }
     await this.owner();
   }
 

@@ -81,11 +81,16 @@ async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger):
     ledger.add({ trial: trial.name, round, figures });
     return true;
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error);
-    printError(`${trial.name} ${round}: FAILED: ${text}`);
-    ledger.add({ trial: trial.name, round, figures, failure: text.split("\n")[0]! });
+    noteFailure(ledger, trial, round, error);
     return false;
   }
+}
+
+function noteFailure(ledger: Ledger, { name }: Trial, round: number, error: unknown): null {
+  const text = error instanceof Error ? error.message : String(error);
+  printError(`${name} ${round}: FAILED: ${text}`);
+  ledger.add({ trial: name, round, figures: {}, failure: text.split("\n")[0]! });
+  return null;
 }
 
 /** Trials of one plan and make. After a failure the next trial gets new machines. */
@@ -95,7 +100,9 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
     for (const trial of trials) {
       for (const round of ledger.open(trial)) {
         if (performance.now() > end) return;
-        lab ??= await Lab.create(trial.plan, trial.emulated === true);
+        lab ??= await Lab.create(trial.plan, trial.emulated === true)
+          .catch((error) => noteFailure(ledger, trial, round, error));
+        if (lab === null) break;
         if (await playRound(lab, trial, round, ledger)) continue;
         await lab.remove();
         lab = null;

@@ -36,6 +36,8 @@ export interface Plan {
   readonly setUp?: string;
   /** Of the volume, for resources that name it. */
   readonly device?: string;
+  /** One of `resources` mounts the device, and is no `mount`. */
+  readonly ownMount?: boolean;
   /** One of `resources` puts the address up. */
   readonly ownAddress?: boolean;
 }

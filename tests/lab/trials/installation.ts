@@ -31,6 +31,7 @@ async function prepare(lab: Lab): Promise<void> {
   await lab.everywhere(`set -e; mkdir -p ~/.ssh; echo '${key}' >~/.ssh/authorized_keys
     echo "* $(</etc/ssh/ssh_host_ed25519_key.pub)" >~/.ssh/known_hosts
     sed -i 's|/var/www/html|/srv|' /etc/nginx/sites-available/default
+    update-rc.d -f nginx remove; update-rc.d nginx defaults
     rmdir /srv/ftp; systemctl start ssh nginx`);
 }
 

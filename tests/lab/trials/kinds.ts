@@ -39,6 +39,7 @@ function planOf(services: readonly Service[], resources: readonly string[]): Pla
     packages: [],
     installed: true,
     device: DEVICE,
+    ownMount: resources.some((each) => each.includes("Filesystem")),
     ownAddress: resources.some((each) => each.includes("IPaddr")),
     setUp: ["set -e", "rmdir /srv/ftp", ...services.flatMap(({ setUp }) => setUp ?? [])].join("\n"),
   };
