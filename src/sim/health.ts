@@ -208,7 +208,10 @@ export function isUntroubled(world: World): boolean {
   const { machines, network, now } = world;
   const { survivors, config: { volumes } } = world;
   if (volumes.some(({ name }) => survivors?.isApart(name))) return false;
-  return complaint(world) === null && network.whole &&
+  // A Primary may not know yet that its connection is gone, and has not met what is there now.
+  const isApart = ({ state: { peers } }: DataPlane) =>
+    peers.some(({ connection }) => connection !== "Connected");
+  return complaint(world) === null && !planesOf(world).some(isApart) && network.whole &&
     machines.every(({ disks, main, worker, fuse, voteDisk }) =>
       fuse < 0 && voteDisk.latency === null && main.heldUntil <= now && worker.heldUntil <= now &&
       [...disks.values()].every(({ failing, hangs, latency }) =>
