@@ -35,7 +35,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
     // Whoever raised its epoch has written to it since.
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
-  if (!marked || mayBeStopped(state, group, epoch)) return false;
+  if (!marked || !isBorneOut(state, group, epoch)) return false;
   if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
   if (adopts) group.left = null;
   else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
@@ -58,12 +58,18 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   return true;
 }
 
-/** A stopped group's volumes bear marks, too: only a record of the marked epoch tells which kind of life it was. */
-function mayBeStopped(state: ClusterState, group: Group, epoch: number): boolean {
-  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value;
-  const records = [knownGroup(state, group), accepted as GroupRecord | undefined];
-  return records.some((record) => record?.stopped) ||
-    !records.some((record) => record && record.epoch >= epoch);
+/**
+ * Whether the newest record at hand says what the marks say. They do not tell that an operator has stopped the
+ * group; and a disk that was put back to a backup bears the mark of before another replica joined.
+ */
+function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
+  const known = knownGroup(state, group);
+  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value as
+    | GroupRecord
+    | undefined;
+  const record = known && known.version >= (accepted?.version ?? 0) ? known : accepted;
+  if (record === undefined || record.epoch < epoch || record.stopped) return false;
+  return group.volumes.every(({ name }) => record.volumes[name]?.upToDate.length === 1);
 }
 
 /** Without a quorum only those can come that have a mark here, too. */
