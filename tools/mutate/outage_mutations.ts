@@ -78,4 +78,15 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
       after: "pause",
     }],
   },
+  {
+    number: 234,
+    name: "a-group-stays-with-a-failed-disk",
+    seeds: 1,
+    test: "tests/scenarios/scenarios_test.ts",
+    patches: [{
+      file: "src/cluster/groups/lifecycle.ts",
+      before: "  endWithoutDisk(state, group);\n",
+      after: "",
+    }],
+  },
 ];

@@ -14,6 +14,7 @@ import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_st
 import type { Change, Outcome, Register } from "../state/register_state.ts";
 import { watchNodes } from "./calm.ts";
 import { disownCopies } from "./disown_copies.ts";
+import { endWithoutDisk } from "./failed_disk.ts";
 import { clearFailure, markFailed } from "./failures.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, clearVotes, holdsLease, updateLease } from "./lease.ts";
@@ -37,6 +38,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   retryWithEarlier(state, group);
   clearFailure(state, group);
   warmUpAhead(state, group);
+  endWithoutDisk(state, group);
   endHold(state, group);
   watchNodes(state, group);
   updateLease(state, group);

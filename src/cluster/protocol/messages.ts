@@ -288,6 +288,8 @@ export interface ReplicaReport extends ReplicaHealth {
   readonly sole: number | null;
   /** Pending generation in the superblock, kept beside the present one until it is known chosen. */
   readonly pending: string | null;
+  /** A Primary without a disk serves through its peer's, or is about to. */
+  readonly throughPeer?: boolean;
 }
 
 /** A decision that explains itself. */

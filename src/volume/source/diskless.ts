@@ -24,6 +24,8 @@ export interface DetachLink {
   readonly holdsAll: boolean;
   /** A session is open for data frames. */
   readonly streaming: boolean;
+  /** A session stands, or was lost a moment ago. */
+  readonly hopeful: boolean;
   /** Sends DETACH in the present session. */
   sayDetach(): void;
   /** Whatever waited goes on if it may. */
@@ -50,6 +52,7 @@ export class Detachment {
   #unanswered = 0;
   /** The last of them left after this replica was known to be out of the in-sync set. */
   #confirming = false;
+  #wasHopeful = true;
 
   /** Of one volume. */
   constructor(context: VolumeContext, link: DetachLink, parts: DetachParts) {
@@ -144,6 +147,10 @@ export class Detachment {
   tick(): void {
     const { detach, now, init } = this.#context;
     if (detach === Detach.Agreed && now - this.#askedAt > init.timeout) this.#ask();
+    // The report tells of it, and the group then goes to where the data are.
+    if (detach === Detach.No || this.#link.hopeful === this.#wasHopeful) return;
+    this.#wasHopeful = this.#link.hopeful;
+    this.#context.changed = true;
   }
 
   get #isOut(): boolean {

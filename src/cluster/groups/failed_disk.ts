@@ -1,0 +1,39 @@
+/** A group whose volume can answer nothing any more. No monitor looks at volumes: their reports tell. */
+import { type ClusterState, note } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { isAlive } from "../state/peer_state.ts";
+import type { VolumeConfig } from "../../config/types.ts";
+import { endByForce } from "./ending.ts";
+import { holdFailure } from "./maintenance.ts";
+
+/**
+ * Ends it by force, as a stop in order would wait for the volume. Whoever has an up-to-date replica takes it then;
+ * this node does, once its disk is open again.
+ */
+export function endWithoutDisk(state: ClusterState, group: Group): void {
+  if (group.phase !== "running" || state.restart === "parked") return;
+  const volume = group.volumes.find((each) =>
+    (group.part?.includes(each.name) ?? true) && isLost(state, each)
+  );
+  if (volume === undefined) return;
+  const { name } = group.config;
+  const reason = `volume ${volume.name} has no disk here, and is not served through another`;
+  if (state.maintenance) {
+    if (group.heldFailure === null) holdFailure(state, group, reason);
+    return;
+  }
+  const known = { epoch: group.epoch, volume: volume.name };
+  note(state, "error", "hand-over", `${name} ends here: ${reason}`, known, { group: name });
+  endByForce(state, group);
+}
+
+function isLost({ replicas, membership }: ClusterState, volume: VolumeConfig): boolean {
+  const report = replicas.get(volume.name);
+  if (report?.disk !== "Diskless" || report.throughPeer) return false;
+  // While the peer is away nobody could serve, and what waits may go on through it when it is back.
+  return report.role === "Secondary" || volume.replicas.length === 1 ||
+    volume.replicas.some(({ node }) => {
+      const peer = membership.peers.get(node);
+      return peer !== undefined && isAlive(peer);
+    });
+}
