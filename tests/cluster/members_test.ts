@@ -280,7 +280,7 @@ Deno.test("an owner that lost its own disk leaves the set and lets the others ke
   owner.ask("grow", 1);
   owner.pass(KEEPALIVE);
   const { generation } = owner.newest().volumes["data"]!;
-  owner.report({ disk: "Diskless" });
+  owner.report({ disk: "Diskless", throughPeer: true });
   owner.ask("shrink", 2, "replica-a");
   owner.pass(KEEPALIVE);
   assert.deepEqual(members(owner), ["replica-b"]);
