@@ -189,11 +189,20 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
 
 /** `outlives`: the runtime is not to take it along when the agent ends by an error; its guard decides. */
 async function exitOf(process: Deno.ChildProcess, outlives: boolean): Promise<CommandResult> {
-  if (outlives) process.unref();
+  if (outlives) letOutlive(process);
   // The runtime must not take the wait for one that nothing will end.
   const waiting = outlives ? setInterval(() => {}, 2 ** 30) : undefined;
   const { code, signal } = await process.status.finally(() => clearInterval(waiting));
   return { code, text: signal === null ? `exited with code ${code}` : `was ended by ${signal}` };
+}
+
+/** The runtime throws for one that has just ended, and whose status it has not told yet. */
+export function letOutlive(process: Deno.ChildProcess): void {
+  try {
+    process.unref();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BadResource)) throw error;
+  }
 }
 
 function resultOf(end: ProcessEnd): CommandResult {
