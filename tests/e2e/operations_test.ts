@@ -205,7 +205,10 @@ e2eTest(
       assert.equal(await beta.stop(), 0);
       beta.start();
       await cluster.until("beta is back", async () => (await beta.status()) !== null);
-      assert.match(await say(beta, "explain", "web"), /failback: alpha is preferred/);
+      await cluster.until(
+        "it remembers why",
+        async () => /failback: alpha is preferred/.test(await say(beta, "explain", "web")),
+      );
     }),
 );
 

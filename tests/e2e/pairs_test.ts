@@ -205,7 +205,10 @@ e2eTest(
       await alpha.powerCut();
       await witness.powerCut();
       await beta.powerOn();
-      await cluster.until("beta is up", async () => (await beta.status()) !== null);
+      await cluster.until(
+        "beta has opened its replica",
+        async () => /^(UpToDate|Consistent|Outdated)$/.test((await beta.volume())?.disk ?? ""),
+      );
 
       const refused = await beta.bascule("volume", "promote", "data");
       assert.equal(refused.code, 2);

@@ -114,7 +114,9 @@ export function withDirectory(
     } finally {
       for (const pid of pids) if (lives(pid)) Deno.kill(pid, "SIGKILL");
       leaveOutlets();
-      await Deno.remove(dir, { recursive: true });
+      // What a start has left is noted behind its back, and may be so just now.
+      const remove = () => Deno.remove(dir, { recursive: true });
+      await remove().catch(remove).catch(remove);
     }
   });
 }
