@@ -320,7 +320,6 @@ export class ExportServer implements ConnectionHost {
       // A full disk does not mend itself, and is told to everybody.
       connection?.tick(this.memory.crowded, connection.patient && !this.full ? Infinity : patience);
     }
-    this.stats.clients = this.clients;
   }
 
   // What connections call.
@@ -411,6 +410,7 @@ export class ExportServer implements ConnectionHost {
   /** Nothing of this connection is left. */
   removed(connection: NbdConnection): void {
     this.#connections[connection.index] = null;
+    this.stats.clients = this.clients;
     this.network.remove(connection);
     const at = this.#touched.indexOf(connection);
     if (at >= 0) this.#touched.splice(at, 1);
@@ -452,6 +452,7 @@ export class ExportServer implements ConnectionHost {
     const base = index * CONNECTION_BYTES;
     const connection = new NbdConnection(this, index, fd, this.#slab, base);
     this.#connections[index] = connection;
+    this.stats.clients = this.clients;
     this.network.add(connection, fd);
     return connection;
   }
