@@ -80,8 +80,9 @@ function statOf(pid: number): ProcessStat | undefined {
   return { state, parent: Number(parent), group: Number(group), startTime: fields[19]! };
 }
 
-function hasCode(error: unknown, code: ErrnoName): boolean {
-  return error instanceof Error && (error as { code?: unknown }).code === code;
+/** Whether the runtime failed with this errno: it gives only some a `code`, and all their number in words. */
+export function hasCode(error: unknown, code: ErrnoName): boolean {
+  return error instanceof Error && error.message.includes(`(os error ${ERRNO[code]})`);
 }
 
 /** The identity of a running process; undefined when there is none with this pid. */
