@@ -7,7 +7,7 @@
 
 import { formatNetwork } from "./address.ts";
 import { firstChanged, keepsVolumes } from "./resource_changes.ts";
-import type { Config, GroupConfig, NodeConfig, ReplicaConfig } from "./types.ts";
+import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "./types.ts";
 import { formatDuration, formatSize } from "./units.ts";
 
 /** Each as one line: key, what it was, what it becomes. */
@@ -284,6 +284,7 @@ const DURATION =
 function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
   if (typeof value === "number" && key === "size") return formatSize(value);
+  if (key === "export") return writtenExport(value as ExportConfig);
   if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {
@@ -294,6 +295,16 @@ function asWritten(key: string, value: unknown): unknown {
     const address = more.length === 0 ? all[0] : all;
     return [node, { disk, address, ...(metaDisk !== "internal" && { meta_disk: metaDisk }) }];
   }));
+}
+
+function writtenExport({ address, access, tcp, connections }: ExportConfig): unknown {
+  const more = {
+    ...(tcp?.tls && { tls: tcp.tls }),
+    ...(tcp !== undefined && tcp.allow.length > 0 && { allow: tcp.allow.map(formatNetwork) }),
+    ...(connections !== undefined && { connections }),
+    ...(access && { ...access, mode: access.mode.toString(8).padStart(4, "0") }),
+  };
+  return Object.keys(more).length === 0 ? address : { address, ...more };
 }
 
 /** Command lines of which only the program is told, and values that only their names are told of. */

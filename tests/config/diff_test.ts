@@ -189,6 +189,19 @@ Deno.test("links and replicas are told in the words of the file", () => {
   ]);
 });
 
+Deno.test("an export is told in the words of the file", () => {
+  const exported = (value: string) => configOf(edited(['"20GiB"', `"20GiB"\nexport = ${value}`]));
+  const { live, restart } = diffConfigs(
+    exported('"unix:/run/d.sock"'),
+    exported('{ address = "unix:/run/d.sock", group = "kvm" }'),
+    "a",
+  );
+  assert.deepEqual([...live, ...restart], [
+    'volumes.data.export was "unix:/run/d.sock", becomes ' +
+    '{"address":"unix:/run/d.sock","group":"kvm","mode":"0660"}',
+  ]);
+});
+
 // Breaks when a restarted node starts a service that the other still runs in its former group.
 Deno.test("a service goes into no running group by the push that takes its own away", () => {
   const withGroups = (text: string) => configOf(`${edited()}\n${text}`);
