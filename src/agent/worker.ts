@@ -1,4 +1,5 @@
 /** What the program's main module does in a Worker: the Worker's name tells what it is for. */
+import { JOURNAL_PAGES, serveJournalPages } from "../status/journal_pages.ts";
 import { STATUS_PORT } from "../status/web/messages.ts";
 import { TLS_RELAY } from "./tls/tls_relay_messages.ts";
 
@@ -10,6 +11,8 @@ export async function serveAsWorker(): Promise<void> {
   } else if (globalThis.name === STATUS_PORT) {
     const { serveStatusPort } = await import("../status/web/worker.ts");
     serveStatusPort();
+  } else if (globalThis.name === JOURNAL_PAGES) {
+    serveJournalPages();
   } else {
     const { serveDataPlane } = await import("./dataplane/worker.ts");
     serveDataPlane();

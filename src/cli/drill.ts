@@ -12,7 +12,7 @@ import { string } from "@optique/core/valueparser";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import { count } from "../status/amounts.ts";
 import { AgentRefused } from "../status/client.ts";
-import type { JournalEntry } from "../status/journal.ts";
+import type { JournalEntry } from "../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
 import { askAgent, runtimeDirectory } from "./ask_agent.ts";
 import { confirm } from "./by_hand.ts";

@@ -10,7 +10,7 @@ import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { pause } from "../resource/process_group.ts";
 import { AgentRefused, request } from "../status/client.ts";
-import type { JournalEntry } from "../status/journal.ts";
+import type { JournalEntry } from "../status/journal_entries.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { askAgent, runtimeDirectory } from "./ask_agent.ts";
 import { defineCommand } from "./command.ts";

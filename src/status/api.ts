@@ -65,7 +65,7 @@ export interface StatusProvider {
   config(): ConfigStatus;
   /** Resolves to null when it is done, else to why it was refused. */
   command(command: AgentCommand): Promise<string | null>;
-  readonly journal: Pick<Journal, "after" | "last">;
+  readonly journal: Pick<Journal, "page" | "last">;
 }
 
 /** Why the API cannot be served, and the mend. */
@@ -240,7 +240,10 @@ async function answerEvents({ url, provider }: Asked): Promise<Response> {
     return refusal(400, `after=${after} is no entry's id; write a whole number`);
   }
   const { journal } = provider;
-  return Response.json({ events: await journal.after(Number(after)), last: journal.last });
+  const events = await journal.page(Number(after));
+  return new Response(`{"events":${events},"last":${journal.last}}`, {
+    headers: { "content-type": "application/json" },
+  });
 }
 
 async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {

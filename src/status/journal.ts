@@ -3,23 +3,9 @@
  * in size. A line torn by a crash is dropped; a disk that refuses or hangs does not stop the agent.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
+import { FILE, type JournalEntry, OLD_FILE, parseJournal, readEntries } from "./journal_entries.ts";
 import { JournalFile } from "./journal_file.ts";
-
-/** One entry. Ids grow by one and are never used twice in one state directory. */
-export interface JournalEntry {
-  readonly id: number;
-  /** Wall clock, UTC, ISO 8601 with milliseconds. */
-  readonly time: string;
-  readonly level: Note["level"];
-  readonly rule: string;
-  readonly group?: string;
-  /** The node that the note is about; this one unless it says otherwise. */
-  readonly node: string;
-  /** Whose journal it is from, where that is another node than {@linkcode node}. */
-  readonly by?: string;
-  readonly text: string;
-  readonly known: Note["known"];
-}
+import { PageReader } from "./journal_pages.ts";
 
 /** How a journal is kept. */
 export interface JournalOptions {
@@ -29,21 +15,19 @@ export interface JournalOptions {
   readonly maxBytes?: number;
   /** Told once when writing begins to fail. */
   readonly onFailure?: (text: string) => void;
+  /** What the Worker that reads old pages loads; default the program's main module. */
+  readonly moduleUrl?: string;
 }
 
-const FILE = "journal.jsonl";
-const OLD_FILE = "journal.1.jsonl";
 const MAX_BYTES = 4 * 1024 * 1024;
 /** Entries kept in memory, for those who follow. */
 const RECENT = 1_000;
-/** Bytes that are parsed at a time for an old page: heartbeats are sent in between. */
-const PIECE = 64 * 1024;
 /** Most entries in one answer. */
 export const PAGE = 1_000;
 
 /** An open journal. */
 export class Journal {
-  readonly #dir: string;
+  readonly #reader: PageReader;
   readonly #node: string;
   readonly #file: JournalFile;
   #recent: JournalEntry[] = [];
@@ -55,7 +39,7 @@ export class Journal {
     size: number,
     entries: readonly JournalEntry[],
   ) {
-    this.#dir = dir;
+    this.#reader = new PageReader(dir, options.moduleUrl);
     this.#node = options.node;
     this.#file = new JournalFile({
       path: `${dir}/${FILE}`,
@@ -104,15 +88,16 @@ export class Journal {
     return entry;
   }
 
-  /** Entries with an id above `after`, oldest first, at most `limit` and {@linkcode PAGE}. */
-  async after(after: number, limit: number = PAGE): Promise<JournalEntry[]> {
+  /** A JSON array of the entries with an id above `after`, oldest first, at most {@linkcode PAGE}. */
+  async page(after: number): Promise<string> {
     const first = this.#recent[0]?.id ?? this.#nextId;
-    const most = Math.min(limit, PAGE);
-    if (after + 1 >= first) return this.#recent.filter(({ id }) => id > after).slice(0, most);
+    if (after + 1 >= first) {
+      return JSON.stringify(this.#recent.filter(({ id }) => id > after).slice(0, PAGE));
+    }
     for (;;) {
       await this.written();
       const { rotations } = this.#file;
-      const page = await readPage(this.#dir, after, most);
+      const page = await this.#reader.read(after, PAGE);
       // A rotation between the two files would leave a gap.
       if (rotations === this.#file.rotations) return page;
     }
@@ -140,75 +125,7 @@ export class Journal {
 
   /** Makes all of it durable and closes the file. */
   close(): Promise<void> {
+    this.#reader.close();
     return this.#file.close();
   }
-}
-
-/** The journal of a state directory, oldest first, whether an agent writes to it or not. */
-export function readJournal(dir: string): JournalEntry[] {
-  return [...readEntries(`${dir}/${OLD_FILE}`), ...readEntries(`${dir}/${FILE}`)];
-}
-
-/**
- * Entries above `after` from the files, without holding up the thread that asks: other threads read, and of
- * what stands before the page one line in a piece is parsed.
- */
-async function readPage(dir: string, after: number, most: number): Promise<JournalEntry[]> {
-  const page: JournalEntry[] = [];
-  for (const name of [OLD_FILE, FILE]) {
-    const bytes = await Deno.readFile(`${dir}/${name}`).catch((error) => {
-      if (error instanceof Deno.errors.NotFound) return new Uint8Array();
-      throw error;
-    });
-    for (let at = 0; at < bytes.length;) {
-      const end = bytes.indexOf(0x0a, at + PIECE) + 1 || bytes.length;
-      const last = page.at(-1)?.id ?? after;
-      const piece = bytes.subarray(at, end);
-      at = end;
-      if (endsBy(piece, last)) continue;
-      page.push(...parseJournal(piece).filter(({ id }) => id > last));
-      if (page.length >= most) return page.slice(0, most);
-      await new Promise((resolve) => setTimeout(resolve, 0));
-    }
-  }
-  return page;
-}
-
-/** Whether the last of these lines is an entry, and none above `id`. */
-function endsBy(lines: Uint8Array, id: number): boolean {
-  const [entry] = parseJournal(lines.subarray(lines.lastIndexOf(0x0a, -2) + 1));
-  return entry !== undefined && entry.id <= id;
-}
-
-function readEntries(path: string): JournalEntry[] {
-  try {
-    return parseJournal(Deno.readFileSync(path));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return [];
-    throw error;
-  }
-}
-
-/** The entries in these lines; lines that are none, and ids that do not grow, are passed over. */
-export function parseJournal(bytes: Uint8Array): JournalEntry[] {
-  const entries: JournalEntry[] = [];
-  for (const line of new TextDecoder().decode(bytes).split("\n")) {
-    if (line === "") continue;
-    let value: unknown;
-    try {
-      value = JSON.parse(line);
-    } catch {
-      continue;
-    }
-    if (isEntry(value) && value.id > (entries.at(-1)?.id ?? 0)) entries.push(value);
-  }
-  return entries;
-}
-
-function isEntry(value: unknown): value is JournalEntry {
-  if (typeof value !== "object" || value === null) return false;
-  const { id, known, ...rest } = value as Partial<Record<keyof JournalEntry, unknown>>;
-  const { time, level, rule, node, text } = rest;
-  return Number.isSafeInteger(id) && typeof known === "object" && known !== null &&
-    [time, level, rule, node, text].every((part) => typeof part === "string");
 }

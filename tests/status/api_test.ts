@@ -7,7 +7,7 @@ const PROVIDER = {
   status: () => DOCUMENT,
   config: () => RUNNING,
   command: () => Promise.resolve(null),
-  journal: { after: () => Promise.resolve([]), last: 0 },
+  journal: { page: () => Promise.resolve("[]"), last: 0 },
 };
 
 withApi("status is the document, over a socket for its owner alone", async ({ dir, api }) => {

@@ -103,6 +103,9 @@ export function withDirectory(name: string, body: (dir: string) => Promise<void>
   });
 }
 
+/** What Workers load: the main module of a test is the test. */
+export const PROGRAM = import.meta.resolve("../../main.ts");
+
 /** A test with an API that carries commands out by `command`. */
 export function withApi(
   name: string,
@@ -110,7 +113,7 @@ export function withApi(
   command: (command: OperatorCommand) => Promise<string | null> = () => Promise.resolve(null),
 ): void {
   withDirectory(name, async (dir) => {
-    const journal = Journal.open(`${dir}/state`, { node: "serveur-a" });
+    const journal = Journal.open(`${dir}/state`, { node: "serveur-a", moduleUrl: PROGRAM });
     const commands: OperatorCommand[] = [];
     const provider = {
       status: () => DOCUMENT,

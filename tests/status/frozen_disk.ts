@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { openSync } from "node:fs";
 import { LogOutput } from "../../src/os/log_output.ts";
 import { pause } from "../../src/resource/process_group.ts";
-import { Journal, readJournal } from "../../src/status/journal.ts";
+import { Journal } from "../../src/status/journal.ts";
+import { readJournal } from "../../src/status/journal_entries.ts";
 import { LogReader } from "../../src/status/log_reader.ts";
 import { ResourceLogs } from "../../src/status/resource_logs.ts";
 import { eventually } from "../resource/fixtures.ts";
@@ -23,7 +24,7 @@ if (import.meta.main) {
     logs.handle({ ...note(text), known: { resource: "one" } });
     await pause(5);
   }
-  assert.equal((await journal.after(0)).length, texts.length);
+  assert.equal(JSON.parse(await journal.page(0)).length, texts.length);
   // Fails if somebody else had to.
   await sh(dir, "fsfreeze -u .");
   await Promise.all([journal.close(), logs.flush(60_000)]);

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
-import { Journal, PAGE, readJournal } from "../../src/status/journal.ts";
-import { note, withDirectory } from "./fixtures.ts";
+import { Journal, PAGE } from "../../src/status/journal.ts";
+import { type JournalEntry, readJournal } from "../../src/status/journal_entries.ts";
+import { note, PROGRAM, withDirectory } from "./fixtures.ts";
 
-const OPTIONS = { node: "a" };
+const OPTIONS = { node: "a", moduleUrl: PROGRAM };
+
+async function entries(journal: Journal, after: number): Promise<JournalEntry[]> {
+  return JSON.parse(await journal.page(after));
+}
 
 async function texts(journal: Journal, after = 0): Promise<string[]> {
-  return (await journal.after(after)).map(({ id, text }) => `${id} ${text}`);
+  return (await entries(journal, after)).map(({ id, text }) => `${id} ${text}`);
 }
 
 withDirectory("what was decided is there after a restart, and ids go on", async (dir) => {
@@ -39,7 +44,7 @@ withDirectory("what services write does not push decisions out", async (dir) => 
   for (let line = 0; line < 100; line++) {
     assert.equal(journal.append({ ...note("output"), fleeting: true }), undefined);
   }
-  assert.deepEqual(await journal.after(0), [taken]);
+  assert.deepEqual(await entries(journal, 0), [taken]);
   await journal.close();
   assert.deepEqual(readJournal(dir), [taken]);
 });
@@ -93,7 +98,7 @@ withDirectory("the journal is bounded, and followers find what is still there", 
   );
   assert.ok(sizes.every((size) => size <= 400_000), `${sizes}`);
   assert.deepEqual(await texts(journal, 7998), ["7999 note 7999", "8000 note 8000"]);
-  const oldest = await journal.after(0);
+  const oldest = await entries(journal, 0);
   assert.equal(oldest.length, PAGE);
   assert.ok(oldest[0]!.id > 1 && oldest[0]!.id < 7000, "from the files, not from memory");
   assert.equal(oldest.at(-1)!.id, oldest[0]!.id + PAGE - 1);
@@ -127,28 +132,32 @@ withDirectory("a disk that refuses is told once and stops nobody", async (dir) =
   await again.close();
 });
 
-withDirectory("timers run while an old page is read", async (dir) => {
-  // Breaks when a look at the past holds heartbeats up.
-  const journal = Journal.open(dir, OPTIONS);
-  for (let n = 1; n <= 5000; n++) journal.append(note(`note ${n}`));
-  let hasRun = false;
-  setTimeout(() => hasRun = true, 0);
-  const page = await journal.after(2000);
-  assert.ok(hasRun);
-  assert.deepEqual([page.length, page[0]!.id, page.at(-1)!.id], [PAGE, 2001, 2000 + PAGE]);
-  await journal.close();
-});
-
-withDirectory("an old page costs its own entries, not all before it", async (dir) => {
-  // Breaks when a search through the journal parses all of it for each page, beside the heartbeats.
+withDirectory("old pages are not parsed on the thread that asks", async (dir) => {
+  // Breaks when a look at the past holds heartbeats up, or two who ask get each other's page.
   const journal = Journal.open(dir, OPTIONS);
   for (let n = 1; n <= 12_000; n++) journal.append(note(`note ${n}`));
-  await journal.written();
   const { parse } = JSON;
   let parsed = 0;
   JSON.parse = (text) => (parsed++, parse(text));
-  const page = await journal.after(8000).finally(() => JSON.parse = parse);
+  const asked = [8000, 0, 2000];
+  const pages = await Promise.all(asked.map((after) => journal.page(after)))
+    .finally(() => JSON.parse = parse);
   await journal.close();
-  assert.deepEqual([page.length, page[0]!.id, page.at(-1)!.id], [PAGE, 8001, 8000 + PAGE]);
-  assert.ok(parsed < 2 * PAGE, `${parsed} lines were parsed`);
+  assert.equal(parsed, 0);
+  assert.deepEqual(
+    pages.map((json) => parse(json)).map((page) => [page.length, page[0].id, page.at(-1).id]),
+    asked.map((after) => [PAGE, after + 1, after + PAGE]),
+  );
+});
+
+withDirectory("a page that cannot be read is an error for who asked, and no more", async (dir) => {
+  const journal = Journal.open(dir, OPTIONS);
+  const broken = Journal.open(`${dir}/other`, { ...OPTIONS, moduleUrl: "data:text/javascript,x" });
+  for (let n = 1; n <= 3000; n++) [journal, broken].forEach((each) => each.append(note(`${n}`)));
+  await assert.rejects(broken.page(0), /the journal in .*other cannot be read: .*x is not defined/);
+  Deno.mkdirSync(`${dir}/journal.1.jsonl`);
+  await assert.rejects(journal.page(0), /cannot be read: Is a directory/);
+  Deno.removeSync(`${dir}/journal.1.jsonl`);
+  assert.equal((await entries(journal, 0)).length, PAGE);
+  await Promise.all([journal.close(), broken.close()]);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { StatusConfig } from "../../src/config/types.ts";
-import type { JournalEntry } from "../../src/status/journal.ts";
+import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { STATUS_PORT } from "../../src/status/web/messages.ts";
 import { StatusPort } from "../../src/status/web/port.ts";

@@ -2,7 +2,7 @@
 import { printError } from "../../src/cli/output.ts";
 import { createKeyFile } from "../../src/config/key_file.ts";
 import { request } from "../../src/status/client.ts";
-import type { JournalEntry } from "../../src/status/journal.ts";
+import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { AGENTS, MAIN, runAgent, runtimeOf } from "./failover/agents.ts";
 import { createSites, type HostName, type Site } from "./failover/site.ts";

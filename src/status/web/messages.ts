@@ -1,5 +1,5 @@
 /** What the main thread and the Worker of the status port say to each other. */
-import type { JournalEntry } from "../journal.ts";
+import type { JournalEntry } from "../journal_entries.ts";
 import type { StatusDocument } from "../types.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { StatusConfig } from "../../config/types.ts";

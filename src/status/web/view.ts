@@ -6,7 +6,7 @@
 
 import type { WalkProgress } from "../../volume/types.ts";
 import { count, formatBytes, formatDuration, formatFacts } from "../amounts.ts";
-import type { JournalEntry } from "../journal.ts";
+import type { JournalEntry } from "../journal_entries.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import { type Warning, warningsOf } from "../warnings.ts";
 import type { Snapshot } from "./messages.ts";

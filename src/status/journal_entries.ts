@@ -1,0 +1,92 @@
+/** Entries of the journal, as they stand in its two files. */
+import type { Note } from "../cluster/protocol/messages.ts";
+
+/** One entry. Ids grow by one and are never used twice in one state directory. */
+export interface JournalEntry {
+  readonly id: number;
+  /** Wall clock, UTC, ISO 8601 with milliseconds. */
+  readonly time: string;
+  readonly level: Note["level"];
+  readonly rule: string;
+  readonly group?: string;
+  /** The node that the note is about; this one unless it says otherwise. */
+  readonly node: string;
+  /** Whose journal it is from, where that is another node than {@linkcode node}. */
+  readonly by?: string;
+  readonly text: string;
+  readonly known: Note["known"];
+}
+
+/** The file that is written to. */
+export const FILE = "journal.jsonl";
+/** The one that was full last. */
+export const OLD_FILE = "journal.1.jsonl";
+/** Bytes that the search for a page passes over at a time. */
+const PIECE = 64 * 1024;
+
+/** The journal of a state directory, oldest first, whether an agent writes to it or not. */
+export function readJournal(dir: string): JournalEntry[] {
+  return [...readEntries(`${dir}/${OLD_FILE}`), ...readEntries(`${dir}/${FILE}`)];
+}
+
+/** At most `most` entries above `after`. Of what stands before them one line in a piece is parsed. */
+export function readPage(dir: string, after: number, most: number): JournalEntry[] {
+  const page: JournalEntry[] = [];
+  for (const name of [OLD_FILE, FILE]) {
+    const bytes = readBytes(`${dir}/${name}`);
+    for (let at = 0; at < bytes.length;) {
+      const end = bytes.indexOf(0x0a, at + PIECE) + 1 || bytes.length;
+      const last = page.at(-1)?.id ?? after;
+      const piece = bytes.subarray(at, end);
+      at = end;
+      if (endsBy(piece, last)) continue;
+      page.push(...parseJournal(piece).filter(({ id }) => id > last));
+      if (page.length >= most) return page.slice(0, most);
+    }
+  }
+  return page;
+}
+
+/** Whether the last of these lines is an entry, and none above `id`. */
+function endsBy(lines: Uint8Array, id: number): boolean {
+  const [entry] = parseJournal(lines.subarray(lines.lastIndexOf(0x0a, -2) + 1));
+  return entry !== undefined && entry.id <= id;
+}
+
+/** The entries of one file; none if it is missing. */
+export function readEntries(path: string): JournalEntry[] {
+  return parseJournal(readBytes(path));
+}
+
+function readBytes(path: string): Uint8Array {
+  try {
+    return Deno.readFileSync(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return new Uint8Array();
+    throw error;
+  }
+}
+
+/** The entries in these lines; lines that are none, and ids that do not grow, are passed over. */
+export function parseJournal(bytes: Uint8Array): JournalEntry[] {
+  const entries: JournalEntry[] = [];
+  for (const line of new TextDecoder().decode(bytes).split("\n")) {
+    if (line === "") continue;
+    let value: unknown;
+    try {
+      value = JSON.parse(line);
+    } catch {
+      continue;
+    }
+    if (isEntry(value) && value.id > (entries.at(-1)?.id ?? 0)) entries.push(value);
+  }
+  return entries;
+}
+
+function isEntry(value: unknown): value is JournalEntry {
+  if (typeof value !== "object" || value === null) return false;
+  const { id, known, ...rest } = value as Partial<Record<keyof JournalEntry, unknown>>;
+  const { time, level, rule, node, text } = rest;
+  return Number.isSafeInteger(id) && typeof known === "object" && known !== null &&
+    [time, level, rule, node, text].every((part) => typeof part === "string");
+}

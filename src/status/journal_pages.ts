@@ -1,0 +1,102 @@
+/**
+ * Old pages of the journal. A Worker reads and parses them, since heartbeats must not wait for a look at
+ * the past; it is there only while somebody turns pages.
+ */
+import { readPage } from "./journal_entries.ts";
+
+/** The Worker's name. */
+export const JOURNAL_PAGES = "journal-pages";
+/** How long the Worker waits for the next question, in milliseconds. */
+const LINGER = 5_000;
+
+interface Question {
+  readonly dir: string;
+  readonly after: number;
+  readonly most: number;
+}
+
+type FromWorker =
+  | { readonly type: "loaded" }
+  | { readonly type: "page"; readonly json: string }
+  | { readonly type: "failed"; readonly reason: string };
+
+interface Waiting extends PromiseWithResolvers<string> {
+  readonly question: Question;
+}
+
+/** The main thread's side. */
+export class PageReader {
+  readonly #dir: string;
+  readonly #moduleUrl: string;
+  /** The first one is with the Worker, or will be when that has loaded. */
+  readonly #waiting: Waiting[] = [];
+  #worker: Worker | null = null;
+  #idle: ReturnType<typeof setTimeout> | undefined;
+
+  /** `moduleUrl`: what the Worker loads. */
+  constructor(dir: string, moduleUrl = Deno.mainModule) {
+    this.#dir = dir;
+    this.#moduleUrl = moduleUrl;
+  }
+
+  /** A JSON array of at most `most` entries above `after`. */
+  read(after: number, most: number): Promise<string> {
+    const question = { dir: this.#dir, after, most };
+    const waiting = { question, ...Promise.withResolvers<string>() };
+    const isRunning = this.#worker !== null;
+    if (!isRunning) this.#start();
+    if (this.#waiting.push(waiting) === 1 && isRunning) this.#askNext();
+    return waiting.promise;
+  }
+
+  /** Ends the Worker; who still waits is told `reason`. */
+  close(reason = "the agent ends"): void {
+    clearTimeout(this.#idle);
+    this.#worker?.terminate();
+    this.#worker = null;
+    for (const { reject } of this.#waiting.splice(0)) reject(this.#unread(reason));
+  }
+
+  #start(): void {
+    const worker = new Worker(this.#moduleUrl, { type: "module", name: JOURNAL_PAGES });
+    worker.onmessage = ({ data }) => this.#heard(data as FromWorker);
+    worker.onerror = (event) => {
+      // Whatever is wrong there must not end the agent.
+      event.preventDefault();
+      this.close(event.message);
+    };
+    this.#worker = worker;
+  }
+
+  #heard(message: FromWorker): void {
+    if (message.type === "page") this.#waiting.shift()?.resolve(message.json);
+    if (message.type === "failed") this.#waiting.shift()?.reject(this.#unread(message.reason));
+    this.#askNext();
+  }
+
+  #askNext(): void {
+    clearTimeout(this.#idle);
+    const [next] = this.#waiting;
+    if (next !== undefined) this.#worker?.postMessage(next.question);
+    else this.#idle = setTimeout(() => this.close(), LINGER);
+  }
+
+  #unread(reason: string): Error {
+    return new Error(`the journal in ${this.#dir} cannot be read: ${reason}`);
+  }
+}
+
+/** Makes this Worker answer the questions of a {@linkcode PageReader}. */
+export function serveJournalPages(): void {
+  const scope = globalThis as unknown as Pick<Worker, "postMessage" | "onmessage">;
+  const tell = (message: FromWorker) => scope.postMessage(message);
+  scope.onmessage = ({ data }) => {
+    const { dir, after, most } = data as Question;
+    try {
+      tell({ type: "page", json: JSON.stringify(readPage(dir, after, most)) });
+    } catch (error) {
+      tell({ type: "failed", reason: error instanceof Error ? error.message : String(error) });
+    }
+  };
+  tell({ type: "loaded" });
+}
