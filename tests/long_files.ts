@@ -16,7 +16,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/os/engine_base.ts": 460,
   "src/os/io_uring_engine.ts": 490,
   "src/resource/runner.ts": 458,
-  "src/sim/data_plane.ts": 482,
+  "src/sim/data_plane.ts": 470,
   "src/sim/injector.ts": 432,
   "src/volume/requests/activity_log.ts": 430,
   "src/volume/roles/roles.ts": 480,

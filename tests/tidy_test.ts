@@ -167,9 +167,7 @@ Deno.test("no file needs itself, at any distance, to be loaded", () => {
 });
 
 Deno.test("no file names itself, at any distance, not even in types", () => {
-  // A simulated machine knows its world, and the world its machines.
-  const outside = IMPORTS.filter(({ from }) => !from.startsWith("src/sim/"));
-  assert.deepEqual(findCycle(outside), undefined);
+  assert.deepEqual(findCycle(IMPORTS), undefined);
 });
 
 /**

@@ -9,18 +9,17 @@ import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { GroupRecord, ProtocolRange, VoterLogRecord } from "../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import type { Config } from "../config/types.ts";
+import type { AgentHost, ShowRegisters } from "./agent_host.ts";
+import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
-import type { Machine } from "./machine.ts";
-import { RegisterObserver } from "./register_clients.ts";
 import { VolumeShell } from "./volume_shell.ts";
-import { withoutHolds } from "./restart.ts";
 
 /** The core is ticked so often in a keepalive. */
 const TICKS = 4;
 
 /** A simulated agent: cluster core, volumes and groups of one run. */
 export class Agent {
-  readonly machine: Machine;
+  readonly machine: AgentHost;
   readonly state: ClusterState;
   readonly groups = new Map<string, GroupShell>();
   /** By name. */
@@ -37,15 +36,13 @@ export class Agent {
   /** World time of the newest step of the core. */
   steppedAt = -Infinity;
   #commands = 0;
-  /** Registers' records last said to be chosen. */
-  readonly #claimed = new Map<string, unknown>();
-  readonly #observer: RegisterObserver;
+  readonly #showRegisters: ShowRegisters;
   readonly #answers = new Map<number, (error: string | null) => void>();
 
-  constructor(machine: Machine, incarnation: number, config: Config, speaks: ProtocolRange) {
+  constructor(machine: AgentHost, incarnation: number, config: Config, speaks: ProtocolRange) {
     const { world } = machine;
     this.machine = machine;
-    this.#observer = new RegisterObserver(world.registerClients, machine.name);
+    this.#showRegisters = world.consensus.follow(machine.name);
     this.state = createCluster({
       config,
       node: machine.name,
@@ -102,7 +99,7 @@ export class Agent {
         this.#effects.drain();
       }
       // The own vote, which may be the last that was needed, is durable only now.
-      if (this.#effects.isEmpty) this.#look();
+      if (this.#effects.isEmpty) this.#showRegisters(this.state.registers);
     }
     this.#running = false;
     this.#wakeLater();
@@ -161,12 +158,6 @@ export class Agent {
     });
   }
 
-  #look(): void {
-    const { world } = this.machine;
-    this.#claim();
-    if (world.survivors === null) this.#observer.look(this.state.registers.values(), world.now);
-  }
-
   /** A quick disk has a vote at once; from a slow one the answer comes as an event. */
   #persist(records: readonly VoterLogRecord[]): void {
     const { machine } = this;
@@ -197,18 +188,7 @@ export class Agent {
   #durable(record: VoterLogRecord): void {
     const { machine: { world, voterId, voterLog } } = this;
     voterLog.push(record);
-    world.registers.persisted(voterId, record);
-    if (world.survivors === null) world.bearers.look();
-    world.order.look();
-  }
-
-  /** What the core takes for chosen has to be so. */
-  #claim(): void {
-    for (const [name, { known }] of this.state.registers) {
-      if (!known?.record || this.#claimed.get(name) === known.record) continue;
-      this.#claimed.set(name, known.record);
-      this.machine.world.registers.claimed(name, known.record);
-    }
+    world.consensus.persisted(voterId, record);
   }
 
   #carryOut(effect: PromptEffect): void {
@@ -226,7 +206,7 @@ export class Agent {
       case "forget":
         return machine.forget();
       case "send":
-        world.registers.sent(effect.frame.body);
+        world.consensus.sent(effect.frame.body);
         if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
         return world.network.send(
           machine,

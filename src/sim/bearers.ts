@@ -5,14 +5,14 @@
  */
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
-import type { DataPlane } from "./data_plane.ts";
 import type { Disk } from "./disk.ts";
+import type { Observed } from "./observed.ts";
+import type { OpenReplica } from "./plane_host.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
 
 /** Checks the disks of all replicas that an in-sync set names. */
 export class Bearers {
-  readonly #world: World;
+  readonly #world: Observed;
   /** By group: the record that was looked at. */
   readonly #seen = new Map<string, GroupRecord>();
   /** By volume: the set as it was before the newest epoch. */
@@ -24,7 +24,7 @@ export class Bearers {
   /** Backups that have taken the place of a disk, until they join a set. */
   readonly #restored = new Set<Disk>();
 
-  constructor(world: World) {
+  constructor(world: Observed) {
     this.#world = world;
   }
 
@@ -59,7 +59,7 @@ export class Bearers {
    * A replica became Primary. What it lost with its power is lost only where every other member may
    * have lost it, too: one that certainly kept it was to be waited for.
    */
-  promoted({ volume, disk, machine }: DataPlane, epoch: number): void {
+  promoted({ volume, disk, machine }: OpenReplica, epoch: number): void {
     const { options, machines } = this.#world;
     const former = this.#former.get(volume);
     if (options.afterPowerLoss === "go" || options.protocol === "A") return;

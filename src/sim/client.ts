@@ -7,19 +7,7 @@ import { BLOCK_BYTES } from "../volume/disk/layout.ts";
 import { RequestKind } from "../volume/types.ts";
 import type { Chance } from "./chance.ts";
 import type { DataPlane } from "./data_plane.ts";
-import { checkMembers } from "./health.ts";
 import type { World } from "./world.ts";
-
-/** A client's request and who gets the answer; `values`: what was read. */
-export interface ClientRequest {
-  readonly kind: RequestKind;
-  readonly first: number;
-  readonly blocks: number;
-  readonly value: number;
-  readonly fua: boolean;
-  /** Called once with the outcome; `values` are those of the blocks that were read. */
-  answered(errno: number, values: Int32Array): void;
-}
 
 /** One client that reads and writes a simulated volume. */
 export class Client {
@@ -145,8 +133,7 @@ export class Client {
             this.#sees(plane.state.size, sizeBefore, where);
             if (what === "read") operation.value = values[0]!;
             history.end(operation, world.now);
-            if (write && world.survivors === null) checkMembers(world, this.#volume, block);
-            else if (write) world.survivors!.acknowledged(plane, plane.state.epoch, block, value);
+            if (write) world.replicas.acknowledged(plane, block, value);
           }
           world.say(
             this.#name,

@@ -4,7 +4,6 @@
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../config/types.ts";
-import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { Silence } from "../volume/silence.ts";
 import {
   RequestKind,
@@ -19,21 +18,19 @@ import type { ControlMessage } from "../wire/link_frames.ts";
 import { carriesData, type DataHeader, NO_HEAD } from "../wire/replication.ts";
 import { gatherValues, valueDigest, valueSums } from "./block_values.ts";
 import { Chance } from "./chance.ts";
-import type { ClientRequest } from "./client.ts";
+import type { ClientRequest } from "./client_request.ts";
 import type { Complete, Disk } from "./disk.ts";
-import { checkPromoted, forgetUnflushed } from "./health.ts";
-import type { Machine } from "./machine.ts";
+import type { Listener, MainThread, PlaneHost } from "./plane_host.ts";
 import { type DataFrame, End, type Packet } from "./stream.ts";
-import type { VolumeShell } from "./volume_shell.ts";
 
 const BLOCK = 4096;
 /** What a read that failed leaves in its buffer: no write ever had this value. */
 const NOTHING_READ = -2;
 
 /** The data plane of one simulated agent. */
-export class DataPlane implements VolumeIo {
-  readonly machine: Machine;
-  readonly #shell: VolumeShell;
+export class DataPlane implements VolumeIo, Listener {
+  readonly machine: PlaneHost;
+  readonly #shell: MainThread;
   readonly #disk: Disk;
   #volume!: Volume;
   #over = false;
@@ -55,7 +52,7 @@ export class DataPlane implements VolumeIo {
   readonly #late: Chance;
   readonly #heldUp: DataFrame[] = [];
 
-  constructor(shell: VolumeShell, machine: Machine, disk: Disk) {
+  constructor(shell: MainThread, machine: PlaneHost, disk: Disk) {
     this.#late = Chance.named(machine.world.options.seed, `late frames ${machine.bootId}`);
     this.#shell = shell;
     this.machine = machine;
@@ -130,10 +127,7 @@ export class DataPlane implements VolumeIo {
   /** An order from the main thread. */
   order(order: VolumeOrder): void {
     if (order.type === "demote" || order.type === "close") this.serving = false;
-    if (order.type === "promote" && newestSuperblock(this.disk.metadata).superblock?.unclean) {
-      // What a loss of power took shows when its replica is served. It may be killed on the way there.
-      this.machine.world.history(this.volume).storageLost(this.machine.world.now);
-    }
+    if (order.type === "promote") this.machine.world.replicas.promoting(this);
     this.#volume.order(order);
   }
 
@@ -262,9 +256,8 @@ export class DataPlane implements VolumeIo {
       this.turn(() => {
         this.#ended++;
         const errno = this.#disk.errnoOf(what);
-        if (errno !== 0) this.machine.world.diskFailed = true;
         complete(errno !== 0);
-        if (flushes && errno !== 0) forgetUnflushed(this);
+        if (errno !== 0) this.machine.world.replicas.diskFailed(this, flushes);
         this.#volume.done(tag, errno);
       });
     this.machine.world.schedule.after(this.#disk.delay(), () => this.#disk.end(end));
@@ -295,22 +288,22 @@ export class DataPlane implements VolumeIo {
       const open = network.isOpen(this.machine, target, path) &&
         network.isOpen(target, this.machine, path);
       if (!open) return failed(config.timeout, "no route to host");
-      const other = target.agent?.volumes.get(config.name)?.plane;
-      if (!other) return failed(delay(true), "connection refused");
+      const other = world.planeOf(name, config.name);
+      if (other === null) return failed(delay(true), "connection refused");
       this.#establish(attempt, other);
     });
   }
 
-  #establish(attempt: number, other: DataPlane): void {
+  #establish(attempt: number, other: Listener): void {
     const { schedule, network } = this.machine.world;
-    const [mine, theirs] = End.pair(this, other);
+    const [mine, theirs] = End.pair(this.machine.world, this, other);
     const connected = () =>
       this.turn(() => {
         if (attempt !== this.#dialing || !mine.open) return mine.close("given up");
         this.#end = mine;
         this.#volume.connected(0);
       });
-    const accepted = () => other.turn(() => other.#accept(theirs));
+    const accepted = () => other.turn(() => other.accept(theirs));
     const path = network.replicationPath(this.volume);
     const first = network.delay(other.machine, this.machine, path);
     const second = network.delay(this.machine, other.machine, path);
@@ -320,7 +313,7 @@ export class DataPlane implements VolumeIo {
     schedule.after(second, accepted);
   }
 
-  #accept(end: End): void {
+  accept(end: End): void {
     if (!end.open) return;
     this.#dialing++;
     this.#end?.close("another connection came in");
@@ -454,13 +447,8 @@ export class DataPlane implements VolumeIo {
     this.machine.effect();
     if (ask.type === "promoted") {
       this.serving = true;
-      const { survivors, bearers, now } = this.machine.world;
       // Clients are answered from now on, whatever the main thread does.
-      this.machine.world.history(this.#shell.config.name).promoted(now, this);
-      if (survivors === null) {
-        checkPromoted(this, ask.epoch);
-        bearers.promoted(this, ask.epoch);
-      } else survivors.promoted(this, ask.epoch);
+      this.machine.world.replicas.promoted(this, ask.epoch);
     }
     if (ask.type === "demoted" || ask.type === "closed") this.serving = false;
     this.#shell.post(() => this.#shell.asked(ask));

@@ -10,6 +10,7 @@ import type { Chance } from "./chance.ts";
 import { names } from "./configuration.ts";
 import { EIO, ENOSPC } from "./disk.ts";
 import type { Fault } from "./faults.ts";
+import { settledVariant } from "./health.ts";
 import type { Machine } from "./machine.ts";
 import type { FaultName } from "./options.ts";
 import type { World } from "./world.ts";
@@ -228,10 +229,11 @@ function ailment(how: "fails" | "hangs" | "lies"): Draw {
 
 /** An operator copies another file to the nodes, perhaps not to all, and then pushes it. */
 function configure({ world, chance, node, later }: Aim): readonly Fault[] {
-  const { machines, variants, settledVariant, options } = world;
+  const { machines, variants, options } = world;
+  const settled = settledVariant(world);
   // Whoever has left the voters is not taken back without new state.
-  const variant = settledVariant +
-    chance.below(settledVariant === 0 ? variants.length : variants.length - settledVariant);
+  const variant = settled +
+    chance.below(settled === 0 ? variants.length : variants.length - settled);
   const command = { type: "push", hash: variants[variant]!.hash } as const;
   later(options.deadtime * chance.between(0.1, 1), { fault: "command", node, command });
   const those = machines.filter(({ name }) => names(variants[variant]!, name));

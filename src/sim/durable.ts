@@ -8,22 +8,23 @@ import type { VolumeConfig } from "../config/types.ts";
 import { type Metadata, readMetadata } from "../volume/disk/format.ts";
 import { EXTENT_BLOCKS } from "../volume/disk/layout.ts";
 import type { VolumeReport } from "../volume/types.ts";
+import type { Bearers } from "./bearers.ts";
 import type { Disk } from "./disk.ts";
 import type { Machine } from "./machine.ts";
+import type { Judged } from "./survivors.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
 
 /** Throws a `Violation` of P5 if anything that is durable now would not do. */
-export function checkDurable(world: World): void {
+export function checkDurable(world: Judged, bearers: Bearers): void {
   for (const volume of world.config.volumes) {
-    const found: { machine: Machine; disk: Disk; metadata: Metadata }[] = [];
+    const found: Replica[] = [];
     for (const machine of world.machines) {
       const disk = machine.disks.get(volume.name);
       if (disk === undefined) continue;
       const metadata = reload(machine, volume, disk);
       const report = machine.agent?.volumes.get(volume.name)?.plane?.state;
       if (report !== undefined) compare(machine.name, volume.name, metadata, report);
-      found.push({ machine, disk, metadata });
+      found.push({ machine, disk, metadata, isRestored: bearers.isRestored(disk) });
     }
     const [one, other] = found;
     if (world.survivors?.isApart(volume.name)) continue;
@@ -63,6 +64,8 @@ interface Replica {
   readonly machine: Machine;
   readonly disk: Disk;
   readonly metadata: Metadata;
+  /** A backup that has joined no set since. */
+  readonly isRestored: boolean;
 }
 
 /** Every block that differs stands in a log or bitmap of one of both. */
@@ -90,9 +93,9 @@ function checkNamed(
 }
 
 /** With few writes its marks are nearly the other's: its generation has it copied as a whole. */
-function isBackupFromBeforeBits({ machine, disk, metadata }: Replica, other: Replica): boolean {
+function isBackupFromBeforeBits({ isRestored, metadata }: Replica, other: Replica): boolean {
   const { current, bitmap } = other.metadata.superblock.generations;
-  return machine.world.bearers.isRestored(disk) &&
+  return isRestored &&
     ![current, bitmap].includes(metadata.superblock.generations.current);
 }
 

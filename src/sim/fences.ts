@@ -3,24 +3,31 @@
  * is back before they say so, some lose their answer after they did it. What they confirm is true.
  */
 
-import type { Agent } from "./agent.ts";
+import type { FenceDevices, Fencer } from "./agent_host.ts";
 import { Chance } from "./chance.ts";
-import type { World } from "./world.ts";
+import type { Environment } from "./environment.ts";
+import type { Machine } from "./machine.ts";
+
+/** Where fence devices find what they switch. */
+export interface FenceWorld extends Environment {
+  /** The machine of this name. */
+  machine(name: string): Machine;
+}
 
 /** The fence devices of a simulated pair. */
-export class Fences {
-  readonly #world: World;
+export class Fences implements FenceDevices {
+  readonly #world: FenceWorld;
   readonly #chance: Chance;
   /** All work from now on. */
   mended = false;
 
-  constructor(world: World) {
+  constructor(world: FenceWorld) {
     this.#world = world;
     this.#chance = Chance.named(world.options.seed, "fences");
   }
 
   /** A machine is to be switched off; its core is told how that went. */
-  fence(agent: Agent, node: string, attempt: number): void {
+  fence(agent: Fencer, node: string, attempt: number): void {
     const { schedule, options: { deadtime, fenceTrouble } } = this.#world;
     const chance = this.#chance;
     const trouble = !this.mended && chance.is(fenceTrouble)

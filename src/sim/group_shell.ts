@@ -2,6 +2,7 @@
  * The resources of one group on one machine: the production runner with simulated services, as the
  * group runner of the daemon drives it.
  */
+import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import type { GroupConfig } from "../config/types.ts";
 import { Runner } from "../resource/runner.ts";
@@ -12,28 +13,46 @@ import {
   type RunnerEvent,
   startOf,
 } from "../resource/runner_types.ts";
-import type { Agent } from "./agent.ts";
+import type { Environment } from "./environment.ts";
 import type { Guards } from "./guards.ts";
-import { Service } from "./service.ts";
+import type { Core } from "./host.ts";
+import type { Abort, Part, Result } from "./part.ts";
+import { Service, type ServiceHost } from "./service.ts";
+import type { VolumeShell } from "./volume_shell.ts";
 
-/** How an operation ended. */
-export interface Result {
-  readonly failure?: string;
-  readonly unclean?: boolean;
+/** Who is told when groups start and stop. */
+export interface OrderObserver {
+  /** All of a group is about to be started, with nothing to adopt. */
+  starts(agent: GroupAgent, group: string): void;
+  /** A group is about to be stopped in order. */
+  stops(agent: GroupAgent, group: string): void;
+  /** What runs has changed. */
+  look(): void;
 }
 
-/** Something that a group is made of. `finish` is called once by each operation. */
-export interface Part {
-  /** Begins an operation; the result is to be called to abort it. */
-  run(action: Action, finish: (result: Result) => void): Abort;
+/** What a group needs of its world. */
+export interface GroupWorld extends Environment {
+  readonly order: OrderObserver;
 }
 
-/** Ends an operation early; it still has to finish. */
-export type Abort = (reason: string) => void;
+/** What a group needs of its machine. */
+export interface GroupHost extends ServiceHost {
+  readonly world: GroupWorld;
+  readonly guards: Guards;
+}
+
+/** The agent that a group belongs to. */
+export interface GroupAgent extends Core {
+  readonly machine: GroupHost;
+  readonly groups: ReadonlyMap<string, GroupShell>;
+  readonly volumes: ReadonlyMap<string, VolumeShell>;
+  /** Lineage of a group's data, for a promotion; null: not known. */
+  lineageOf(record: GroupRecord): string | null;
+}
 
 /** The simulated resources of one group on one machine. */
 export class GroupShell {
-  readonly #agent: Agent;
+  readonly #agent: GroupAgent;
   readonly #config: GroupConfig;
   readonly #runner: Runner;
   readonly #parts: Part[];
@@ -53,7 +72,7 @@ export class GroupShell {
   readonly volumes: readonly string[];
   readonly #addresses: Service[] = [];
 
-  constructor(agent: Agent, config: GroupConfig) {
+  constructor(agent: GroupAgent, config: GroupConfig) {
     this.#agent = agent;
     this.#config = config;
     this.volumes = config.resources.flatMap((each) => each.kind === "volume" ? each.volume : []);
@@ -196,7 +215,7 @@ export class GroupShell {
     const { machine } = this.#agent;
     if (effect.type !== "note") machine.effect();
     const group = this.#config.name;
-    const tell = (event: Parameters<Agent["dispatch"]>[0]) => this.#agent.dispatch(event);
+    const tell = (event: ClusterEvent) => this.#agent.dispatch(event);
     switch (effect.type) {
       case "run": {
         const { operation, resource, action } = effect;

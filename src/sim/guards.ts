@@ -1,8 +1,21 @@
 /** The guards of a simulated machine: what a run started lives on beyond it, until its lease ends. */
 import { CRASH_LOOP, PROVEN } from "../resource/guard/crash_loop.ts";
-import type { Agent } from "./agent.ts";
-import type { Machine } from "./machine.ts";
+import type { Environment } from "./environment.ts";
+import type { Core, Host } from "./host.ts";
 import { Violation } from "./violation.ts";
+
+/** What the guards of all machines keep together. */
+export interface GuardWorld extends Environment {
+  /** By group: its start in the highest epoch. */
+  readonly newestStarts: Map<string, { readonly node: string; readonly epoch: number }>;
+  /** How often a group was started with what an earlier run had left. */
+  adoptions: number;
+}
+
+/** What guards need of their machine. */
+export interface GuardHost extends Host {
+  readonly world: GuardWorld;
+}
 
 /** What a guard knows; times are of the machine's clock. */
 interface Cell {
@@ -22,13 +35,13 @@ const SWEEP = 0.1;
 
 /** One for each group that was started, in worlds with `guards`. */
 export class Guards {
-  readonly #machine: Machine;
+  readonly #machine: GuardHost;
   readonly #cells = new Map<string, Cell>();
   /** What waits for the end of a group's sweep. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #leases = new Map<string, Pick<Cell, "until" | "kept">>();
 
-  constructor(machine: Machine) {
+  constructor(machine: GuardHost) {
     this.#machine = machine;
   }
 
@@ -83,7 +96,7 @@ export class Guards {
   }
 
   /** Ends what is left of a group, which takes its time. */
-  sweep(agent: Agent, group: string): void {
+  sweep(agent: Core, group: string): void {
     const cell = this.#cells.get(group);
     if (cell === undefined || cell.state === "tended" || this.#waiting.has(group)) return;
     const waiting: (() => void)[] = [];
@@ -117,7 +130,7 @@ export class Guards {
   }
 
   /** A new run finds the cells, before its first frame leaves. */
-  inherit(agent: Agent): void {
+  inherit(agent: Core): void {
     for (const cell of this.#cells.values()) cell.until = Math.min(cell.until, cell.kept);
     for (const [group, { state, until, deaths }] of this.#cells) {
       if (state === "sweeping") this.sweep(agent, group);
@@ -126,13 +139,13 @@ export class Guards {
     }
   }
 
-  #expire(agent: Agent, group: string, at: number): void {
+  #expire(agent: Core, group: string, at: number): void {
     const { now, rate } = this.#machine;
     if (now >= at) this.sweep(agent, group);
     else this.#later(agent, (at - now) / rate + 1, () => this.#expire(agent, group, at));
   }
 
-  #later(agent: Agent, delay: number, action: () => void): void {
+  #later(agent: Core, delay: number, action: () => void): void {
     this.#machine.world.schedule.after(delay, () => {
       if (this.#machine.agent === agent) this.#machine.onMain(action);
     });

@@ -1,16 +1,16 @@
 /** Whether a simulated cluster is well, as somebody sees who can look everywhere at once. */
-import type { ClusterRecord, GroupRecord } from "../cluster/protocol/messages.ts";
-import type { GroupConfig } from "../config/types.ts";
-import type { VolumeReport } from "../volume/types.ts";
+import type { ClusterRecord } from "../cluster/protocol/messages.ts";
+import type { GroupConfig, NodeConfig } from "../config/types.ts";
 import { names } from "./configuration.ts";
 import type { DataPlane } from "./data_plane.ts";
 import type { Disk } from "./disk.ts";
 import type { Machine } from "./machine.ts";
+import { membersOf, type Observed } from "./observed.ts";
+import type { Judged } from "./survivors.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
 
 /** The machine that runs a group, in its core's opinion and with all of it up; null: none. */
-export function ownerOf(world: World, group: string): Machine | null {
+export function ownerOf(world: Observed, group: string): Machine | null {
   for (const machine of world.machines) {
     const state = machine.agent?.state.groups.get(group);
     const serves = state?.phase === "running" && state.frozenSince === null && state.part === null;
@@ -21,13 +21,30 @@ export function ownerOf(world: World, group: string): Machine | null {
   return null;
 }
 
+/** Index of the plainest variant with the nodes of the one that operators have pushed, or mean to. */
+export function settledVariant({ registers, machines, config, variants }: Observed): number {
+  const pushed = (registers.newest("cluster") as ClusterRecord | undefined)?.config;
+  const meant = machines.filter(({ name }) => names(config, name))
+    .map(({ variant }) => variants[variant]!);
+  const all = [...meant, ...variants.filter(({ hash }) => hash === pushed)];
+  const swapped = all.find(({ nodes }) => !sameNodes(nodes, config.nodes));
+  return swapped === undefined
+    ? 0
+    : variants.findIndex(({ nodes }) => sameNodes(nodes, swapped.nodes));
+}
+
+function sameNodes(one: readonly NodeConfig[], other: readonly NodeConfig[]): boolean {
+  return one.length === other.length &&
+    one.every(({ name }) => other.some((node) => node.name === name));
+}
+
 /** What keeps the cluster from being well, in words; null: nothing. */
-export function complaint(world: World): string | null {
+export function complaint(world: Judged): string | null {
   for (const machine of world.machines) {
     if (machine.agent === null) return `${machine.name} is down`;
   }
   const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
-  const settled = world.variants[world.settledVariant]!;
+  const settled = world.variants[settledVariant(world)]!;
   const resting = cluster?.standby.find((node) => names(settled, node));
   if (resting !== undefined) return `${resting} is in standby`;
   const changing = complaintAboutVoters(world, cluster);
@@ -57,7 +74,7 @@ export function complaint(world: World): string | null {
 }
 
 /** The voters are those of the configuration that was pushed. */
-function complaintAboutVoters(world: World, cluster: ClusterRecord | undefined): string | null {
+function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined): string | null {
   const pushed = world.variants.find(({ hash }) => hash === cluster?.config);
   const missing = pushed?.nodes.find(({ name }) =>
     !cluster!.voters.some(({ node }) => node === name)
@@ -66,14 +83,14 @@ function complaintAboutVoters(world: World, cluster: ClusterRecord | undefined):
 }
 
 /** Each node of a pair can go on without the other, and neither does. */
-function complaintAboutPair(world: World, cluster: ClusterRecord | undefined): string | null {
+function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): string | null {
   if (world.options.mode === "majority") return null;
   if (cluster?.solo !== undefined) return `${cluster.solo} decides alone`;
   const behind = world.machines.find(({ agent }) => !agent!.state.pair.joint);
   return behind === undefined ? null : `${behind.name} is not joint`;
 }
 
-function complaintAboutGroup(world: World, group: GroupConfig): string | null {
+function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   const { name, resources, togetherWith, neverWith } = group;
   for (const { agent, name: node } of world.machines) {
     if (agent!.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
@@ -104,35 +121,8 @@ function complaintAboutGroup(world: World, group: GroupConfig): string | null {
   return null;
 }
 
-/** The newest chosen record of the group that a volume is in; undefined: none is. */
-function recordOf(world: World, volume: string): GroupRecord | undefined {
-  for (const { name } of world.config.groups) {
-    const record = world.registers.newest(`group:${name}`) as GroupRecord | undefined;
-    if (record?.volumes[volume] !== undefined) return record;
-  }
-  return undefined;
-}
-
-/** Ids of the replicas in the in-sync set of a volume. */
-function membersOf(world: World, volume: string): readonly string[] {
-  return recordOf(world, volume)?.volumes[volume]?.upToDate ?? [];
-}
-
-/**
- * A disk has failed a flush, and may forget what another member of the in-sync set holds. Only where
- * caches may be lost at any time: when the other's disk fails too, nobody knows which of them has it.
- */
-export function forgetUnflushed({ machine: { world }, volume, disk }: DataPlane): void {
-  if (world.options.power !== "many") return;
-  const members = membersOf(world, volume);
-  const others = world.machines.flatMap(({ disks }) => disks.get(volume) ?? []).filter((each) =>
-    each !== disk && members.includes(each.replicaId)
-  );
-  disk.forget((block) => others.some(({ cache }) => cache[block] === disk.cache[block]));
-}
-
 /** All volumes that are open. */
-export function planesOf(world: World): DataPlane[] {
+export function planesOf(world: Observed): DataPlane[] {
   const planes: DataPlane[] = [];
   for (const { agent } of world.machines) {
     for (const { plane } of agent?.volumes.values() ?? []) if (plane !== null) planes.push(plane);
@@ -140,41 +130,8 @@ export function planesOf(world: World): DataPlane[] {
   return planes;
 }
 
-/**
- * Every member of the in-sync set holds what was acknowledged: in this block now, and in all blocks
- * when the set has changed. While machines may lose power, what a member holds shows only when it comes
- * back.
- */
-export function checkMembers(world: World, volume: string, block: number): void {
-  if (world.options.power !== "none") return;
-  const members = membersOf(world, volume);
-  const history = world.history(volume);
-  const blocks = world.checkedMembers.get(volume) === members ? [block] : [...history.written];
-  world.checkedMembers.set(volume, members);
-  for (const id of members) {
-    for (const { name, disks } of world.machines) {
-      const disk = disks.get(volume);
-      if (disk?.replicaId !== id) continue;
-      for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
-    }
-  }
-}
-
-/**
- * A new Primary holds everything that was acknowledged. One that comes late, when a newer epoch is
- * chosen, will never be thawed: it need not.
- */
-export function checkPromoted(plane: DataPlane, epoch: number): void {
-  const { machine: { world, name }, disk, volume } = plane;
-  if ((recordOf(world, volume)?.epoch ?? 0) > epoch) return;
-  const history = world.history(volume);
-  for (const block of history.written) {
-    history.checkHeld(block, disk.cache[block]!, `the new Primary on ${name}`);
-  }
-}
-
 /** Both replicas of each volume are the same. Only when all is well and nothing is under way. */
-export function checkIdentical(world: World): void {
+export function checkIdentical(world: Observed): void {
   for (const { name } of world.config.volumes) {
     const [one, other] = world.machines.flatMap(({ disks }) => disks.get(name) ?? []);
     if (one !== undefined && other !== undefined) checkSame(name, one, other);
@@ -192,19 +149,8 @@ function checkSame(volume: string, one: Disk, other: Disk): void {
   }
 }
 
-/** A verify of two replicas that are both up to date found a difference, and no disk is to blame. */
-export function checkVerified(machine: Machine, { verified }: VolumeReport): void {
-  const { world } = machine;
-  const differing = verified?.differing ?? 0;
-  if (differing === 0 || world.diskFailed || world.survivors !== null) return;
-  throw new Violation(
-    "replicas",
-    `a verify on ${machine.name} found ${differing} blocks to differ`,
-  );
-}
-
 /** Whether all is well, and no fault lasts. */
-export function isUntroubled(world: World): boolean {
+export function isUntroubled(world: Judged): boolean {
   const { machines, network, now } = world;
   const { survivors, config: { volumes } } = world;
   if (volumes.some(({ name }) => survivors?.isApart(name))) return false;

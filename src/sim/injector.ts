@@ -13,7 +13,7 @@ import {
   type RoutePattern,
   type TimedFault,
 } from "./faults.ts";
-import { complaint, isUntroubled } from "./health.ts";
+import { complaint, isUntroubled, settledVariant } from "./health.ts";
 import type { Machine } from "./machine.ts";
 import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
@@ -78,9 +78,9 @@ export class Injector {
   /** Mends everything and does nothing any more. */
   stop(): void {
     this.#over = true;
-    const { machines, network, options, variants, settledVariant, registers } = this.#world;
+    const { machines, network, options, variants, registers } = this.#world;
     const inForce = protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
-    this.#settled = settledVariant;
+    this.#settled = settledVariant(this.#world);
     this.#world.say("sim", () => "=== everything is mended");
     network.heal();
     for (const machine of machines) {
@@ -88,10 +88,10 @@ export class Injector {
       machine.release();
       machine.voteDisk.latency = null;
       Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
-      const isNamed = names(variants[settledVariant]!, machine.name);
+      const isNamed = names(variants[this.#settled]!, machine.name);
       const isOld = isNamed && machine.isOlderThan(inForce);
       machine.upgrade(isOld ? inForce : 1);
-      if (isNamed && machine.variant !== settledVariant) machine.replaceFile(settledVariant);
+      if (isNamed && machine.variant !== this.#settled) machine.replaceFile(this.#settled);
       let failed = isOld;
       for (const [volume, disk] of machine.disks) {
         disk.latency = [0.05, 0.5];
@@ -218,7 +218,7 @@ export class Injector {
       case "diskCopy":
       case "diskBackup":
       case "diskRestore":
-        return changeDisk(machine, fault);
+        return changeDisk(this.#world, machine, fault);
     }
   }
 

@@ -12,15 +12,21 @@ import type {
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { Config } from "../config/types.ts";
 import { Agent } from "./agent.ts";
+import type { AgentWorld } from "./agent_host.ts";
 import { Chance } from "./chance.ts";
 import { beforeNewGroup, names } from "./configuration.ts";
+import { earlier, rotted } from "./damaged_logs.ts";
 import type { Disk } from "./disk.ts";
+import { receiveAsReleased } from "./first_release.ts";
+import { Guards, type GuardWorld } from "./guards.ts";
 import type { Ailment } from "./service.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
-import { earlier, rotted } from "./damaged_logs.ts";
-import { Guards } from "./guards.ts";
-import { receiveAsReleased } from "./restart.ts";
+
+/** What a machine needs of its world. */
+export interface MachineWorld extends AgentWorld, GuardWorld {
+  /** Asked after all that happens on a main thread. */
+  checkOneOwner(): void;
+}
 
 /** What wall clocks show when a world begins, milliseconds. */
 const WALL = 1.8e12;
@@ -39,7 +45,7 @@ class Thread {
 
 /** One machine with its clock, disks, and agent, if one runs. */
 export class Machine {
-  readonly world: World;
+  readonly world: MachineWorld;
   readonly name: string;
   readonly index: number;
   readonly witness: boolean;
@@ -88,7 +94,7 @@ export class Machine {
   fuse = -1;
   #blown: () => boolean = () => false;
 
-  constructor(world: World, index: number, rate: number, disks: Map<string, Disk>) {
+  constructor(world: MachineWorld, index: number, rate: number, disks: Map<string, Disk>) {
     const node = world.nodes[index]!;
     this.world = world;
     this.index = index;

@@ -7,9 +7,22 @@ import type { Frame } from "../cluster/protocol/messages.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import { openFrame, sealFrame } from "../wire/frame.ts";
 import type { Chance } from "./chance.ts";
-import type { Machine } from "./machine.ts";
+import type { Environment } from "./environment.ts";
 import { type Places, type Route, routesOf } from "./routes.ts";
-import type { World } from "./world.ts";
+
+/** A machine, as the network knows it. */
+export interface Endpoint {
+  readonly name: string;
+  /** Its place among the nodes. */
+  readonly index: number;
+  /** A datagram comes in. */
+  receive(link: number, frame: Frame): void;
+}
+
+/** Whom a network connects. Machines come after it is made. */
+export interface NetworkWorld extends Environment {
+  readonly machines: readonly Endpoint[];
+}
 
 /** How routes are at the moment. */
 export interface Weather {
@@ -26,7 +39,7 @@ const KEYS = new Map([[1, KEY]]);
 
 /** All links and replication paths between simulated machines. */
 export class Network {
-  readonly #world: World;
+  readonly #world: NetworkWorld;
   readonly #chance: Chance;
   readonly #machines: number;
   /** How many links each machine has. */
@@ -45,7 +58,7 @@ export class Network {
   narrowReplication = false;
 
   /** @param fine the weather where nothing is wrong */
-  constructor(world: World, chance: Chance, fine: Weather = FINE) {
+  constructor(world: NetworkWorld, chance: Chance, fine: Weather = FINE) {
     this.#fine = fine;
     this.#world = world;
     this.#chance = chance;
@@ -131,14 +144,14 @@ export class Network {
   }
 
   /** Whether a packet passes now; `isLong`: one that needs the full width of the path. */
-  isOpen(from: Machine, to: Machine, path: number, isLong = false): boolean {
+  isOpen(from: Endpoint, to: Endpoint, path: number, isLong = false): boolean {
     const place = this.#at(from.index, to.index, path);
     const isNarrow = this.narrowReplication || this.#narrow[place] === 1;
     return this.#cuts[place] === 0 && !(isLong && isNarrow);
   }
 
   /** How long a packet takes. */
-  delay(from: Machine, to: Machine, path: number): number {
+  delay(from: Endpoint, to: Endpoint, path: number): number {
     const [least, most] = this.#weather[this.#at(from.index, to.index, path)]!.delay;
     // Most are quick: a long tail makes them overtake each other.
     const share = this.#chance.next();
@@ -146,7 +159,7 @@ export class Network {
   }
 
   /** Sends a frame to one machine or to all (`*`), on every link. */
-  send(from: Machine, to: string, frame: Frame): void {
+  send(from: Endpoint, to: string, frame: Frame): void {
     const passed = this.#world.options.codecs ? recode(frame) : frame;
     for (const machine of this.#world.machines) {
       if (machine === from || (to !== "*" && machine.name !== to)) continue;
@@ -155,7 +168,7 @@ export class Network {
     }
   }
 
-  #sendOn(from: Machine, to: Machine, link: number, frame: Frame): void {
+  #sendOn(from: Endpoint, to: Endpoint, link: number, frame: Frame): void {
     const place = this.#at(from.index, to.index, link);
     // Heartbeats name every group and replica.
     const isLong = frame.body.type === "HEARTBEAT";

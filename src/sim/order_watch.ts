@@ -1,23 +1,23 @@
 /** Checks an operator's stops and the ties of groups, by what runners are told and what voters have chosen. */
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
-import type { Agent } from "./agent.ts";
+import type { GroupAgent, OrderObserver } from "./group_shell.ts";
+import type { Judged } from "./survivors.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
 
 /** One for a world. */
-export class OrderWatch {
-  readonly #world: World;
+export class OrderWatch implements OrderObserver {
+  readonly #world: Judged;
   /** Groups that were released while they were stopped, and are stopped still. */
   readonly #resting = new Set<string>();
   /** Every group can run and all who are left hear each other: nothing excuses a start out of order. */
   isCalm = false;
 
-  constructor(world: World) {
+  constructor(world: Judged) {
     this.#world = world;
   }
 
   /** All of a group is about to be started, with nothing to adopt. */
-  starts({ machine, groups, state: { config } }: Agent, group: string): void {
+  starts({ machine, groups, state: { config } }: GroupAgent, group: string): void {
     const { after = [], neverWith = [] } = config.groups.find(({ name }) => name === group)!;
     for (const { name, neverWith: its } of config.groups) {
       const isThere = (groups.get(name)?.life ?? "down") !== "down" || machine.guards.runsOn(name);
@@ -31,7 +31,7 @@ export class OrderWatch {
   }
 
   /** A group is about to be stopped in order. */
-  stops({ machine, groups, state }: Agent, group: string): void {
+  stops({ machine, groups, state }: GroupAgent, group: string): void {
     if (state.groups.get(group)!.failed !== null) return;
     for (const { name, after } of state.config.groups) {
       if (!after?.includes(group) || groups.get(name)?.life !== "stopping") continue;

@@ -9,6 +9,7 @@ import type { Fault } from "./faults.ts";
 import type { Machine } from "./machine.ts";
 import { originalOf, othersRemember } from "./memories.ts";
 import { adoptCopy, copyOf, createReplica } from "./replica.ts";
+import type { World } from "./world.ts";
 
 type DiskCopy = Extract<Fault, { fault: "diskCopy" }>;
 
@@ -18,16 +19,16 @@ type DiskChange = Extract<
 >;
 
 /** Does what the fault says. */
-export function changeDisk(machine: Machine, fault: DiskChange): void {
+export function changeDisk(world: World, machine: Machine, fault: DiskChange): void {
   switch (fault.fault) {
     case "diskLoss":
       return replaceDisk(machine, fault.volume, fault.seed, fault.down);
     case "diskCopy":
-      return copyDisk(machine, fault);
+      return copyDisk(world, machine, fault);
     case "diskBackup":
       return backUp(machine, fault.volume);
     case "diskRestore":
-      return restoreDisk(machine, fault.volume, fault.down);
+      return restoreDisk(world, machine, fault.volume, fault.down);
   }
 }
 
@@ -71,23 +72,22 @@ export function isOutdated({ disks, backups }: Machine, volume: string): boolean
 }
 
 /** The backup takes the place of the disk. */
-function restoreDisk(machine: Machine, volume: string, down: number): void {
-  machine.world.say(machine.name, () => `--- the disk of ${volume} is put back to a backup`);
+function restoreDisk(world: World, machine: Machine, volume: string, down: number): void {
+  world.say(machine.name, () => `--- the disk of ${volume} is put back to a backup`);
   machine.kill(false);
   machine.disks.set(volume, machine.backups.get(volume)!);
-  machine.world.bearers.restored(machine.backups.get(volume)!);
+  world.bearers.restored(machine.backups.get(volume)!);
   machine.backups.delete(volume);
   machine.startAfter(down);
 }
 
 /** See the fault: the copy must serve nothing at any moment. */
-function copyDisk(machine: Machine, fault: DiskCopy): void {
-  const { world } = machine;
+function copyDisk(world: World, machine: Machine, fault: DiskCopy): void {
   const { down, steps: [dies, returns] } = fault;
   const original = originalOf(world, fault)!;
   machine.kill(false);
   // By then the other may have gone on alone.
-  world.schedule.after(down, () => startCopy(machine, original, fault));
+  world.schedule.after(down, () => startCopy(world, machine, original, fault));
   world.schedule.after(down + dies, () => {
     if (original.agent !== null) original.kill(false);
     original.startAfter(returns);
@@ -95,11 +95,12 @@ function copyDisk(machine: Machine, fault: DiskCopy): void {
 }
 
 function startCopy(
+  world: World,
   machine: Machine,
   original: Machine,
   { volume, clone, steps }: DiskCopy,
 ): void {
-  const { world, name } = machine;
+  const { name } = machine;
   world.say(name, () => `--- the disk of ${volume} is replaced by a copy of ${original.name}'s`);
   if (machine.agent !== null) machine.kill(false);
   const chance = Chance.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);

@@ -1,8 +1,8 @@
 /** A simulated service or address: it starts and stops in its own time, fails, hangs, lies, dies. */
 
 import type { Action } from "../resource/runner_types.ts";
-import type { Abort, Part, Result } from "./group_shell.ts";
-import type { Machine } from "./machine.ts";
+import type { Host } from "./host.ts";
+import type { Abort, Part, Result } from "./part.ts";
 
 /** What is wrong with the services of a machine at the moment. */
 export interface Ailment {
@@ -14,16 +14,26 @@ export interface Ailment {
   lies: number;
 }
 
+/** What a service needs of its machine. */
+export interface ServiceHost extends Host {
+  readonly ailment: Ailment;
+}
+
 /** One simulated service or address. */
 export class Service implements Part {
-  readonly #machine: Machine;
+  readonly #machine: ServiceHost;
   readonly #id: string;
   readonly #isAddress: boolean;
   readonly #died: (reason: string) => void;
   #up = false;
   #suspended = false;
 
-  constructor(machine: Machine, id: string, isAddress: boolean, died: (reason: string) => void) {
+  constructor(
+    machine: ServiceHost,
+    id: string,
+    isAddress: boolean,
+    died: (reason: string) => void,
+  ) {
     this.#machine = machine;
     this.#id = id;
     this.#isAddress = isAddress;

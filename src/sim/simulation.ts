@@ -8,7 +8,8 @@
  * `group_shell.ts` tie the cores together as the daemon does. The promises are checked by code that
  * knows nothing of the code that keeps them: `history.ts` (what clients saw), `register_watch.ts` and
  * `register_clients.ts` (what was agreed), `world.ts` (one owner; notes mean something), `durable.ts`
- * (what a stop at any moment leaves), `health.ts` and `ending.ts` (all becomes well again).
+ * (what a stop at any moment leaves), `replica_watch.ts` (replicas hold what was acknowledged),
+ * `health.ts` and `ending.ts` (all becomes well again).
  *
  * A run has two phases: one in which things go wrong, then one in which everything is mended and must
  * become well within a bound. Then one thing goes wrong for good, and who is left has to go on in time.
@@ -248,7 +249,7 @@ function lookNowAndThen(world: World): void {
   const chance = Chance.named(options.seed, "looks");
   const later = () => {
     schedule.after(chance.around(options.duration / LOOKS), () => {
-      checkDurable(world);
+      checkDurable(world, world.bearers);
       if (schedule.now < options.duration) later();
     });
   };

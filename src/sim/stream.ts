@@ -10,8 +10,8 @@ import {
   encodeControl,
   REPLICATION_HEADER_BYTES,
 } from "../wire/replication.ts";
-import type { DataPlane } from "./data_plane.ts";
-import type { World } from "./world.ts";
+import type { Environment } from "./environment.ts";
+import type { Endpoint, Network } from "./network.ts";
 
 /** A frame of the operations on blocks, with the blocks that it carries. */
 export interface DataFrame extends DataHeader {
@@ -31,10 +31,28 @@ interface Arriving {
   readonly packet: Packet;
 }
 
+/** What a connection runs through. */
+export interface StreamWorld extends Environment {
+  readonly network: Network;
+}
+
+/** Who holds an end of a connection: a data plane. */
+export interface EndHolder {
+  readonly machine: Endpoint;
+  /** Name of the volume, which decides the path. */
+  readonly volume: string;
+  /** Something happens on its thread. */
+  turn(action: () => void): void;
+  /** A packet arrived at one of its ends. */
+  received(end: End, packet: Packet): void;
+  /** A packet did not arrive on its connection. */
+  heldUp(packet: Packet): void;
+}
+
 /** One end of a connection. */
 export class End {
-  readonly plane: DataPlane;
-  readonly #world: World;
+  readonly #holder: EndHolder;
+  readonly #world: StreamWorld;
   #peer: End | null = null;
   open = true;
   readonly #incoming: Arriving[] = [];
@@ -42,14 +60,14 @@ export class End {
   /** Nothing arrives earlier. */
   #last = 0;
 
-  private constructor(plane: DataPlane) {
-    this.plane = plane;
-    this.#world = plane.machine.world;
+  private constructor(world: StreamWorld, holder: EndHolder) {
+    this.#holder = holder;
+    this.#world = world;
   }
 
   /** Both ends of a new connection, `one`'s first. */
-  static pair(one: DataPlane, other: DataPlane): readonly [End, End] {
-    const ends = [new End(one), new End(other)] as const;
+  static pair(world: StreamWorld, one: EndHolder, other: EndHolder): readonly [End, End] {
+    const ends = [new End(world, one), new End(world, other)] as const;
     ends[0].#peer = ends[1];
     ends[1].#peer = ends[0];
     return ends;
@@ -98,15 +116,15 @@ export class End {
 
   /** Nothing arrives any more of what is under way, but for so many packets. */
   #drop(kept: number): void {
-    for (const { packet } of this.#incoming.splice(kept)) this.plane.heldUp(packet);
+    for (const { packet } of this.#incoming.splice(kept)) this.#holder.heldUp(packet);
   }
 
   #arrive(packet: Packet): void {
     if (!this.open) return;
     const { now, network } = this.#world;
-    const from = this.#peer!.plane.machine;
-    const path = network.replicationPath(this.plane.volume);
-    this.#last = Math.max(this.#last, now + network.delay(from, this.plane.machine, path));
+    const from = this.#peer!.#holder.machine;
+    const path = network.replicationPath(this.#holder.volume);
+    this.#last = Math.max(this.#last, now + network.delay(from, this.#holder.machine, path));
     this.#incoming.push({ at: this.#last, packet });
     if (!this.#pumping) this.#pumpLater(this.#last - now);
   }
@@ -122,16 +140,16 @@ export class End {
     if (!this.open || first === undefined) return;
     const { network, now, options } = this.#world;
     if (first.at > now) return this.#pumpLater(first.at - now);
-    const { machine } = this.plane;
-    const path = network.replicationPath(this.plane.volume);
+    const { machine } = this.#holder;
+    const path = network.replicationPath(this.#holder.volume);
     const isLong = first.packet.kind !== undefined && (first.packet.values?.length ?? 0) > 0;
-    if (!network.isOpen(this.#peer!.plane.machine, machine, path, isLong)) {
+    if (!network.isOpen(this.#peer!.#holder.machine, machine, path, isLong)) {
       // Retransmission: it comes when the path is mended.
       return this.#pumpLater(options.deadtime / 10);
     }
     this.#incoming.shift();
-    this.plane.turn(() => {
-      if (this.open) this.plane.received(this, first.packet);
+    this.#holder.turn(() => {
+      if (this.open) this.#holder.received(this, first.packet);
     });
     const next = this.#incoming[0];
     if (next !== undefined) this.#pumpLater(Math.max(0, next.at - now));

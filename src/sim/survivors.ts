@@ -6,17 +6,23 @@
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import type { Generations } from "../wire/link_frames.ts";
-import type { DataPlane } from "./data_plane.ts";
 import type { Disk } from "./disk.ts";
+import type { Observed } from "./observed.ts";
+import type { OpenReplica } from "./plane_host.ts";
 import { Violation } from "./violation.ts";
-import type { World } from "./world.ts";
 
 /** So many times deadtime two may go on to serve after everything is calm. */
 const PATIENCE = 3;
 
+/** What is observed, and how much is promised of it. */
+export interface Judged extends Observed {
+  /** What is still promised where two may serve; null: everything is. */
+  readonly survivors: Survivors | null;
+}
+
 /** Checks two nodes in `survivor` mode, whose records may part. */
 export class Survivors {
-  readonly #world: World;
+  readonly #world: Observed;
   /** By group: since when two have served in calm. */
   readonly #since = new Map<string, number>();
   /** By volume: the highest epoch in which a replica became Primary, and where. */
@@ -30,7 +36,7 @@ export class Survivors {
   /** Volumes in which a write was acknowledged that the newer epoch does not hold. */
   readonly parted = new Set<string>();
 
-  constructor(world: World) {
+  constructor(world: Observed) {
     this.#world = world;
   }
 
@@ -69,7 +75,7 @@ export class Survivors {
   }
 
   /** A replica became Primary. */
-  promoted(plane: DataPlane, epoch: number): void {
+  promoted(plane: OpenReplica, epoch: number): void {
     const before = this.#newest.get(plane.volume);
     for (const { agent } of this.#world.machines) {
       const other = agent?.volumes.get(plane.volume)?.plane;
@@ -89,7 +95,7 @@ export class Survivors {
   }
 
   /** Whether another replica was Primary of an epoch that this one does not follow, if only for a moment. */
-  #wasPassedOver({ disk, volume }: DataPlane): boolean {
+  #wasPassedOver({ disk, volume }: OpenReplica): boolean {
     const { current, bitmap, history } = generationsOf(disk);
     const past = [current, bitmap, ...history];
     return this.#world.machines.some(({ disks }) => {
@@ -101,7 +107,7 @@ export class Survivors {
   }
 
   /** A write was acknowledged by a Primary of this epoch. */
-  acknowledged(plane: DataPlane, epoch: number, block: number, value: number): void {
+  acknowledged(plane: OpenReplica, epoch: number, block: number, value: number): void {
     const { volume, machine } = plane;
     const newest = this.#newest.get(volume);
     if (newest === undefined || newest.epoch <= epoch || newest.machine === machine.name) return;
@@ -110,7 +116,7 @@ export class Survivors {
     // Where the newer one has written since, it may have had this before.
     const since = this.#world.history(volume).askedAt(found) === newest.machine;
     // Protocol A answers before its peer does: what a takeover finds in flight is lost, as it says.
-    const inFlight = this.#world.options.protocol === "A" && membersFor(plane) > 1;
+    const inFlight = this.#world.options.protocol === "A" && membersFor(this.#world, plane) > 1;
     (since || inFlight ? this.doubled : this.parted).add(volume);
   }
 
@@ -143,8 +149,7 @@ function generationsOf({ metadata }: Disk): Generations {
 }
 
 /** How many replicas the machine of a Primary knows to be in the in-sync set. */
-function membersFor({ machine, volume }: DataPlane): number {
-  const { agent, world: { config } } = machine;
+function membersFor({ config }: Observed, { machine: { agent }, volume }: OpenReplica): number {
   const { name } = config.groups.find(({ resources }) =>
     resources.some((each) => each.kind === "volume" && each.volume === volume)
   )!;

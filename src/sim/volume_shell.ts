@@ -7,18 +7,23 @@ import type { VolumeConfig } from "../config/types.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { foreignReplica } from "../volume/history/belonging.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../volume/types.ts";
-import type { Agent } from "./agent.ts";
 import { Chance } from "./chance.ts";
 import { DataPlane } from "./data_plane.ts";
 import type { Disk } from "./disk.ts";
-import { checkVerified } from "./health.ts";
+import type { Core } from "./host.ts";
+import type { MainThread, PlaneHost } from "./plane_host.ts";
 
 /** Milliseconds between the threads, at most. */
 const BETWEEN_THREADS = 0.5;
 
+/** The agent that a volume belongs to. */
+export interface VolumeAgent extends Core {
+  readonly machine: PlaneHost;
+}
+
 /** The main thread's side of one simulated volume. */
-export class VolumeShell {
-  readonly agent: Agent;
+export class VolumeShell implements MainThread {
+  readonly agent: VolumeAgent;
   readonly config: VolumeConfig;
   readonly #disk: Disk;
   plane: DataPlane | null = null;
@@ -33,7 +38,7 @@ export class VolumeShell {
   #ordersUntil = 0;
   #messagesUntil = 0;
 
-  constructor(agent: Agent, config: VolumeConfig, disk: Disk) {
+  constructor(agent: VolumeAgent, config: VolumeConfig, disk: Disk) {
     this.agent = agent;
     this.config = config;
     this.#disk = disk;
@@ -128,7 +133,8 @@ export class VolumeShell {
 
   /** The volume's state changed. */
   reported(report: VolumeReport): void {
-    checkVerified(this.agent.machine, report);
+    const { world, name } = this.agent.machine;
+    world.replicas.reported(name, report);
     this.post(() => {
       this.#report = report;
       this.agent.dispatch({ type: "replica", volume: this.config.name, report });

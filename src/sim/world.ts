@@ -1,9 +1,11 @@
 /** What all parts of a simulated world share: time, chance, its machines, what is watched. */
-import type { ClusterRecord, Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { Bearers } from "./bearers.ts";
 import { Chance } from "./chance.ts";
-import { names, variantsOf } from "./configuration.ts";
+import { variantsOf } from "./configuration.ts";
+import { ConsensusWatch } from "./consensus_watch.ts";
+import type { DataPlane } from "./data_plane.ts";
 import type { Fences } from "./fences.ts";
 import type { History } from "./history.ts";
 import type { Machine } from "./machine.ts";
@@ -12,6 +14,7 @@ import type { Options } from "./options.ts";
 import { OrderWatch } from "./order_watch.ts";
 import { RegisterClients } from "./register_clients.ts";
 import type { RegisterWatch } from "./register_watch.ts";
+import { ReplicaWatch } from "./replica_watch.ts";
 import { Schedule } from "./schedule.ts";
 import type { Survivors } from "./survivors.ts";
 import { Violation } from "./violation.ts";
@@ -39,16 +42,19 @@ export class World {
   /** By volume: what its clients saw. */
   readonly histories = new Map<string, History>();
   registers!: RegisterWatch;
-  /** By volume: the in-sync set whose members were looked at as a whole. */
-  readonly checkedMembers = new Map<string, readonly string[]>();
   readonly bearers = new Bearers(this);
   readonly order = new OrderWatch(this);
   readonly registerClients = new RegisterClients();
+  readonly consensus: ConsensusWatch = new ConsensusWatch(
+    this,
+    this.registerClients,
+    this.bearers,
+    this.order,
+  );
+  readonly replicas: ReplicaWatch = new ReplicaWatch(this, this.bearers);
   fences!: Fences;
   /** What is still promised where two may serve; null: everything is. */
   survivors: Survivors | null = null;
-  /** An operation of some disk failed: what cannot be read counts as different. */
-  diskFailed = false;
   /** How often a group was started somewhere. */
   starts = 0;
   /** How often that was with what an earlier run had left. */
@@ -84,23 +90,16 @@ export class World {
     return this.histories.get(volume)!;
   }
 
-  /** Index of the plainest variant with the nodes of the one that operators have pushed, or mean to. */
-  get settledVariant(): number {
-    const pushed = (this.registers.newest("cluster") as ClusterRecord | undefined)?.config;
-    const meant = this.machines.filter(({ name }) => names(this.config, name))
-      .map(({ variant }) => this.variants[variant]!);
-    const all = [...meant, ...this.variants.filter(({ hash }) => hash === pushed)];
-    const swapped = all.find(({ nodes }) => !sameNodes(nodes, this.config.nodes));
-    return swapped === undefined
-      ? 0
-      : this.variants.findIndex(({ nodes }) => sameNodes(nodes, swapped.nodes));
-  }
-
   /** The machine of this name. */
   machine(name: string): Machine {
     const machine = this.machines.find((each) => each.name === name);
     if (machine === undefined) throw new Error(`no machine is called ${name}`);
     return machine;
+  }
+
+  /** Who has a volume open on a node; null: nobody. */
+  planeOf(node: string, volume: string): DataPlane | null {
+    return this.machine(node).agent?.volumes.get(volume)?.plane ?? null;
   }
 
   /** A line of the timeline. `text` is made only if somebody reads it. */
@@ -150,11 +149,6 @@ export class World {
       if (!double) this.survivors?.single(name);
     }
   }
-}
-
-function sameNodes(one: readonly NodeConfig[], other: readonly NodeConfig[]): boolean {
-  return one.length === other.length &&
-    one.every(({ name }) => other.some((node) => node.name === name));
 }
 
 /** Every decision explains itself, in words that mean something. */
