@@ -222,6 +222,7 @@ const FLOORS: Readonly<Record<string, readonly string[]>> = {
   ],
   "src/agent": ["disk", "dataplane", "tls", "links", "volumes"],
   "src/agent/dataplane": ["memory", "control", "peers", "clients"],
+  "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };
 
 Deno.test("within a part, nothing imports from a floor above its own", () => {

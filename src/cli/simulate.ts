@@ -13,7 +13,7 @@ import { flag, option } from "@optique/core/primitives";
 import { choice, float, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../config/load.ts";
-import { describeOptions, drawOptions, type FaultName, FAULTS } from "../sim/options.ts";
+import { describeOptions, drawOptions, type FaultName, FAULTS } from "../sim/ground/options.ts";
 import type { Outcome } from "../sim/simulation.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";

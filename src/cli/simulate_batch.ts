@@ -1,6 +1,6 @@
 /** Many worlds at a time, spread over processes of this program. */
 import { selfCommand } from "../agent/self.ts";
-import { drawOptions, type FaultName } from "../sim/options.ts";
+import { drawOptions, type FaultName } from "../sim/ground/options.ts";
 import { type Outcome, simulate } from "../sim/simulation.ts";
 import { CommandError, EXIT } from "./exit.ts";
 

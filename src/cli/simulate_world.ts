@@ -1,6 +1,6 @@
 /** One world: replayed from its seed or a file, with its timeline, shrunk, saved. */
-import { describeFault } from "../sim/faults.ts";
-import { describeOptions } from "../sim/options.ts";
+import { describeFault } from "../sim/faults/faults.ts";
+import { describeOptions } from "../sim/ground/options.ts";
 import { shrink } from "../sim/shrink.ts";
 import { simulate } from "../sim/simulation.ts";
 import { parseWorld, type SavedWorld, WorldFileError, worldLines } from "../sim/world_file.ts";

@@ -5,7 +5,12 @@ import { multiple, optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { parseDuration } from "../config/units.ts";
-import { type Happening, HappeningError, HAPPENINGS, parseHappening } from "../sim/happenings.ts";
+import {
+  type Happening,
+  HappeningError,
+  HAPPENINGS,
+  parseHappening,
+} from "../sim/faults/happenings.ts";
 import { type Entry, MOST_BLOCKS, type Outage, seconds, whatIf } from "../sim/what_if.ts";
 import { formatFacts } from "../status/amounts.ts";
 import { CommandError, EXIT } from "./exit.ts";

@@ -5,8 +5,8 @@
 
 import { BLOCK_BYTES } from "../volume/disk/layout.ts";
 import { RequestKind } from "../volume/types.ts";
-import type { Chance } from "./chance.ts";
-import type { DataPlane } from "./data_plane.ts";
+import type { Chance } from "./ground/chance.ts";
+import type { DataPlane } from "./machine/data_plane.ts";
 import type { World } from "./world.ts";
 
 /** One client that reads and writes a simulated volume. */

@@ -4,10 +4,10 @@
 
 import type { Config } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
-import { Chance } from "./chance.ts";
-import { ownerOf } from "./health.ts";
-import type { Machine } from "./machine.ts";
-import { Violation } from "./violation.ts";
+import { ownerOf } from "./checks/health.ts";
+import { Chance } from "./ground/chance.ts";
+import { Violation } from "./ground/violation.ts";
+import type { Machine } from "./machine/machine.ts";
 import type { World } from "./world.ts";
 
 /** A takeover may take so many times keepalive longer than the death is noticed. */

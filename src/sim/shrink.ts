@@ -4,8 +4,8 @@
  * counts if it breaks the same promise.
  */
 
-import type { TimedFault } from "./faults.ts";
-import type { Options } from "./options.ts";
+import type { TimedFault } from "./faults/faults.ts";
+import type { Options } from "./ground/options.ts";
 import { type Run, simulate } from "./simulation.ts";
 
 /** What is left. */

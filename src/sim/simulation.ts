@@ -3,13 +3,15 @@
  *
  * Runs the production cluster core and the production volume together, on machines whose clocks
  * drift, over a network that loses, doubles, delays and cuts, with disks that forget. Clients
- * write and read all the while. `options.ts` says what kind of world a seed makes, `adversary.ts` draws
- * what goes wrong in it and `injector.ts` does it; `agent.ts`, `volume_shell.ts`, `data_plane.ts` and
- * `group_shell.ts` tie the cores together as the daemon does. The promises are checked by code that
- * knows nothing of the code that keeps them: `history.ts` (what clients saw), `register_watch.ts` and
- * `register_clients.ts` (what was agreed), `world.ts` (one owner; notes mean something), `durable.ts`
- * (what a stop at any moment leaves), `replica_watch.ts` (replicas hold what was acknowledged),
- * `health.ts` and `ending.ts` (all becomes well again).
+ * write and read all the while. `ground/options.ts` says what kind of world a seed makes,
+ * `faults/adversary.ts` draws what goes wrong in it and `faults/injector.ts` does it; `machine/`
+ * ties the cores together as the daemon does, on the disks and the network of `hardware/`.
+ *
+ * The promises are checked by code that knows nothing of the code that keeps them. In `checks/`:
+ * `history.ts` (what clients saw), `register_watch.ts` and `register_clients.ts` (what was agreed),
+ * `replica_watch.ts` (replicas hold what was acknowledged), `durable.ts` (what a stop at any moment
+ * leaves), `health.ts` (all becomes well again). Here: `world.ts` (one owner; notes mean something)
+ * and `ending.ts` (who is left goes on).
  *
  * A run has two phases: one in which things go wrong, then one in which everything is mended and must
  * become well within a bound. Then one thing goes wrong for good, and who is left has to go on in time.
@@ -30,26 +32,26 @@
 
 import { WITH_STOPS } from "../cluster/protocol/versions.ts";
 import type { Config } from "../config/types.ts";
-import { Adversaries } from "./adversary.ts";
-import { Chance } from "./chance.ts";
+import { checkDurable } from "./checks/durable.ts";
+import { checkIdentical, complaint, planesOf } from "./checks/health.ts";
+import { History } from "./checks/history.ts";
+import { RegisterWatch } from "./checks/register_watch.ts";
+import { Survivors } from "./checks/survivors.ts";
 import { Client } from "./client.ts";
-import { simulatedConfig } from "./configuration.ts";
-import type { Disk } from "./disk.ts";
-import type { TimedFault } from "./faults.ts";
-import { checkDurable } from "./durable.ts";
-import { Injector, MENDING } from "./injector.ts";
-import { createReplica } from "./replica.ts";
 import { endWorld } from "./ending.ts";
-import { Fences } from "./fences.ts";
-import { checkIdentical, complaint, planesOf } from "./health.ts";
-import { History } from "./history.ts";
-import { Machine } from "./machine.ts";
-import { Network } from "./network.ts";
-import type { Options } from "./options.ts";
-import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./person.ts";
-import { RegisterWatch } from "./register_watch.ts";
-import { Survivors } from "./survivors.ts";
-import { Violation } from "./violation.ts";
+import { Adversaries } from "./faults/adversary.ts";
+import type { TimedFault } from "./faults/faults.ts";
+import { Injector, MENDING } from "./faults/injector.ts";
+import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./faults/person.ts";
+import { Chance } from "./ground/chance.ts";
+import { simulatedConfig } from "./ground/configuration.ts";
+import type { Options } from "./ground/options.ts";
+import { Violation } from "./ground/violation.ts";
+import type { Disk } from "./hardware/disk.ts";
+import { Network } from "./hardware/network.ts";
+import { createReplica } from "./hardware/replica.ts";
+import { Fences } from "./machine/fences.ts";
+import { Machine } from "./machine/machine.ts";
 import { type Trace, World } from "./world.ts";
 
 /** How a run ended. */

@@ -4,13 +4,13 @@
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
-import { Chance } from "./chance.ts";
-import type { TimedFault } from "./faults.ts";
-import { complaint, ownerOf } from "./health.ts";
-import { Injector } from "./injector.ts";
-import { type Options, PLAIN } from "./options.ts";
+import { complaint, ownerOf } from "./checks/health.ts";
+import type { TimedFault } from "./faults/faults.ts";
+import { Injector } from "./faults/injector.ts";
+import { Chance } from "./ground/chance.ts";
+import { type Options, PLAIN } from "./ground/options.ts";
+import { Violation } from "./ground/violation.ts";
 import { buildClients, buildWorld } from "./simulation.ts";
-import { Violation } from "./violation.ts";
 import type { World } from "./world.ts";
 
 /** Volumes are simulated with so many blocks of 4 KiB at most. */

@@ -1,23 +1,23 @@
 /** What all parts of a simulated world share: time, chance, its machines, what is watched. */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
-import { Bearers } from "./bearers.ts";
-import { Chance } from "./chance.ts";
-import { variantsOf } from "./configuration.ts";
-import { ConsensusWatch } from "./consensus_watch.ts";
-import type { DataPlane } from "./data_plane.ts";
-import type { Fences } from "./fences.ts";
-import type { History } from "./history.ts";
-import type { Machine } from "./machine.ts";
-import type { Network } from "./network.ts";
-import type { Options } from "./options.ts";
-import { OrderWatch } from "./order_watch.ts";
-import { RegisterClients } from "./register_clients.ts";
-import type { RegisterWatch } from "./register_watch.ts";
-import { ReplicaWatch } from "./replica_watch.ts";
-import { Schedule } from "./schedule.ts";
-import type { Survivors } from "./survivors.ts";
-import { Violation } from "./violation.ts";
+import { Bearers } from "./checks/bearers.ts";
+import { ConsensusWatch } from "./checks/consensus_watch.ts";
+import type { History } from "./checks/history.ts";
+import { OrderWatch } from "./checks/order_watch.ts";
+import { RegisterClients } from "./checks/register_clients.ts";
+import type { RegisterWatch } from "./checks/register_watch.ts";
+import { ReplicaWatch } from "./checks/replica_watch.ts";
+import type { Survivors } from "./checks/survivors.ts";
+import { Chance } from "./ground/chance.ts";
+import { variantsOf } from "./ground/configuration.ts";
+import type { Options } from "./ground/options.ts";
+import { Schedule } from "./ground/schedule.ts";
+import { Violation } from "./ground/violation.ts";
+import type { Network } from "./hardware/network.ts";
+import type { DataPlane } from "./machine/data_plane.ts";
+import type { Fences } from "./machine/fences.ts";
+import type { Machine } from "./machine/machine.ts";
 
 /** What shows where somebody forgot to say what was meant. */
 const MEANINGLESS = /\bundefined\b|\bNaN\b|\[object /;

@@ -3,8 +3,8 @@
  * file replays a run even when seeds draw otherwise than they did.
  */
 
-import { FAULT_NAMES, type TimedFault } from "./faults.ts";
-import { type Options, PLAIN } from "./options.ts";
+import { FAULT_NAMES, type TimedFault } from "./faults/faults.ts";
+import { type Options, PLAIN } from "./ground/options.ts";
 
 /** What a file holds. */
 export interface SavedWorld {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { runBatch } from "../../src/cli/simulate_batch.ts";
-import { drawOptions } from "../../src/sim/options.ts";
+import { drawOptions } from "../../src/sim/ground/options.ts";
 import type { Outcome } from "../../src/sim/simulation.ts";
 
 /** Reports worlds as `bascule simulate --stride` does; that of seed 13 never ends. */

@@ -1,9 +1,9 @@
 /** A network and fence devices that do what a test says, where the simulator's draw what they do. */
 import type { Frame } from "../../src/cluster/protocol/messages.ts";
-import type { Agent } from "../../src/sim/agent.ts";
-import { Fences } from "../../src/sim/fences.ts";
-import type { Machine } from "../../src/sim/machine.ts";
-import { Network } from "../../src/sim/network.ts";
+import type { Agent } from "../../src/sim/machine/agent.ts";
+import { Fences } from "../../src/sim/machine/fences.ts";
+import type { Machine } from "../../src/sim/machine/machine.ts";
+import { Network } from "../../src/sim/hardware/network.ts";
 import type { World } from "../../src/sim/world.ts";
 
 /** What happens to the target, and what the command says. Milliseconds from the asking. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { EIO } from "../../src/sim/disk.ts";
+import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { FENCE_FAILS, FENCE_WORKS } from "./devices.ts";
 import { World } from "./world.ts";

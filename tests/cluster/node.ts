@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
 import type { Note } from "../../src/cluster/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
-import type { DataPlane } from "../../src/sim/data_plane.ts";
-import type { Disk } from "../../src/sim/disk.ts";
-import { Machine } from "../../src/sim/machine.ts";
-import { createReplica } from "../../src/sim/replica.ts";
+import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
+import type { Disk } from "../../src/sim/hardware/disk.ts";
+import { Machine } from "../../src/sim/machine/machine.ts";
+import { createReplica } from "../../src/sim/hardware/replica.ts";
 import type { World } from "../../src/sim/world.ts";
 import { SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { lineageOf } from "../../src/cluster/groups/facts.ts";
-import { EIO } from "../../src/sim/disk.ts";
+import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 

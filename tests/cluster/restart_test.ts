@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import type { Frame } from "../../src/cluster/protocol/messages.ts";
 import { HOLD, refusalLasts } from "../../src/cluster/register/windows.ts";
-import { withoutHolds } from "../../src/sim/first_release.ts";
-import { restartInPlace } from "../../src/sim/restart.ts";
+import { withoutHolds } from "../../src/sim/machine/first_release.ts";
+import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
 import { World } from "./world.ts";

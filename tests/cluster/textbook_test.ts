@@ -9,7 +9,7 @@ import {
   createAttempt,
   type Found,
 } from "../../src/cluster/state/register_state.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import fc from "../property.ts";
 
 const MAJORITY: Strategy = {

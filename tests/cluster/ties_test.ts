@@ -1,6 +1,6 @@
 /** `after`, `together_with` and `never_with`. The order of the steps is in `tests/scenarios/ties_*.txt`. */
 import assert from "node:assert/strict";
-import { restartInPlace } from "../../src/sim/restart.ts";
+import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
 import { ask, count, places, settled, tied } from "./tied_world.ts";
 

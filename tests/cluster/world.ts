@@ -6,12 +6,12 @@
 import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
 import { type ClusterView, view } from "../../src/cluster/view.ts";
 import type { Config } from "../../src/config/types.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { Client } from "../../src/sim/client.ts";
-import { History } from "../../src/sim/history.ts";
-import { PLAIN } from "../../src/sim/options.ts";
-import { RegisterWatch } from "../../src/sim/register_watch.ts";
-import { Survivors } from "../../src/sim/survivors.ts";
+import { History } from "../../src/sim/checks/history.ts";
+import { PLAIN } from "../../src/sim/ground/options.ts";
+import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
+import { Survivors } from "../../src/sim/checks/survivors.ts";
 import { World as Simulated } from "../../src/sim/world.ts";
 import { Conditions, ScriptedFences, ScriptedNetwork, type Wire } from "./devices.ts";
 import { Node, withAddresses } from "./node.ts";

@@ -1,7 +1,7 @@
 /** Two data planes that replicate over loopback. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { SEED } from "../seed.ts";
 import {
   ENGINES,

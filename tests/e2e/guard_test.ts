@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/cgroup.ts";
 import { pause } from "../../src/resource/process_group.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";

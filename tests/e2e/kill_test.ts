@@ -6,7 +6,7 @@
  * `BASCULE_KILLS` says how many rounds, `BASCULE_SEED` which.
  */
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { SEED } from "../seed.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";

@@ -8,7 +8,7 @@
  * seed, the moments at which they fall do not.
  */
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { SEED } from "../seed.ts";
 import type { Answers } from "./address_poll.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";

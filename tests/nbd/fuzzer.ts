@@ -22,7 +22,7 @@ import {
   type NbdTarget,
   TlsStage,
 } from "../../src/nbd/mod.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { bytes, contextData, DATA, infoData, LIMITS, option, text } from "./fixtures.ts";
 
 /** What a run saw; a throw is what it is there to find. */

@@ -4,17 +4,17 @@
  */
 import type { Note } from "../../src/cluster/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
-import type { Agent } from "../../src/sim/agent.ts";
-import { Chance } from "../../src/sim/chance.ts";
-import type { DataPlane } from "../../src/sim/data_plane.ts";
-import type { Disk } from "../../src/sim/disk.ts";
-import { Fences } from "../../src/sim/fences.ts";
-import { History } from "../../src/sim/history.ts";
-import { Machine } from "../../src/sim/machine.ts";
-import { Network } from "../../src/sim/network.ts";
-import { drawOptions, type Options } from "../../src/sim/options.ts";
-import { RegisterWatch } from "../../src/sim/register_watch.ts";
-import { createReplica } from "../../src/sim/replica.ts";
+import type { Agent } from "../../src/sim/machine/agent.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
+import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
+import type { Disk } from "../../src/sim/hardware/disk.ts";
+import { Fences } from "../../src/sim/machine/fences.ts";
+import { History } from "../../src/sim/checks/history.ts";
+import { Machine } from "../../src/sim/machine/machine.ts";
+import { Network } from "../../src/sim/hardware/network.ts";
+import { drawOptions, type Options } from "../../src/sim/ground/options.ts";
+import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
+import { createReplica } from "../../src/sim/hardware/replica.ts";
 import { World } from "../../src/sim/world.ts";
 
 /** Chance without surprises: the middle of everything, and seeds that differ. */

@@ -6,11 +6,11 @@ import type {
   GroupRecord,
   VoterLogRecord,
 } from "../../src/cluster/protocol/messages.ts";
-import { History } from "../../src/sim/history.ts";
-import { drawOptions } from "../../src/sim/options.ts";
-import { RegisterWatch } from "../../src/sim/register_watch.ts";
+import { History } from "../../src/sim/checks/history.ts";
+import { drawOptions } from "../../src/sim/ground/options.ts";
+import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
 import { simulate } from "../../src/sim/simulation.ts";
-import { Violation } from "../../src/sim/violation.ts";
+import { Violation } from "../../src/sim/ground/violation.ts";
 
 /** A history of one block from lines such as `w1 0-10`, `r1 12-13`, `f 14-15`; no end: no answer. */
 function historyOf(

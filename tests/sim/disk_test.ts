@@ -1,9 +1,9 @@
 /** The simulated disk is as bad as it says: what a crash may take it takes, and nothing else. */
 
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/chance.ts";
-import { Disk, EIO, ENOSPC } from "../../src/sim/disk.ts";
-import { MetadataPlace } from "../../src/sim/metadata_place.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
+import { Disk, EIO, ENOSPC } from "../../src/sim/hardware/disk.ts";
+import { MetadataPlace } from "../../src/sim/hardware/metadata_place.ts";
 
 const SECTOR = 512;
 

@@ -1,7 +1,7 @@
 /** A world that broke a promise once, as it is kept. */
 
-import type { TimedFault } from "../../src/sim/faults.ts";
-import { type Options, PLAIN } from "../../src/sim/options.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
 
 /** One world that went wrong once. */
 export interface KnownWorld {

@@ -1,10 +1,10 @@
 /** Every checker finds the violation that is planted for it in an otherwise good world. */
 import assert from "node:assert/strict";
 import { createRegister } from "../../src/cluster/state/register_state.ts";
-import type { TimedFault } from "../../src/sim/faults.ts";
-import type { Machine } from "../../src/sim/machine.ts";
-import { type Options, PLAIN } from "../../src/sim/options.ts";
-import { RegisterClients, RegisterObserver } from "../../src/sim/register_clients.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import type { Machine } from "../../src/sim/machine/machine.ts";
+import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { RegisterClients, RegisterObserver } from "../../src/sim/checks/register_clients.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { TimedFault } from "../../src/sim/faults.ts";
-import { drawOptions, type Options } from "../../src/sim/options.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import { drawOptions, type Options } from "../../src/sim/ground/options.ts";
 import { shrink } from "../../src/sim/shrink.ts";
 import { type Outcome, simulate } from "../../src/sim/simulation.ts";
-import { Violation } from "../../src/sim/violation.ts";
+import { Violation } from "../../src/sim/ground/violation.ts";
 import type { World } from "../../src/sim/world.ts";
 import { parseWorld, WorldFileError, worldLines } from "../../src/sim/world_file.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { runBatch } from "../../src/cli/simulate_batch.ts";
-import { describeOptions, drawOptions, PLAIN } from "../../src/sim/options.ts";
+import { describeOptions, drawOptions, PLAIN } from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld } from "../../src/sim/world_file.ts";
 import { KNOWN_WORLDS } from "./seeds.ts";

@@ -6,7 +6,7 @@ import {
   HappeningError,
   HAPPENINGS,
   parseHappening,
-} from "../../src/sim/happenings.ts";
+} from "../../src/sim/faults/happenings.ts";
 import { type EndState, type Entry, whatIf } from "../../src/sim/what_if.ts";
 
 const ANNOTATED = new URL("../../config/bascule.toml", import.meta.url).pathname;

@@ -1,6 +1,6 @@
 /** A disk in memory with a volatile cache, and the chance that decides what a power loss takes. */
 
-import type { Chance } from "../../src/sim/chance.ts";
+import type { Chance } from "../../src/sim/ground/chance.ts";
 import { EXTENT_BYTES, LOG_OFFSET } from "../../src/volume/disk/layout.ts";
 import { locateRegion } from "../../src/volume/disk/locate.ts";
 import type { WorldOptions } from "./world_types.ts";

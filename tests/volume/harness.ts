@@ -3,8 +3,8 @@
  * of it driven by one scheduler, so that a run is a function of its seed.
  */
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
-import { gatherValues, valueDigest, valueSums } from "../../src/sim/block_values.ts";
-import { Chance } from "../../src/sim/chance.ts";
+import { gatherValues, valueDigest, valueSums } from "../../src/sim/hardware/block_values.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { type Geometry, geometry } from "../../src/volume/disk/layout.ts";
 import {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/chance.ts";
+import { Chance } from "../../src/sim/ground/chance.ts";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import {
   dayZeroGeneration,

@@ -4,8 +4,14 @@
  * {@linkcode Hunt}. It is started within a mutated copy of the tree.
  */
 
-import type { TimedFault } from "../../src/sim/faults.ts";
-import { drawOptions, type FaultName, FAULTS, type Options, PLAIN } from "../../src/sim/options.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import {
+  drawOptions,
+  type FaultName,
+  FAULTS,
+  type Options,
+  PLAIN,
+} from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { DirectedWorld } from "./mutation.ts";
 

@@ -4,8 +4,8 @@
  */
 
 import type { QuorumMode } from "../../src/config/types.ts";
-import type { TimedFault } from "../../src/sim/faults.ts";
-import type { FaultName, Options } from "../../src/sim/options.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import type { FaultName, Options } from "../../src/sim/ground/options.ts";
 
 /** Replaces `before`, which the file must hold exactly once. */
 export interface Patch {

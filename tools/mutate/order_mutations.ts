@@ -1,5 +1,5 @@
 /** Rules of stops and of ties between groups. */
-import { PLAIN } from "../../src/sim/options.ts";
+import { PLAIN } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
 /** Nothing goes wrong before the ending. */

@@ -1,7 +1,7 @@
 /** Mutations of holds, adoption, the guard, and the stop of all agents. */
 
-import type { TimedFault } from "../../src/sim/faults.ts";
-import type { Options } from "../../src/sim/options.ts";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
+import type { Options } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
 const WINDOWS = "src/cluster/register/windows.ts";

@@ -1,7 +1,7 @@
 /** Worlds in which a rule matters that drawn ones seldom need. */
 
-import type { RoutePattern, TimedFault } from "../../src/sim/faults.ts";
-import { type FaultName, FAULTS, type Options } from "../../src/sim/options.ts";
+import type { RoutePattern, TimedFault } from "../../src/sim/faults/faults.ts";
+import { type FaultName, FAULTS, type Options } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld } from "./mutation.ts";
 
 /** Faults of these kinds alone, all the time, and at moments at which something is decided. */

@@ -1,5 +1,5 @@
 /** Random blows: a reader never sees the past, and nothing stays behind. */
-import { Chance } from "../../../src/sim/chance.ts";
+import { Chance } from "../../../src/sim/ground/chance.ts";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";

@@ -1,0 +1,50 @@
+/** Brings what proposers and voters do before the checkers that it concerns. */
+import type { Message, VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import type { ConsensusObserver, ShowRegisters } from "../machine/agent_host.ts";
+import type { Bearers } from "./bearers.ts";
+import type { OrderWatch } from "./order_watch.ts";
+import { type RegisterClients, RegisterObserver } from "./register_clients.ts";
+import type { Judged } from "./survivors.ts";
+
+/** One for a world. */
+export class ConsensusWatch implements ConsensusObserver {
+  readonly #world: Judged;
+  readonly #clients: RegisterClients;
+  readonly #bearers: Bearers;
+  readonly #order: OrderWatch;
+
+  constructor(world: Judged, clients: RegisterClients, bearers: Bearers, order: OrderWatch) {
+    this.#world = world;
+    this.#clients = clients;
+    this.#bearers = bearers;
+    this.#order = order;
+  }
+
+  /**
+   * What a core takes for chosen has to be so, and its operations have to fit those of all others.
+   */
+  follow(node: string): ShowRegisters {
+    const world = this.#world;
+    const observer = new RegisterObserver(this.#clients, node);
+    const claimed = new Map<string, unknown>();
+    return (registers) => {
+      for (const [name, { known }] of registers) {
+        if (!known?.record || claimed.get(name) === known.record) continue;
+        claimed.set(name, known.record);
+        world.registers.claimed(name, known.record);
+      }
+      if (world.survivors === null) observer.look(registers.values(), world.now);
+    };
+  }
+
+  sent(body: Message): void {
+    this.#world.registers.sent(body);
+  }
+
+  /** The registers come first: the others ask them what is chosen now. */
+  persisted(voterId: string, record: VoterLogRecord): void {
+    this.#world.registers.persisted(voterId, record);
+    if (this.#world.survivors === null) this.#bearers.look();
+    this.#order.look();
+  }
+}

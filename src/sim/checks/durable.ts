@@ -1,0 +1,105 @@
+/**
+ * What would be found if everything stopped at this moment: the metadata of every replica, as a loss
+ * of power would leave them, can be read, have forgotten nothing that was relied upon, and name every
+ * block in which two replicas differ.
+ */
+
+import type { VolumeConfig } from "../../config/types.ts";
+import { type Metadata, readMetadata } from "../../volume/disk/format.ts";
+import { EXTENT_BLOCKS } from "../../volume/disk/layout.ts";
+import type { VolumeReport } from "../../volume/types.ts";
+import { Violation } from "../ground/violation.ts";
+import type { Disk } from "../hardware/disk.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { Bearers } from "./bearers.ts";
+import type { Judged } from "./survivors.ts";
+
+/** Throws a `Violation` of P5 if anything that is durable now would not do. */
+export function checkDurable(world: Judged, bearers: Bearers): void {
+  for (const volume of world.config.volumes) {
+    const found: Replica[] = [];
+    for (const machine of world.machines) {
+      const disk = machine.disks.get(volume.name);
+      if (disk === undefined) continue;
+      const metadata = reload(machine, volume, disk);
+      const report = machine.agent?.volumes.get(volume.name)?.plane?.state;
+      if (report !== undefined) compare(machine.name, volume.name, metadata, report);
+      found.push({ machine, disk, metadata, isRestored: bearers.isRestored(disk) });
+    }
+    const [one, other] = found;
+    if (world.survivors?.isApart(volume.name)) continue;
+    if (one !== undefined && other !== undefined && world.options.power === "none") {
+      checkNamed(volume.name, one, other, world.history(volume.name).written);
+    }
+  }
+}
+
+function reload({ name }: Machine, volume: VolumeConfig, disk: Disk): Metadata {
+  try {
+    return readMetadata(disk.afterPowerLoss(), { volume: volume.name, size: disk.place.wanted });
+  } catch (error) {
+    throw new Violation("P5", `the replica of ${volume.name} on ${name} would not open: ${error}`);
+  }
+}
+
+/** A report says what is durable: a reload must not say less. */
+function compare(
+  node: string,
+  volume: string,
+  { superblock }: Metadata,
+  report: VolumeReport,
+): void {
+  const forgotten = (what: string, was: unknown, is: unknown) =>
+    new Violation("P5", `${node} relies on ${what} ${was} of ${volume}; a reload finds ${is}`);
+  if (superblock.replicaId !== report.replicaId) {
+    throw forgotten("replica id", report.replicaId, superblock.replicaId);
+  }
+  if (superblock.epoch < report.epoch) throw forgotten("epoch", report.epoch, superblock.epoch);
+  if (report.sole !== null && superblock.sole !== null && superblock.sole.epoch < report.sole) {
+    throw forgotten("the sole mark of epoch", report.sole, superblock.sole.epoch);
+  }
+}
+
+interface Replica {
+  readonly machine: Machine;
+  readonly disk: Disk;
+  readonly metadata: Metadata;
+  /** A backup that has joined no set since. */
+  readonly isRestored: boolean;
+}
+
+/** Every block that differs stands in a log or bitmap of one of both. */
+function checkNamed(
+  volume: string,
+  one: Replica,
+  other: Replica,
+  blocks: Iterable<number>,
+): void {
+  // Content that means nothing yet is copied as a whole.
+  if (one.metadata.superblock.blank !== "no" || other.metadata.superblock.blank !== "no") return;
+  // So is an old copy of a disk, by the marks.
+  const ahead = (one.metadata.superblock.mark ?? 0) - (other.metadata.superblock.mark ?? 0);
+  if (Math.abs(ahead) > 1) return;
+  if (isBackupFromBeforeBits(one, other) || isBackupFromBeforeBits(other, one)) return;
+  for (const block of blocks) {
+    const [here, there] = [one.disk.cache[block], other.disk.cache[block]];
+    if (here === there || names(one.metadata, block) || names(other.metadata, block)) continue;
+    throw new Violation(
+      "P5",
+      `block ${block} of ${volume} is ${here} on ${one.machine.name} and ${there} on ` +
+        `${other.machine.name}; after a crash now no log and no bitmap would name it`,
+    );
+  }
+}
+
+/** With few writes its marks are nearly the other's: its generation has it copied as a whole. */
+function isBackupFromBeforeBits({ isRestored, metadata }: Replica, other: Replica): boolean {
+  const { current, bitmap } = other.metadata.superblock.generations;
+  return isRestored &&
+    ![current, bitmap].includes(metadata.superblock.generations.current);
+}
+
+function names({ logExtents, bitmaps }: Metadata, block: number): boolean {
+  return logExtents.includes(Math.floor(block / EXTENT_BLOCKS)) ||
+    bitmaps.some((bitmap) => bitmap.has(block));
+}

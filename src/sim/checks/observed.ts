@@ -1,0 +1,39 @@
+/**
+ * A world as checkers see it, who can look everywhere at once.
+ *
+ * A checker throws a `Violation` when a promise is broken. Some are told of events, as observers of
+ * the machines; others are asked at moments that the run chooses.
+ *
+ * @module
+ */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { Environment } from "../ground/environment.ts";
+import type { Network } from "../hardware/network.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { History } from "./history.ts";
+import type { RegisterWatch } from "./register_watch.ts";
+
+/** The machines, what their voters have chosen, and what their clients saw. */
+export interface Observed extends Environment {
+  readonly machines: readonly Machine[];
+  readonly network: Network;
+  readonly registers: RegisterWatch;
+  /** The machine of this name. */
+  machine(name: string): Machine;
+  /** What the clients of a volume saw. */
+  history(volume: string): History;
+}
+
+/** The newest chosen record of the group that a volume is in; undefined: none is. */
+export function recordOf(world: Observed, volume: string): GroupRecord | undefined {
+  for (const { name } of world.config.groups) {
+    const record = world.registers.newest(`group:${name}`) as GroupRecord | undefined;
+    if (record?.volumes[volume] !== undefined) return record;
+  }
+  return undefined;
+}
+
+/** Ids of the replicas in the in-sync set of a volume. */
+export function membersOf(world: Observed, volume: string): readonly string[] {
+  return recordOf(world, volume)?.volumes[volume]?.upToDate ?? [];
+}

@@ -1,0 +1,57 @@
+/** Checks an operator's stops and the ties of groups, by what runners are told and what voters have chosen. */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import { Violation } from "../ground/violation.ts";
+import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
+import type { Judged } from "./survivors.ts";
+
+/** One for a world. */
+export class OrderWatch implements OrderObserver {
+  readonly #world: Judged;
+  /** Groups that were released while they were stopped, and are stopped still. */
+  readonly #resting = new Set<string>();
+  /** Every group can run and all who are left hear each other: nothing excuses a start out of order. */
+  isCalm = false;
+
+  constructor(world: Judged) {
+    this.#world = world;
+  }
+
+  /** All of a group is about to be started, with nothing to adopt. */
+  starts({ machine, groups, state: { config } }: GroupAgent, group: string): void {
+    const { after = [], neverWith = [] } = config.groups.find(({ name }) => name === group)!;
+    for (const { name, neverWith: its } of config.groups) {
+      const isThere = (groups.get(name)?.life ?? "down") !== "down" || machine.guards.runsOn(name);
+      if (isThere && (neverWith.includes(name) || its?.includes(group))) {
+        throw new Violation("order", `${machine.name} starts ${group} beside ${name}`);
+      }
+      if (!this.isCalm || !after.includes(name)) continue;
+      if (this.#world.machines.some((each) => each.runs(name))) continue;
+      throw new Violation("order", `${machine.name} starts ${group} before ${name} runs`);
+    }
+  }
+
+  /** A group is about to be stopped in order. */
+  stops({ machine, groups, state }: GroupAgent, group: string): void {
+    if (state.groups.get(group)!.failed !== null) return;
+    for (const { name, after } of state.config.groups) {
+      if (!after?.includes(group) || groups.get(name)?.life !== "stopping") continue;
+      throw new Violation("order", `${machine.name} stops ${group} before ${name} has stopped`);
+    }
+  }
+
+  /** What has been stopped stays so. */
+  look(): void {
+    const { config, registers, machines, survivors } = this.#world;
+    if (survivors !== null) return;
+    for (const { name } of config.groups) {
+      const record = registers.newest(`group:${name}`) as GroupRecord | undefined;
+      if (!record?.stopped) this.#resting.delete(name);
+      else if (record.owner === null) this.#resting.add(name);
+      if (!this.#resting.has(name)) continue;
+      const runs = machines.find((each) =>
+        each.agent?.groups.get(name)?.life === "up" && each.holdsAddress(name) && !each.stale
+      );
+      if (runs) throw new Violation("order", `${runs.name} runs ${name}, which is stopped`);
+    }
+  }
+}

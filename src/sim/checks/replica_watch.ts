@@ -1,0 +1,110 @@
+/** Checks that replicas hold what was acknowledged, at the moments at which they have to. */
+import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import type { VolumeReport } from "../../volume/types.ts";
+import { Violation } from "../ground/violation.ts";
+import type { DataPlane } from "../machine/data_plane.ts";
+import type { OpenReplica, ReplicaObserver } from "../machine/plane_host.ts";
+import type { Bearers } from "./bearers.ts";
+import { membersOf, recordOf } from "./observed.ts";
+import type { Judged } from "./survivors.ts";
+
+/** One for a world. */
+export class ReplicaWatch implements ReplicaObserver {
+  readonly #world: Judged;
+  readonly #bearers: Bearers;
+  /** By volume: the in-sync set whose members were looked at as a whole. */
+  readonly #checkedMembers = new Map<string, readonly string[]>();
+  /** An operation of some disk failed: what cannot be read counts as different. */
+  #diskFailed = false;
+
+  constructor(world: Judged, bearers: Bearers) {
+    this.#world = world;
+    this.#bearers = bearers;
+  }
+
+  /**
+   * What a loss of power took shows when its replica is served. It may be killed on the way there.
+   */
+  promoting({ volume, disk }: OpenReplica): void {
+    if (!newestSuperblock(disk.metadata).superblock?.unclean) return;
+    this.#world.history(volume).storageLost(this.#world.now);
+  }
+
+  promoted(replica: OpenReplica, epoch: number): void {
+    const { survivors, now } = this.#world;
+    this.#world.history(replica.volume).promoted(now, replica);
+    if (survivors !== null) return survivors.promoted(replica, epoch);
+    this.#checkPromoted(replica, epoch);
+    this.#bearers.promoted(replica, epoch);
+  }
+
+  /** A client's write of this value was acknowledged. */
+  acknowledged(plane: DataPlane, block: number, value: number): void {
+    const { survivors } = this.#world;
+    if (survivors === null) this.#checkMembers(plane.volume, block);
+    else survivors.acknowledged(plane, plane.state.epoch, block, value);
+  }
+
+  diskFailed(replica: OpenReplica, flushes: boolean): void {
+    this.#diskFailed = true;
+    if (flushes) this.#forgetUnflushed(replica);
+  }
+
+  /**
+   * A verify of two replicas that are both up to date finds no difference, unless a disk is to
+   * blame.
+   */
+  reported(node: string, { verified }: VolumeReport): void {
+    const differing = verified?.differing ?? 0;
+    if (differing === 0 || this.#diskFailed || this.#world.survivors !== null) return;
+    throw new Violation("replicas", `a verify on ${node} found ${differing} blocks to differ`);
+  }
+
+  /**
+   * A disk has failed a flush, and may forget what another member of the in-sync set holds. Only
+   * where caches may be lost at any time: when the other's disk fails too, nobody knows which of
+   * them has it.
+   */
+  #forgetUnflushed({ volume, disk }: OpenReplica): void {
+    const world = this.#world;
+    if (world.options.power !== "many") return;
+    const members = membersOf(world, volume);
+    const others = world.machines.flatMap(({ disks }) => disks.get(volume) ?? []).filter((each) =>
+      each !== disk && members.includes(each.replicaId)
+    );
+    disk.forget((block) => others.some(({ cache }) => cache[block] === disk.cache[block]));
+  }
+
+  /**
+   * Every member of the in-sync set holds what was acknowledged: in this block now, and in all
+   * blocks when the set has changed. While machines may lose power, what a member holds shows only
+   * when it comes back.
+   */
+  #checkMembers(volume: string, block: number): void {
+    const world = this.#world;
+    if (world.options.power !== "none") return;
+    const members = membersOf(world, volume);
+    const history = world.history(volume);
+    const blocks = this.#checkedMembers.get(volume) === members ? [block] : [...history.written];
+    this.#checkedMembers.set(volume, members);
+    for (const id of members) {
+      for (const { name, disks } of world.machines) {
+        const disk = disks.get(volume);
+        if (disk?.replicaId !== id) continue;
+        for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
+      }
+    }
+  }
+
+  /**
+   * A new Primary holds everything that was acknowledged. One that comes late, when a newer epoch
+   * is chosen, will never be thawed: it need not.
+   */
+  #checkPromoted({ machine: { name }, disk, volume }: OpenReplica, epoch: number): void {
+    if ((recordOf(this.#world, volume)?.epoch ?? 0) > epoch) return;
+    const history = this.#world.history(volume);
+    for (const block of history.written) {
+      history.checkHeld(block, disk.cache[block]!, `the new Primary on ${name}`);
+    }
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * What is still promised in `survivor` mode. While two nodes do not hear each other both may serve, and
+ * their records and data part. Nothing else is given up: once all is calm one of them serves, and
+ * data that have parted are never made one without a person's word.
+ */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import type { Generations } from "../../wire/link_frames.ts";
+import { Violation } from "../ground/violation.ts";
+import type { Disk } from "../hardware/disk.ts";
+import type { OpenReplica } from "../machine/plane_host.ts";
+import type { Observed } from "./observed.ts";
+
+/** So many times deadtime two may go on to serve after everything is calm. */
+const PATIENCE = 3;
+
+/** What is observed, and how much is promised of it. */
+export interface Judged extends Observed {
+  /** What is still promised where two may serve; null: everything is. */
+  readonly survivors: Survivors | null;
+}
+
+/** Checks two nodes in `survivor` mode, whose records may part. */
+export class Survivors {
+  readonly #world: Observed;
+  /** By group: since when two have served in calm. */
+  readonly #since = new Map<string, number>();
+  /** By volume: the highest epoch in which a replica became Primary, and where. */
+  readonly #newest = new Map<string, { readonly epoch: number; readonly machine: string }>();
+  /** Volumes that two served at a time: reads may be old. */
+  readonly doubled = new Set<string>();
+  /** A person forced a promotion: epochs are counted in each lineage by itself. */
+  forced = false;
+  /** A person gives up one side of whatever has parted: nothing is excused any more. */
+  decided = false;
+  /** Volumes in which a write was acknowledged that the newer epoch does not hold. */
+  readonly parted = new Set<string>();
+
+  constructor(world: Observed) {
+    this.#world = world;
+  }
+
+  /** Two machines answer for the address of a group. */
+  double(group: string): void {
+    const { now, options: { deadtime } } = this.#world;
+    if (!this.#isCalm()) {
+      this.#since.delete(group);
+      return;
+    }
+    const since = this.#since.get(group) ?? now;
+    this.#since.set(group, since);
+    if (now - since <= PATIENCE * deadtime) return;
+    throw new Violation("P3", `two machines serve ${group} for long though they hear each other`);
+  }
+
+  /** One machine does, or none. */
+  single(group: string): void {
+    this.#since.delete(group);
+  }
+
+  /** Whether two served a volume once: what was written and read then is no one history. */
+  wasApart(volume: string): boolean {
+    return this.parted.has(volume) || this.doubled.has(volume);
+  }
+
+  /** Whether there may be two states of its data now. */
+  isApart(volume: string): boolean {
+    return !this.decided && this.wasApart(volume);
+  }
+
+  /** Both nodes changed the record of a group alone: the generations of its volumes have parted. */
+  reunited(group: string): void {
+    const { resources } = this.#world.config.groups.find(({ name }) => name === group)!;
+    for (const each of resources) if (each.kind === "volume") this.doubled.add(each.volume);
+  }
+
+  /** A replica became Primary. */
+  promoted(plane: OpenReplica, epoch: number): void {
+    const before = this.#newest.get(plane.volume);
+    for (const { agent } of this.#world.machines) {
+      const other = agent?.volumes.get(plane.volume)?.plane;
+      if (other && other !== plane && other.serving) this.doubled.add(plane.volume);
+    }
+    if (this.#wasPassedOver(plane)) this.doubled.add(plane.volume);
+    if (!this.forced && before?.epoch === epoch && before.machine !== plane.machine.name) {
+      throw new Violation(
+        "P2",
+        `epoch ${epoch} of ${plane.volume} has two owners, ${before.machine} and ` +
+          `${plane.machine.name}`,
+      );
+    }
+    if (before === undefined || before.epoch < epoch) {
+      this.#newest.set(plane.volume, { epoch, machine: plane.machine.name });
+    }
+  }
+
+  /** Whether another replica was Primary of an epoch that this one does not follow, if only for a moment. */
+  #wasPassedOver({ disk, volume }: OpenReplica): boolean {
+    const { current, bitmap, history } = generationsOf(disk);
+    const past = [current, bitmap, ...history];
+    return this.#world.machines.some(({ disks }) => {
+      const other = disks.get(volume);
+      return other !== undefined && other !== disk &&
+        newestSuperblock(other.metadata).superblock?.blank === "no" &&
+        !past.includes(generationsOf(other).current);
+    });
+  }
+
+  /** A write was acknowledged by a Primary of this epoch. */
+  acknowledged(plane: OpenReplica, epoch: number, block: number, value: number): void {
+    const { volume, machine } = plane;
+    const newest = this.#newest.get(volume);
+    if (newest === undefined || newest.epoch <= epoch || newest.machine === machine.name) return;
+    const found = this.#world.machine(newest.machine).disks.get(volume)?.cache[block] ?? 0;
+    if (found === value) return;
+    // Where the newer one has written since, it may have had this before.
+    const since = this.#world.history(volume).askedAt(found) === newest.machine;
+    // Protocol A answers before its peer does: what a takeover finds in flight is lost, as it says.
+    const inFlight = this.#world.options.protocol === "A" && membersFor(this.#world, plane) > 1;
+    (since || inFlight ? this.doubled : this.parted).add(volume);
+  }
+
+  /** When all is well again: what has parted is still two, unless a person has decided. */
+  check(): void {
+    if (this.decided) return;
+    for (const volume of this.parted) {
+      const members = [...this.#world.registers.records()].flatMap((record) =>
+        (record as GroupRecord).volumes?.[volume]?.upToDate ?? []
+      );
+      if (members.length < 2) continue;
+      throw new Violation(
+        "P2",
+        `the data of ${volume} parted and were made one without a person's word`,
+      );
+    }
+  }
+
+  #isCalm(): boolean {
+    const { network, machines, now } = this.#world;
+    return network.whole &&
+      machines.every(({ main, worker, agent }) =>
+        agent !== null && main.heldUntil <= now && worker.heldUntil <= now
+      );
+  }
+}
+
+function generationsOf({ metadata }: Disk): Generations {
+  return newestSuperblock(metadata).superblock!.generations;
+}
+
+/** How many replicas the machine of a Primary knows to be in the in-sync set. */
+function membersFor({ config }: Observed, { machine: { agent }, volume }: OpenReplica): number {
+  const { name } = config.groups.find(({ resources }) =>
+    resources.some((each) => each.kind === "volume" && each.volume === volume)
+  )!;
+  const known = agent?.state.registers.get(`group:${name}`)?.known?.record as GroupRecord | null;
+  return known?.volumes[volume]?.upToDate.length ?? 0;
+}

@@ -1,0 +1,281 @@
+/**
+ * Draws the particulars of a fault: for how long, on which routes, how bad. Which kind it is and when it
+ * happens is the adversary's matter.
+ *
+ * Every draw counts for those that follow it: one more, or two in another order, and old seeds make other
+ * worlds.
+ */
+
+import { settledVariant } from "../checks/health.ts";
+import type { Chance } from "../ground/chance.ts";
+import { names } from "../ground/configuration.ts";
+import type { FaultName } from "../ground/options.ts";
+import { EIO, ENOSPC } from "../hardware/disk.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { World } from "../world.ts";
+import type { Fault } from "./faults.ts";
+
+/** What a fault is aimed at, and what its particulars are drawn from. */
+interface Aim {
+  readonly world: World;
+  readonly chance: Chance;
+  readonly machine: Machine;
+  /** Name of the machine. */
+  readonly node: string;
+  /** Any machine, perhaps the same. */
+  readonly other: string;
+  /** One that the machine has a replica of. */
+  readonly volume: string | undefined;
+  /** Milliseconds; least and most are times deadtime. */
+  readonly during: (least?: number, most?: number) => number;
+  readonly later: Later;
+}
+
+/** Has a fault happen after so many milliseconds, if anything goes wrong by then. */
+export type Later = (delay: number, fault: Fault) => void;
+
+type Draw<Target = Aim> = (aim: Target) => readonly Fault[];
+
+/** The faults that stand behind a name; none where it has no place in this world. */
+export function drawFaults(
+  name: FaultName,
+  machine: Machine,
+  world: World,
+  chance: Chance,
+  later: Later,
+): readonly Fault[] {
+  const { machines, options: { deadtime } } = world;
+  const other = chance.pick(machines).name;
+  const volume = [...machine.disks.keys()].at(chance.below(machine.disks.size));
+  const during = (least = 0.2, most = 6) => deadtime * chance.between(least, most);
+  return DRAWS[name]({ world, chance, machine, node: machine.name, other, volume, during, later });
+}
+
+const DRAWS: Readonly<Record<FaultName, Draw>> = {
+  kill: ({ node, during }) => [{ fault: "kill", node, down: during(0, 4) }],
+  // Some new programs are broken, or hang at their start.
+  restart: ({ node, chance }) => [
+    { fault: "restart", node, down: chance.between(0, chance.pick([1000, 1000, 3000, 8000])) },
+  ],
+  crashLoop: ({ node, chance, during, later }) => {
+    const kill = () => ({ fault: "kill", node, down: during(0, 0.4) } as const);
+    for (let left = chance.pick([0, 0, 1, 6]), at = 0; left > 0; left--) {
+      later(at += during(0.3, 1.2), kill());
+    }
+    return [kill()];
+  },
+  fuse: ({ node, chance, during }) => [{
+    fault: "fuse",
+    node,
+    effects: chance.below(chance.pick([4, 30, 200])),
+    power: chance.is(0.5),
+    down: during(0, 4),
+  }],
+  power: ({ node, during }) => [{ fault: "power", node, down: during(0, 6) }],
+  blackout: ({ world, during }) =>
+    world.machines.map(({ name }) => ({ fault: "power", node: name, down: during(0, 6) })),
+  stopAll: ({ world, during }) =>
+    world.machines.map(({ name }) => ({ fault: "kill", node: name, down: during(0, 4) })),
+  shutdown: ({ node, chance, during }) => [
+    { fault: "shutdown", node, down: during(0.5, 4), reboot: chance.is(0.3) },
+  ],
+  pause: ({ node, during }) => [{ fault: "pause", node, threads: "both", for: during(0.01, 3) }],
+  pauseMain: ({ node, during }) => [
+    { fault: "pause", node, threads: "main", for: during(0.01, 3) },
+  ],
+  pauseWorker: ({ node, during }) => [
+    { fault: "pause", node, threads: "worker", for: during(0.01, 3) },
+  ],
+  freeze: ({ node, chance, during }) => [
+    { fault: "freeze", node, for: during(0.01, chance.pick([1, 4])) },
+  ],
+  wallJump: ({ node, chance }) => [
+    { fault: "wallJump", node, by: chance.between(-1, 1) * chance.pick([2e3, 1e8]) },
+  ],
+  voterLoss: ({ node, chance, during }) => [{
+    fault: "voterLoss",
+    node,
+    rot: chance.is(0.5) ? chance.next() : null,
+    down: during(0, 3),
+  }],
+  voterRestore: ({ node, chance, during }) => [
+    { fault: "voterRestore", node, share: chance.next(), down: during(0, 3) },
+  ],
+  slowVotes: ({ node, world, chance, during }) => {
+    const most = world.options.deadtime * chance.pick([0.02, 0.1, 0.3, 0.7, 4]);
+    return [{ fault: "slowVotes", node, latency: [most / 3, most], for: during(0.5, 20) }];
+  },
+
+  isolate: ({ node, during }) => [{ fault: "cut", routes: [`${node}-*`], for: during() }],
+  // Both are heard by the others, so that these have to choose.
+  pairCut: ({ node, other, during }) =>
+    other === node ? [] : [{ fault: "cut", routes: [`${node}-${other}`], for: during() }],
+  split: ({ world, chance, during }) => {
+    const sides = world.machines.map(({ name }) => ({ name, side: chance.is(0.5) }));
+    const routes = sides.flatMap((one) =>
+      sides.filter((two) => one.side && !two.side).map((two) => `${one.name}-${two.name}`)
+    );
+    return routes.length === 0 ? [] : [{ fault: "cut", routes, for: during() }];
+  },
+  oneWay: (aim) => {
+    const { node, other, chance, during } = aim;
+    const to = chance.is(0.3) || other === node ? "*" : other;
+    const path = chance.is(0.5) ? "" : `/${drawPath(aim)}`;
+    return [{ fault: "cut", routes: [`${node}>${to}${path}`], for: during() }];
+  },
+  linkCut: (aim) => {
+    const ends = drawEnds(aim);
+    const link = aim.chance.below(aim.world.network.places.links);
+    return [{ fault: "cut", routes: [`${ends}/${link}`], for: aim.during(0.2, 12) }];
+  },
+  replicationCut: ({ during }) => [{ fault: "cut", routes: ["*-*/r"], for: during(0.05, 6) }],
+  weather: (aim) => [{ ...drawWeather(aim), routes: ["*-*"], for: aim.during(1, 10) }],
+  linkWeather: (aim) => {
+    const { node, other, chance, during } = aim;
+    const sign = chance.is(0.5) ? "-" : ">";
+    const to = other === node ? "*" : other;
+    const routes = [`${node}${sign}${to}/${drawPath(aim)}`];
+    return [{ ...drawWeather(aim), routes, for: during(1, 10) }];
+  },
+  narrow: (aim) => {
+    const ends = drawEnds(aim);
+    const path = aim.chance.is(0.3) ? "" : `/${drawPath(aim)}`;
+    return [{ fault: "narrow", routes: [`${ends}${path}`], for: aim.during(0.5, 12) }];
+  },
+  heal: () => [{ fault: "heal", routes: [] }],
+
+  sessionReset: ofReplica(({ node, volume }) => [{ fault: "reset", node, volume }]),
+  slowDisk: ofReplica(({ node, volume, world, chance, during }) => {
+    const latency = [1, world.options.deadtime * chance.pick([0.01, 0.1, 1])] as const;
+    return [{ fault: "slowDisk", node, volume, latency, for: during() }];
+  }),
+  diskError: ofReplica(({ node, volume, during }) => [
+    { fault: "diskError", node, volume, errno: EIO, for: during() },
+  ]),
+  diskFull: ofReplica(({ node, volume, during }) => [
+    { fault: "diskError", node, volume, errno: ENOSPC, for: during() },
+  ]),
+  diskUnreadable: ofReplica(({ node, volume, during }) => [
+    { fault: "diskError", node, volume, errno: EIO, reads: true, for: during() },
+  ]),
+  diskHang: ofReplica(({ node, volume, during }) => [
+    { fault: "diskHang", node, volume, for: during(0.5, 12) },
+  ]),
+  diskLoss: ofReplica(({ node, volume, chance, during }) => [
+    { fault: "diskLoss", node, volume, seed: chance.below(2 ** 32), down: during(0, 3) },
+  ]),
+  diskCopy: ofReplica(({ node, volume, chance, during }) => {
+    const steps = [during(0.2, 4), during(0.5, 4), during(0.2, 4)] as const;
+    const [clone, down] = [chance.is(0.5), during(0, 3)];
+    return [{ fault: "diskCopy", node, volume, clone, down, steps }];
+  }),
+  // Marks are made every half minute while clients write.
+  diskRestore: ofReplica(({ node, volume, chance, during, later }) => {
+    later(chance.between(62_000, 150_000), {
+      fault: "diskRestore",
+      node,
+      volume,
+      down: during(0, 3),
+    });
+    return [{ fault: "diskBackup", node, volume }];
+  }),
+
+  serviceDies: ({ node, machine, chance }) => {
+    const groups = [...machine.agent?.groups ?? []];
+    if (groups.length === 0) return [];
+    const [group, { services }] = chance.pick(groups);
+    return [{ fault: "serviceDies", node, group, service: chance.below(services.length) }];
+  },
+  serviceFails: ailment("fails"),
+  serviceHangs: ailment("hangs"),
+  serviceLies: ailment("lies"),
+
+  move: ({ node, world, chance }) => {
+    const group = chance.pick(world.config.groups).name;
+    return [{ fault: "command", node, command: { type: "move", group } }];
+  },
+  stopGroup: ({ node, other, world, chance, during, later }) => {
+    const group = chance.pick(world.config.groups).name;
+    later(during(0, chance.pick([0.1, 8])), {
+      fault: "command",
+      node: other,
+      command: { type: "start", group },
+    });
+    return [{ fault: "command", node, command: { type: "stop", group } }];
+  },
+  standby: ({ node, other, chance }) => [
+    { fault: "command", node, command: { type: "standby", node: other, on: chance.is(0.4) } },
+  ],
+  maintenance: ({ node, chance }) => [
+    { fault: "command", node, command: { type: "maintenance", on: chance.is(0.4) } },
+  ],
+  upgrade: ({ node, chance, during }) => [
+    { fault: "upgrade", node, newest: chance.pick([2, 3]), down: during(0.1, 2) },
+  ],
+  configure,
+  grow: ofReplica(grow),
+};
+
+/** Has no place on a machine without replicas. */
+function ofReplica(draw: Draw<Aim & { readonly volume: string }>): Draw {
+  return ({ volume, ...aim }) => volume === undefined ? [] : draw({ ...aim, volume });
+}
+
+function ailment(how: "fails" | "hangs" | "lies"): Draw {
+  return ({ node, chance, during }) => [
+    { fault: "ail", node, how, share: chance.between(0.1, 0.9), for: during() },
+  ];
+}
+
+/** An operator copies another file to the nodes, perhaps not to all, and then pushes it. */
+function configure({ world, chance, node, later }: Aim): readonly Fault[] {
+  const { machines, variants, options } = world;
+  const settled = settledVariant(world);
+  // Whoever has left the voters is not taken back without new state.
+  const variant = settled +
+    chance.below(settled === 0 ? variants.length : variants.length - settled);
+  const command = { type: "push", hash: variants[variant]!.hash } as const;
+  later(options.deadtime * chance.between(0.1, 1), { fault: "command", node, command });
+  const those = machines.filter(({ name }) => names(variants[variant]!, name));
+  return those.filter(() => chance.is(0.95)).map(({ name }) => ({
+    fault: "file",
+    node: name,
+    variant,
+  }));
+}
+
+/** An operator enlarges a volume in the files of its nodes, in the second one later. */
+function grow(
+  { world, chance, volume, later }: Aim & { readonly volume: string },
+): readonly Fault[] {
+  const holders = world.machines.filter(({ disks }) => disks.has(volume));
+  const before = Math.max(...holders.map(({ disks }) => disks.get(volume)!.place.wanted));
+  const size = before + 4096 * chance.pick([64, 200, 1100]);
+  const [first, second] = chance.is(0.5) ? holders : holders.toReversed();
+  const last = { fault: "enlarge", node: second!.name, volume, size } as const;
+  later(world.options.deadtime * chance.pick([0.01, 0.1, 3]), last);
+  return [{ ...last, node: first!.name }];
+}
+
+/** Between the machine and another one, or all others. */
+function drawEnds({ node, other, chance }: Aim): string {
+  return chance.is(0.5) || other === node ? `${node}-*` : `${node}-${other}`;
+}
+
+/** A link, or the replication's own network. */
+function drawPath({ world, chance }: Aim): string {
+  const { links } = world.network.places;
+  const path = chance.below(links + 1);
+  return path === links ? "r" : `${path}`;
+}
+
+function drawWeather(
+  { world: { options: { deadtime } }, chance }: Aim,
+): Omit<Extract<Fault, { fault: "weather" }>, "routes" | "for"> {
+  return {
+    fault: "weather",
+    loss: chance.is(0.7) ? chance.between(0, 0.3) : 0,
+    duplication: chance.is(0.5) ? 0.2 : 0,
+    delay: [0.2, chance.pick([1, 20, deadtime / 10, deadtime])],
+  };
+}

@@ -1,0 +1,430 @@
+/**
+ * Does to a simulated cluster what it is told, and mends it again. Draws nothing: the same faults at
+ * the same times in the same world give the same run, whether they were drawn or read from a list.
+ */
+import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import { protocolOf } from "../../cluster/protocol/versions.ts";
+import { complaint, isUntroubled, settledVariant } from "../checks/health.ts";
+import { Survivors } from "../checks/survivors.ts";
+import { names } from "../ground/configuration.ts";
+import type { Machine } from "../machine/machine.ts";
+import { restartInPlace } from "../machine/restart.ts";
+import type { World } from "../world.ts";
+import {
+  describeFault,
+  type Duration,
+  type Fault,
+  type RoutePattern,
+  type TimedFault,
+} from "./faults.ts";
+import { isFound, originalOf, othersRemember } from "./memories.ts";
+import { changeDisk, isOutdated } from "./replaced_disks.ts";
+
+/** So many times deadtime after the end of trouble the last thing is mended. */
+export const MENDING = 12;
+
+type Restart = Extract<
+  Fault,
+  { fault: "kill" | "power" | "fuse" | "shutdown" | "upgrade" | "voterLoss" | "voterRestore" }
+>;
+
+/** Carries out faults, and mends them. */
+export class Injector {
+  readonly #world: World;
+  #over = false;
+  /** Variant of the configuration that is to be in force in the end. */
+  #settled = 0;
+  /** Waits until all is well after the one fault that is to be survived alone. */
+  #single = false;
+  /** What was done. */
+  readonly done: TimedFault[] = [];
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Whether nothing more happens before all is well again. */
+  get waits(): boolean {
+    return this.#single;
+  }
+
+  /** Begins to watch whether all is well again after what is to be survived alone. */
+  start(): void {
+    const look = () => {
+      if (this.#over) return;
+      if (this.#single && complaint(this.#world) === null) this.#single = false;
+      this.#after(this.#world.options.deadtime / 3, look);
+    };
+    look();
+  }
+
+  /** Does everything in a list at its time. */
+  play(faults: readonly TimedFault[]): void {
+    for (const { at, ...fault } of faults) {
+      this.#world.schedule.after(at - this.#world.now, () => this.inject(fault as Fault));
+    }
+  }
+
+  /** Does one thing now, if it may be done: a machine that is down is not killed again. */
+  inject(fault: Fault): void {
+    if (this.#over || (this.#single && fault.fault !== "pardon")) return;
+    if (!this.#isPossible(fault)) return;
+    this.done.push({ at: this.#world.now, ...fault });
+    this.#world.say("sim", () => `... ${describeFault(fault)}`);
+    this.#do(fault);
+  }
+
+  /** Mends everything and does nothing any more. */
+  stop(): void {
+    this.#over = true;
+    const { machines, network, options, variants, registers } = this.#world;
+    const inForce = protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
+    this.#settled = settledVariant(this.#world);
+    this.#world.say("sim", () => "=== everything is mended");
+    network.heal();
+    for (const machine of machines) {
+      machine.fuse = -1;
+      machine.release();
+      machine.voteDisk.latency = null;
+      Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
+      const isNamed = names(variants[this.#settled]!, machine.name);
+      const isOld = isNamed && machine.isOlderThan(inForce);
+      machine.upgrade(isOld ? inForce : 1);
+      if (isNamed && machine.variant !== this.#settled) machine.replaceFile(this.#settled);
+      let failed = isOld;
+      for (const [volume, disk] of machine.disks) {
+        disk.latency = [0.05, 0.5];
+        failed ||= disk.failing !== 0 || isDiskless(machine, volume);
+        disk.failing = 0;
+        disk.hangs = false;
+      }
+      if (failed && machine.agent !== null) machine.kill(false);
+      if (machine.agent === null) machine.startAfter(options.deadtime / 10);
+    }
+    this.#settleSizes();
+    // One more look: some end in order after this.
+    this.#after(3 * options.deadtime, () => this.#startAll());
+    this.#after(8 * options.deadtime, () => this.#startAll());
+    this.#after(4 * options.deadtime, () => this.#pardon());
+    this.#after(MENDING * options.deadtime, () => this.#pardon());
+  }
+
+  /** Every node gets the file in which the volumes are largest. */
+  #settleSizes(): void {
+    const { machines, config } = this.#world;
+    for (const { name } of config.volumes) {
+      const holders = machines.filter(({ disks }) => disks.has(name));
+      const size = Math.max(...holders.map(({ disks }) => disks.get(name)!.place.wanted));
+      for (const machine of holders) {
+        if (machine.disks.get(name)!.place.wanted < size) machine.enlarge(name, size);
+      }
+    }
+  }
+
+  #isPossible(fault: Fault): boolean {
+    const up = this.#machineOf(fault).agent !== null || !("node" in fault);
+    switch (fault.fault) {
+      case "start":
+        return !up;
+      case "power":
+        return up && this.#takePower();
+      case "voterLoss":
+        // In a pair there is one other to remember, and it has to go on.
+        if (this.#world.options.mode !== "majority") return up && this.#beginSingle();
+        return up && othersRemember(this.#world, fault.node);
+      case "voterRestore":
+        if (!up || !isFound(this.#world, fault)) return false;
+        // A node of a pair may have decided alone since: then there is nobody to remember.
+        return this.#world.options.mode === "majority"
+          ? othersRemember(this.#world, fault.node)
+          : this.#beginSingle();
+      case "diskLoss":
+        return up && this.#beginSingle();
+      case "diskRestore":
+        return up && isOutdated(this.#machineOf(fault), fault.volume) && this.#beginSingle();
+      case "diskCopy":
+        return up && originalOf(this.#world, fault) !== undefined && this.#beginSingle();
+      case "enlarge":
+        return this.#machineOf(fault).disks.get(fault.volume)!.place.wanted < fault.size;
+      case "command":
+        // What a person states is so, in a list that was shortened, too.
+        if (fault.command.type !== "confirmOff") return up;
+        return up && this.#world.machine(fault.command.node).agent === null;
+      default:
+        return up;
+    }
+  }
+
+  #do(fault: Fault): void {
+    const [{ deadtime }, machine] = [this.#world.options, this.#machineOf(fault)];
+    switch (fault.fault) {
+      case "start":
+        return machine.start();
+      case "kill":
+      case "power":
+      case "fuse":
+      case "shutdown":
+      case "upgrade":
+      case "voterLoss":
+      case "voterRestore":
+        return this.#restart(machine, fault);
+      case "restart":
+        return restartInPlace(machine.agent!, () => this.#start(machine, fault.down));
+      case "cut":
+      case "narrow":
+      case "weather":
+      case "heal":
+        return this.#disturb(fault);
+      case "reset":
+        return machine.agent?.volumes.get(fault.volume)?.plane?.resetConnection(deadtime);
+      case "pause": {
+        const { main, worker } = machine;
+        const threads = { both: [main, worker], main: [main], worker: [worker] }[fault.threads];
+        return machine.hold(threads, fault.for);
+      }
+      case "resume":
+        return machine.release();
+      case "freeze":
+        return machine.freeze(fault.for);
+      case "slowDisk":
+      case "diskError":
+      case "diskHang":
+        return this.#ailDisk(machine, fault);
+      case "slowVotes":
+        machine.voteDisk.latency = fault.latency;
+        return this.#undo(fault.for, () => machine.voteDisk.latency = null);
+      case "command":
+        return this.#ask(machine, fault.command);
+      case "file":
+        return machine.replaceFile(fault.variant);
+      case "enlarge":
+        return machine.enlarge(fault.volume, fault.size);
+      case "wallJump":
+        machine.wallOffset += fault.by;
+        return;
+      case "pardon":
+        return this.#pardon();
+      case "serviceDies": {
+        const service = machine.agent!.groups.get(fault.group)?.services[fault.service];
+        return machine.onMain(() => service?.die());
+      }
+      case "ail": {
+        const { how } = fault;
+        machine.ailment[how] = fault.share;
+        return this.#undo(fault.for, () => machine.ailment[how] = 0);
+      }
+      case "diskLoss":
+      case "diskCopy":
+      case "diskBackup":
+      case "diskRestore":
+        return changeDisk(this.#world, machine, fault);
+    }
+  }
+
+  /** The agent ends, in order or not, and another run begins with what is left to it. */
+  #restart(machine: Machine, fault: Restart): void {
+    switch (fault.fault) {
+      case "kill":
+      case "power":
+        machine.kill(fault.fault === "power");
+        return this.#start(machine, fault.down);
+      case "fuse":
+        return machine.light(fault.effects, () => {
+          this.#start(machine, fault.down);
+          return fault.power && this.#takePower();
+        });
+      case "shutdown":
+        return this.#shutdown(machine, fault.down, fault.reboot);
+      case "upgrade":
+        machine.upgrade(fault.newest);
+        return this.#shutdown(machine, fault.down, false);
+      case "voterLoss":
+        this.#world.say(machine.name, () => "--- the voter's state is lost");
+        machine.kill(false);
+        machine.loseVoter(fault.rot);
+        return machine.startAfter(fault.down);
+      case "voterRestore":
+        machine.kill(false);
+        machine.restoreVoter(fault.share);
+        return machine.startAfter(fault.down);
+    }
+  }
+
+  /** Breaks the network between machines, or mends what was broken. */
+  #disturb(fault: Extract<Fault, { readonly routes: readonly RoutePattern[] }>): void {
+    const { network } = this.#world;
+    const routes = network.routes(fault.routes);
+    switch (fault.fault) {
+      case "cut":
+        network.cut(routes);
+        return this.#undo(fault.for, () => network.mend(routes));
+      case "narrow":
+        network.narrow(routes, true);
+        return this.#undo(fault.for, () => network.narrow(routes, false));
+      case "weather": {
+        const { loss, duplication, delay } = fault;
+        const weather = { loss, duplication, delay };
+        network.setWeather(routes, weather);
+        return this.#undo(fault.for, () => network.clear(routes, weather));
+      }
+      case "heal":
+        if (fault.routes.length === 0) return network.mend(network.routes(["*-*"]), true);
+        return network.mend(routes, true);
+    }
+  }
+
+  /** Data are given up by a person: the rest of what is promised about them ends here. */
+  #forced(group: string): void {
+    const world = this.#world;
+    world.survivors ??= new Survivors(world);
+    world.survivors.forced = true;
+    const { resources } = world.config.groups.find(({ name }) => name === group)!;
+    for (const each of resources) {
+      if (each.kind === "volume") world.survivors.doubled.add(each.volume);
+    }
+  }
+
+  /** What is to be survived alone begins only when all is well. */
+  #beginSingle(): boolean {
+    if (!isUntroubled(this.#world)) return false;
+    this.#single = true;
+    return true;
+  }
+
+  /** Power goes at any time, or only when that is the one thing wrong. */
+  #takePower(): boolean {
+    const { power } = this.#world.options;
+    if (power === "none") return false;
+    if (power === "many") return true;
+    if (!isUntroubled(this.#world)) return false;
+    this.#single = true;
+    return true;
+  }
+
+  /** Not any more once everything is mended, which starts all machines by itself. */
+  #start(machine: Machine, delay: Duration): void {
+    if (delay === null) return;
+    this.#after(delay, () => {
+      if (machine.agent === null && !this.#over) machine.start();
+    });
+  }
+
+  #startAll(): void {
+    const { machines, registers } = this.#world;
+    const inForce = protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
+    for (const machine of machines) {
+      // The protocol may have been raised since, without a machine that a later push names.
+      if (machine.isOlderThan(inForce)) {
+        machine.upgrade(inForce);
+        if (machine.agent !== null) machine.kill(false);
+      }
+      if (machine.agent === null) machine.startAfter(1);
+    }
+  }
+
+  #shutdown(machine: Machine, down: Duration, reboot: boolean): void {
+    const agent = machine.agent!;
+    machine.onMain(() => agent.dispatch({ type: "shutdown" }));
+    if (down === null) return;
+    const again = () =>
+      this.#after(down, () => {
+        if (this.#over) return;
+        if (machine.agent === agent) return again();
+        if (machine.agent !== null) return;
+        if (reboot) machine.rebooted();
+        machine.start();
+      });
+    again();
+  }
+
+  #ailDisk(
+    machine: Machine,
+    fault: Extract<Fault, { fault: "slowDisk" | "diskError" | "diskHang" }>,
+  ): void {
+    const disk = machine.disks.get(fault.volume);
+    if (disk === undefined) return;
+    if (fault.fault === "slowDisk") {
+      disk.latency = fault.latency;
+      return this.#undo(fault.for, () => disk.latency = [0.05, 0.5]);
+    }
+    if (fault.fault === "diskHang") disk.hangs = true;
+    else {
+      disk.failing = fault.errno;
+      disk.onlyReads = fault.reads === true;
+    }
+    this.#undo(fault.for, () => {
+      if (fault.fault === "diskHang") disk.hangs = false;
+      else disk.failing = 0;
+      // A disk that failed once is taken again by a new run of the agent.
+      if (!isDiskless(machine, fault.volume)) return;
+      machine.kill(false);
+      this.#start(machine, this.#world.options.deadtime);
+    });
+  }
+
+  /**
+   * Cleans up after failed services, ends maintenance and every standby, and pushes the first file.
+   */
+  #pardon(): void {
+    const { machines, config, variants, options } = this.#world;
+    const settled = variants[this.#settled]!;
+    const those = machines.filter(({ name }) => names(settled, name));
+    const first = those.find(({ agent }) => agent !== null && !agent.over);
+    if (first === undefined) return;
+    this.#ask(first, { type: "maintenance", on: false });
+    if (those.every(({ variant }) => variant === this.#settled)) {
+      this.#ask(first, { type: "push", hash: settled.hash });
+    }
+    for (const { name } of those) this.#ask(first, { type: "standby", node: name, on: false });
+    for (const { name } of config.groups) {
+      this.#ask(first, { type: "cleanup", group: name });
+      if (options.weights.stopGroup > 0) this.#ask(first, { type: "start", group: name });
+      this.#promoteAnother(name);
+    }
+  }
+
+  /** What a person promoted may turn out to be a mixture, when others hold whole data: then one of those. */
+  #promoteAnother(group: string): void {
+    const { machines, registers } = this.#world;
+    const owner = (registers.newest(`group:${group}`) as GroupRecord | undefined)?.owner;
+    // The record that a new era began with: nobody has taken the group.
+    if (owner?.incarnation !== 0) return;
+    const another = machines.find(({ name, disks }) => name !== owner.node && disks.size > 0);
+    if (another !== undefined) this.#ask(another, { type: "promote", group });
+  }
+
+  #ask(machine: Machine, command: OperatorCommand): void {
+    const { agent } = machine;
+    if (agent === null) return;
+    if (command.type === "promote") this.#forced(command.group);
+    if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
+    machine.onMain(() =>
+      agent.command(command, (error) => {
+        this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);
+      })
+    );
+  }
+
+  /** Whom a fault is about; for those about nobody, the first that runs. */
+  #machineOf(fault: Fault): Machine {
+    const { machines } = this.#world;
+    if ("node" in fault && fault.node !== undefined) return this.#world.machine(fault.node);
+    return machines.find(({ agent }) => agent !== null && !agent.over) ?? machines[0]!;
+  }
+
+  #undo(after: Duration, action: () => void): void {
+    if (after === null) return;
+    this.#after(after, () => {
+      if (!this.#over) action();
+    });
+  }
+
+  #after(delay: number, action: () => void): void {
+    this.#world.schedule.after(delay, action);
+  }
+}
+
+function isDiskless({ agent }: Machine, volume: string): boolean {
+  return agent?.volumes.get(volume)?.plane?.state.disk === "Diskless";
+}

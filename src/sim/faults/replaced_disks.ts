@@ -1,0 +1,119 @@
+/**
+ * Disks that come into the place of a replica's own: a used one with a new replica on it, a copy of the other
+ * replica's, and an old copy of its own.
+ */
+
+import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import { Chance } from "../ground/chance.ts";
+import { adoptCopy, copyOf, createReplica } from "../hardware/replica.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { World } from "../world.ts";
+import type { Fault } from "./faults.ts";
+import { originalOf, othersRemember } from "./memories.ts";
+
+type DiskCopy = Extract<Fault, { fault: "diskCopy" }>;
+
+type DiskChange = Extract<
+  Fault,
+  { fault: "diskLoss" | "diskCopy" | "diskBackup" | "diskRestore" }
+>;
+
+/** Does what the fault says. */
+export function changeDisk(world: World, machine: Machine, fault: DiskChange): void {
+  switch (fault.fault) {
+    case "diskLoss":
+      return replaceDisk(machine, fault.volume, fault.seed, fault.down);
+    case "diskCopy":
+      return copyDisk(world, machine, fault);
+    case "diskBackup":
+      return backUp(machine, fault.volume);
+    case "diskRestore":
+      return restoreDisk(world, machine, fault.volume, fault.down);
+  }
+}
+
+/** A replica's disk is replaced by a used one, with a new replica on it. */
+function replaceDisk(machine: Machine, volume: string, seed: number, down: number): void {
+  const { world } = machine;
+  const before = machine.disks.get(volume);
+  const config = world.config.volumes.find(({ name }) => name === volume);
+  if (before === undefined || config === undefined) return;
+  world.say(machine.name, () => `--- the disk of ${volume} is replaced`);
+  machine.kill(false);
+  const disk = createReplica(
+    { ...config, size: before.place.wanted },
+    machine.name,
+    ++machine.diskCount,
+    true,
+    before.volatileCache,
+    new Chance(seed),
+  );
+  machine.disks.set(volume, disk);
+  machine.startAfter(down);
+}
+
+/** Remembers what a replica's disk holds now. */
+function backUp(machine: Machine, volume: string): void {
+  const disk = machine.disks.get(volume)!;
+  const { world: { options: { seed } }, backups, name } = machine;
+  const chance = Chance.named(seed, `backup ${backups.size} of ${volume} on ${name}`);
+  backups.set(volume, copyOf(disk, disk.replicaId, chance));
+}
+
+/** Whether there is a backup that shows as one: by its generation, or by marks that it lacks. */
+export function isOutdated({ disks, backups }: Machine, volume: string): boolean {
+  const backup = backups.get(volume);
+  const disk = disks.get(volume);
+  if (backup === undefined || backup.replicaId !== disk?.replicaId) return false;
+  if (backup.place.wanted !== disk.place.wanted) return false;
+  const [then, now] = [backup, disk].map(({ metadata }) => newestSuperblock(metadata).superblock!);
+  return then!.generations.current !== now!.generations.current ||
+    (now!.mark ?? 0) - (then!.mark ?? Infinity) > 1;
+}
+
+/** The backup takes the place of the disk. */
+function restoreDisk(world: World, machine: Machine, volume: string, down: number): void {
+  world.say(machine.name, () => `--- the disk of ${volume} is put back to a backup`);
+  machine.kill(false);
+  machine.disks.set(volume, machine.backups.get(volume)!);
+  world.bearers.restored(machine.backups.get(volume)!);
+  machine.backups.delete(volume);
+  machine.startAfter(down);
+}
+
+/** See the fault: the copy must serve nothing at any moment. */
+function copyDisk(world: World, machine: Machine, fault: DiskCopy): void {
+  const { down, steps: [dies, returns] } = fault;
+  const original = originalOf(world, fault)!;
+  machine.kill(false);
+  // By then the other may have gone on alone.
+  world.schedule.after(down, () => startCopy(world, machine, original, fault));
+  world.schedule.after(down + dies, () => {
+    if (original.agent !== null) original.kill(false);
+    original.startAfter(returns);
+  });
+}
+
+function startCopy(
+  world: World,
+  machine: Machine,
+  original: Machine,
+  { volume, clone, steps }: DiskCopy,
+): void {
+  const { name } = machine;
+  world.say(name, () => `--- the disk of ${volume} is replaced by a copy of ${original.name}'s`);
+  if (machine.agent !== null) machine.kill(false);
+  const chance = Chance.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);
+  const copy = copyOf(original.disks.get(volume)!, `copy-${name}`, chance);
+  machine.disks.set(volume, copy);
+  const isOneOfMany = world.options.mode === "majority" && othersRemember(world, name);
+  if (clone && isOneOfMany) machine.cloneVoter(original);
+  machine.startAfter(1);
+  world.schedule.after(steps[0] + steps[1] + steps[2], () => {
+    world.say(name, () => `--- the copy of ${volume} becomes a replica of its own`);
+    if (machine.agent !== null) machine.kill(false);
+    const config = world.config.volumes.find((each) => each.name === volume)!;
+    machine.disks.set(volume, adoptCopy(config, name, ++machine.diskCount, copy, chance));
+    machine.startAfter(1);
+  });
+}

@@ -1,0 +1,32 @@
+/**
+ * What every part of a simulated world may count on, whatever else there is in it.
+ *
+ * The ground of the simulator knows no machine: `schedule.ts` is time, `chance.ts` the source of
+ * all draws, and `options.ts` and `configuration.ts` say what kind of world a seed makes.
+ *
+ * @module
+ */
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
+import type { Chance } from "./chance.ts";
+import type { Options } from "./options.ts";
+import type { Schedule } from "./schedule.ts";
+
+/** Time, chance, what kind of world it is, and its timeline. A part that needs more extends it. */
+export interface Environment {
+  readonly schedule: Schedule;
+  /** Milliseconds since the beginning. */
+  readonly now: number;
+  /** Draws of network, disks and other latencies. */
+  readonly chance: Chance;
+  readonly options: Options;
+  readonly config: Config;
+  /** The configuration, and others that an operator may put in its place. */
+  readonly variants: readonly Config[];
+  /** All nodes that some variant names: those of `config` first. */
+  readonly nodes: readonly NodeConfig[];
+  /** A line of the timeline. `text` is made only if somebody reads it. */
+  say(who: string, text: () => string): void;
+  /** A note of a core or a volume as a line of the timeline. */
+  note(who: string, note: Note): void;
+}

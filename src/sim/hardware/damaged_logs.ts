@@ -1,0 +1,29 @@
+/** What is left of a voter's log after a restore, or after rot. */
+import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import { appendRecord, readLog, writeLog } from "../../wire/voter_log.ts";
+
+/** What a backup of a voter's log holds that was made after this share of its records. */
+export function earlier(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
+  return records.slice(0, Math.ceil(share * records.length));
+}
+
+/** What is read back of a voter's log, all of it answered for, after damage at this share of it. */
+export function rotted(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
+  const { bytes: header, state: begun } = writeLog(1, []);
+  const parts = [header];
+  let state = begun;
+  for (const record of records) {
+    const appended = appendRecord(state, record);
+    parts.push(appended.bytes);
+    state = appended.state;
+  }
+  const log = new Uint8Array(state.length);
+  let at = 0;
+  for (const part of parts) {
+    log.set(part, at);
+    at += part.length;
+  }
+  log[Math.floor(share * log.length)]! ^= 0x10;
+  const { verdict, records: read } = readLog(log, { generation: 1, length: log.length });
+  return verdict === "lost" ? [] : [...read];
+}

@@ -1,0 +1,82 @@
+/** New replicas, as `bascule volume create` makes them, and copies of old ones. */
+
+import type { VolumeConfig } from "../../config/types.ts";
+import { formatMetadata } from "../../volume/disk/format.ts";
+import { geometry } from "../../volume/disk/layout.ts";
+import type { Chance } from "../ground/chance.ts";
+import { Disk, GARBAGE } from "./disk.ts";
+import { MetadataPlace } from "./metadata_place.ts";
+
+/** Slots of the activity log of a volume that has more extents than that. */
+const FEW_SLOTS = 12;
+
+/**
+ * Makes the n-th disk of a machine for a replica.
+ *
+ * @param used the disk holds something else's data, not zeroes
+ * @param copied it is to hold a copy of the other replica
+ */
+export function createReplica(
+  { name, size, replicas }: VolumeConfig,
+  node: string,
+  nth: number,
+  used: boolean,
+  volatileCache: boolean,
+  chance: Chance,
+  copied = false,
+): Disk {
+  const blocks = size / 4096;
+  const alExtents = blocks > FEW_SLOTS * 1024 ? FEW_SLOTS : 67;
+  const region = new Uint8Array(geometry(size, alExtents).bytes);
+  const replicaId = `replica-${node}-${nth}`;
+  const init = {
+    volume: name,
+    size,
+    alExtents,
+    replicaId,
+    storage: `storage-${node}-${nth}`,
+    generation: `random-${node}-${nth}`,
+    blank: copied ? "no" : used ? "unknown" : "zero",
+    inconsistent: copied,
+    bootId: "",
+  } as const;
+  for (const { offset, bytes } of formatMetadata(init)) region.set(bytes, offset);
+  const internal = replicas.some((each) => each.node === node && each.metaDisk === "internal");
+  const place = new MetadataPlace(region, name, size, internal);
+  const disk = new Disk(replicaId, blocks, place, volatileCache, chance);
+  if (used) {
+    disk.cache.fill(GARBAGE);
+    disk.stable.fill(GARBAGE);
+  }
+  return disk;
+}
+
+/** A copy of a replica's disk. `id`: by what the checkers know it, who go by the original's id otherwise. */
+export function copyOf(original: Disk, id: string, chance: Chance): Disk {
+  const { cache, place, volatileCache } = original;
+  const copy = new Disk(id, cache.length, place.copy(), volatileCache, chance);
+  copy.copy(original);
+  return copy;
+}
+
+/** What `bascule volume create --keep-data` makes of such a copy. */
+export function adoptCopy(
+  config: VolumeConfig,
+  node: string,
+  nth: number,
+  copy: Disk,
+  chance: Chance,
+): Disk {
+  const { volatileCache, place: { wanted } } = copy;
+  const made = createReplica(
+    { ...config, size: wanted },
+    node,
+    nth,
+    true,
+    volatileCache,
+    chance,
+    true,
+  );
+  made.copy(copy);
+  return made;
+}

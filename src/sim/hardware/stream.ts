@@ -1,0 +1,167 @@
+/**
+ * Connections between two data planes: frames arrive in order or not at all. Either end may learn of
+ * the end alone and late; a cut path holds frames up until it is mended or somebody gives up.
+ */
+import { crc32 } from "node:zlib";
+import type { ControlMessage } from "../../wire/link_frames.ts";
+import {
+  type DataHeader,
+  decodeControl,
+  encodeControl,
+  REPLICATION_HEADER_BYTES,
+} from "../../wire/replication.ts";
+import type { Environment } from "../ground/environment.ts";
+import type { Endpoint, Network } from "./network.ts";
+
+/** A frame of the operations on blocks, with the blocks that it carries. */
+export interface DataFrame extends DataHeader {
+  readonly control?: never;
+  readonly values: Int32Array | null;
+  readonly head: Uint8Array;
+}
+
+/** What travels: a control message, a data frame, or the news that the other end is closed. */
+export type Packet =
+  | { readonly control: ControlMessage; readonly kind?: never }
+  | DataFrame
+  | { readonly control?: never; readonly kind?: never; readonly closed: string };
+
+interface Arriving {
+  readonly at: number;
+  readonly packet: Packet;
+}
+
+/** What a connection runs through. */
+export interface StreamWorld extends Environment {
+  readonly network: Network;
+}
+
+/** Who holds an end of a connection: a data plane. */
+export interface EndHolder {
+  readonly machine: Endpoint;
+  /** Name of the volume, which decides the path. */
+  readonly volume: string;
+  /** Something happens on its thread. */
+  turn(action: () => void): void;
+  /** A packet arrived at one of its ends. */
+  received(end: End, packet: Packet): void;
+  /** A packet did not arrive on its connection. */
+  heldUp(packet: Packet): void;
+}
+
+/** One end of a connection. */
+export class End {
+  readonly #holder: EndHolder;
+  readonly #world: StreamWorld;
+  #peer: End | null = null;
+  open = true;
+  readonly #incoming: Arriving[] = [];
+  #pumping = false;
+  /** Nothing arrives earlier. */
+  #last = 0;
+
+  private constructor(world: StreamWorld, holder: EndHolder) {
+    this.#holder = holder;
+    this.#world = world;
+  }
+
+  /** Both ends of a new connection, `one`'s first. */
+  static pair(world: StreamWorld, one: EndHolder, other: EndHolder): readonly [End, End] {
+    const ends = [new End(world, one), new End(world, other)] as const;
+    ends[0].#peer = ends[1];
+    ends[1].#peer = ends[0];
+    return ends;
+  }
+
+  /** Nothing arrives here before this time. */
+  holdUntil(at: number): void {
+    this.#last = Math.max(this.#last, at);
+  }
+
+  /** Sends to the other end. */
+  send(packet: Packet): void {
+    if (!this.open) return;
+    const codecs = this.#world.options.codecs && packet.control !== undefined;
+    this.#peer!.#arrive(codecs ? recode(packet.control!) : packet);
+  }
+
+  /** Closes this end; the other learns of it unless the machine is simply gone (`silently`). */
+  close(why: string, silently = false): void {
+    if (!this.open) return;
+    const abrupt = silently || this.#world.chance.is(0.3);
+    if (abrupt) this.#peer!.#lose();
+    if (!silently) this.send({ closed: why });
+    this.open = false;
+    this.#drop(0);
+  }
+
+  /**
+   * The connection breaks: what is under way is lost in part, each end learns of it in its time, or one
+   * only by the other's silence.
+   */
+  reset(patience: number): void {
+    let silent = 0;
+    for (const end of [this, this.#peer!]) {
+      end.#lose();
+      if (this.#world.chance.is(0.2) && ++silent === 1) continue;
+      this.#world.schedule.after(this.#world.chance.between(0, patience), () => {
+        end.#arrive({ closed: "connection reset" });
+      });
+    }
+  }
+
+  #lose(): void {
+    this.#drop(this.#world.chance.below(this.#incoming.length + 1));
+  }
+
+  /** Nothing arrives any more of what is under way, but for so many packets. */
+  #drop(kept: number): void {
+    for (const { packet } of this.#incoming.splice(kept)) this.#holder.heldUp(packet);
+  }
+
+  #arrive(packet: Packet): void {
+    if (!this.open) return;
+    const { now, network } = this.#world;
+    const from = this.#peer!.#holder.machine;
+    const path = network.replicationPath(this.#holder.volume);
+    this.#last = Math.max(this.#last, now + network.delay(from, this.#holder.machine, path));
+    this.#incoming.push({ at: this.#last, packet });
+    if (!this.#pumping) this.#pumpLater(this.#last - now);
+  }
+
+  #pumpLater(delay: number): void {
+    this.#pumping = true;
+    this.#world.schedule.after(delay, () => this.#pump());
+  }
+
+  #pump(): void {
+    this.#pumping = false;
+    const first = this.#incoming[0];
+    if (!this.open || first === undefined) return;
+    const { network, now, options } = this.#world;
+    if (first.at > now) return this.#pumpLater(first.at - now);
+    const { machine } = this.#holder;
+    const path = network.replicationPath(this.#holder.volume);
+    const isLong = first.packet.kind !== undefined && (first.packet.values?.length ?? 0) > 0;
+    if (!network.isOpen(this.#peer!.#holder.machine, machine, path, isLong)) {
+      // Retransmission: it comes when the path is mended.
+      return this.#pumpLater(options.deadtime / 10);
+    }
+    this.#incoming.shift();
+    this.#holder.turn(() => {
+      if (this.open) this.#holder.received(this, first.packet);
+    });
+    const next = this.#incoming[0];
+    if (next !== undefined) this.#pumpLater(Math.max(0, next.at - now));
+  }
+}
+
+/** A control message as it comes out of the codecs. */
+function recode(message: ControlMessage): Packet {
+  const payload = encodeControl(message).subarray(REPLICATION_HEADER_BYTES);
+  const decoded = decodeControl(payload, crc32(payload));
+  if (decoded.error !== undefined) {
+    throw new Error(`a ${message.type} does not pass: ${decoded.error}`);
+  }
+  return { control: decoded.message };
+}

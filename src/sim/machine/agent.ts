@@ -1,0 +1,303 @@
+/**
+ * The agent of a simulated machine: the production core and volume, tied together as the daemon ties
+ * them. Effects are carried out in order; events that they cause wait for their turn.
+ */
+import { type ClusterState, createCluster, step, wakeAt } from "../../cluster/cluster.ts";
+import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
+import { lineageOf } from "../../cluster/groups/facts.ts";
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type {
+  GroupRecord,
+  ProtocolRange,
+  VoterLogRecord,
+} from "../../cluster/protocol/messages.ts";
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { Config } from "../../config/types.ts";
+import type { AgentHost, ShowRegisters } from "./agent_host.ts";
+import { withoutHolds } from "./first_release.ts";
+import { GroupShell } from "./group_shell.ts";
+import { VolumeShell } from "./volume_shell.ts";
+
+/** The core is ticked so often in a keepalive. */
+const TICKS = 4;
+
+/** A simulated agent: cluster core, volumes and groups of one run. */
+export class Agent {
+  readonly machine: AgentHost;
+  readonly state: ClusterState;
+  readonly groups = new Map<string, GroupShell>();
+  /** By name. */
+  readonly volumes = new Map<string, VolumeShell>();
+  readonly #queue: ClusterEvent[] = [];
+  readonly #effects: EffectQueue;
+  /** Votes on their way to a slow disk. */
+  #votes: readonly VoterLogRecord[] = [];
+  #running = false;
+  #over = false;
+  /** The timer that is set: its number, and the world's time when it fires. */
+  #wake = 0;
+  #wakeAt = Infinity;
+  /** World time of the newest step of the core. */
+  steppedAt = -Infinity;
+  #commands = 0;
+  readonly #showRegisters: ShowRegisters;
+  readonly #answers = new Map<number, (error: string | null) => void>();
+
+  constructor(machine: AgentHost, incarnation: number, config: Config, speaks: ProtocolRange) {
+    const { world } = machine;
+    this.machine = machine;
+    this.#showRegisters = world.consensus.follow(machine.name);
+    this.state = createCluster({
+      config,
+      node: machine.name,
+      incarnation,
+      voterId: machine.voterId,
+      now: machine.now,
+      seed: world.chance.below(2 ** 32),
+      log: machine.voterLog,
+      seenVotes: machine.seenVotes,
+      hold: machine.keptHold,
+      left: machine.guards.left,
+      speaks,
+    });
+    this.#effects = new EffectQueue(this.state, {
+      carryOut: (effect) => {
+        if (effect.type !== "note") machine.effect();
+        this.#carryOut(effect);
+      },
+      persist: (records) => this.#persist(records),
+    }, () => machine.now);
+    this.#addGroups(config);
+    for (const volume of config.volumes) {
+      const disk = machine.disks.get(volume.name);
+      if (disk !== undefined) this.volumes.set(volume.name, new VolumeShell(this, volume, disk));
+    }
+  }
+
+  #addGroups({ groups }: Config): void {
+    for (const group of groups) {
+      if (!group.candidates.includes(this.machine.name) || this.groups.has(group.name)) continue;
+      this.groups.set(group.name, new GroupShell(this, group));
+    }
+  }
+
+  /** The first thing that happens on the main thread. */
+  begin(): void {
+    for (const volume of this.volumes.values()) volume.open();
+    this.machine.guards.inherit(this);
+    this.dispatch({ type: "tick" });
+  }
+
+  /** Takes an event on the main thread. */
+  dispatch(event: ClusterEvent): void {
+    if (this.#over) return;
+    this.#queue.push(event);
+    if (this.#running) return;
+    this.#running = true;
+    for (let next = this.#queue.shift(); next; next = this.#queue.shift()) {
+      if (this.#effects.isTooLate) this.machine.fail("the disk hangs that votes are written to");
+      const effects = step(this.state, this.machine.now, next);
+      this.steppedAt = this.machine.world.now;
+      for (const effect of effects) {
+        this.#effects.add(effect);
+        this.#effects.drain();
+      }
+      // The own vote, which may be the last that was needed, is durable only now.
+      if (this.#effects.isEmpty) this.#showRegisters(this.state.registers);
+    }
+    this.#running = false;
+    this.#wakeLater();
+  }
+
+  /** The configuration file changed. */
+  fileChanged(config: Config): void {
+    const same = config.hash === this.state.config.hash;
+    this.dispatch({ type: "file", found: same ? null : { config, live: true } });
+  }
+
+  /** Asks what an operator would; `answered` gets the error, or null. */
+  command(command: OperatorCommand, answered: (error: string | null) => void = () => {}): void {
+    const id = ++this.#commands;
+    this.#answers.set(id, answered);
+    this.dispatch({ type: "command", id, command });
+  }
+
+  /** Whether the address of a group is up here. */
+  holdsAddress(group: string): boolean {
+    return this.groups.get(group)?.holdsAddress ?? false;
+  }
+
+  /** The agent was killed. */
+  crashed(power: boolean): void {
+    this.#over = true;
+    // Of what was being written, any part may be there.
+    if (this.#votes.length > 0) {
+      const written = this.machine.voteDisk.chance.below(this.#votes.length + 1);
+      for (const record of this.#votes.slice(0, written)) this.#durable(record);
+    }
+    for (const volume of this.volumes.values()) volume.crashed(power);
+  }
+
+  /** Whether the agent is over: nothing is done any more. */
+  get over(): boolean {
+    return this.#over;
+  }
+
+  /** Wakes the core when it asks for it, or for its next ordinary tick, as the daemon does. */
+  #wakeLater(): void {
+    const { machine } = this;
+    const { world, rate } = machine;
+    const period = Math.max(10, world.config.cluster.keepalive / TICKS);
+    const asked = Math.max(0, wakeAt(this.state) - machine.now);
+    // Timers fire late, by a little.
+    const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
+    const at = world.now + wait;
+    if (at >= this.#wakeAt) return;
+    this.#wakeAt = at;
+    const turn = ++this.#wake;
+    world.schedule.after(wait, () => {
+      if (machine.agent !== this || turn !== this.#wake) return;
+      this.#wakeAt = Infinity;
+      machine.onMain(() => this.dispatch({ type: "tick" }));
+    });
+  }
+
+  /** A quick disk has a vote at once; from a slow one the answer comes as an event. */
+  #persist(records: readonly VoterLogRecord[]): void {
+    const { machine } = this;
+    const { world, voteDisk: { latency, chance } } = machine;
+    if (latency === null) {
+      for (const record of records) {
+        // The record may be durable or not when the agent ends here.
+        if (machine.fuse === 0 && world.chance.is(0.5)) this.#durable(record);
+        machine.effect();
+        this.#durable(record);
+      }
+      this.#effects.durable();
+      return;
+    }
+    this.#votes = records;
+    world.schedule.after(chance.between(...latency), () => {
+      if (machine.agent !== this) return;
+      this.#votes = [];
+      for (const record of records) this.#durable(record);
+      machine.onMain(() => {
+        const took = this.#effects.durable();
+        this.#effects.drain();
+        this.dispatch({ type: "voted", took });
+      });
+    });
+  }
+
+  #durable(record: VoterLogRecord): void {
+    const { machine: { world, voterId, voterLog } } = this;
+    voterLog.push(record);
+    world.consensus.persisted(voterId, record);
+  }
+
+  #carryOut(effect: PromptEffect): void {
+    const { machine } = this;
+    const { world } = machine;
+    switch (effect.type) {
+      case "remember":
+        machine.seenVotes = effect.seen;
+        return;
+      case "keepHold":
+        return this.#keepHold(effect.length);
+      case "sweep":
+        world.say(machine.name, () => `--- what is left is swept: ${effect.reason}`);
+        return machine.guards.sweep(this, effect.group);
+      case "forget":
+        return machine.forget();
+      case "send":
+        world.consensus.sent(effect.frame.body);
+        if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
+        return world.network.send(
+          machine,
+          effect.to,
+          machine.isReleased ? withoutHolds(effect.frame) : effect.frame,
+        );
+      case "mint":
+      case "disown":
+        return this.volumes.get(effect.volume)?.order(effect);
+      case "record":
+        return this.#record(effect.group, effect.record);
+      case "warmUp":
+        return;
+      case "start":
+        return this.#group(effect.group).start(effect.record, effect.part);
+      case "stop":
+        return this.#group(effect.group).stop(effect.epoch, effect.forced);
+      case "lease":
+        for (const volume of this.groups.get(effect.group)?.volumes ?? []) {
+          this.volumes.get(volume)?.lease(effect.epoch, effect.until);
+        }
+        return machine.guards.lease(effect.group, effect.until, effect.kept);
+      case "suspend":
+        return this.#group(effect.group).suspend();
+      case "resume":
+        return this.#group(effect.group).resume();
+      case "fence":
+        return world.fences.fence(this, effect.node, effect.attempt);
+      case "commandDone":
+        this.#answers.get(effect.id)?.(effect.error ?? null);
+        this.#answers.delete(effect.id);
+        return;
+      case "maintenance":
+        for (const group of this.groups.values()) group.hold(effect.on);
+        return;
+      case "config":
+        return this.#addGroups(effect.config);
+      case "shutdownDone":
+        return this.#close();
+      case "note":
+        return world.note(machine.name, effect.note);
+    }
+  }
+
+  #keepHold(length: number): void {
+    const { machine } = this;
+    if (length === 0) return void (machine.keptHold = 0);
+    machine.world.schedule.after(machine.voteDisk.latency?.[1] ?? 5, () => {
+      if (machine.agent !== this) return;
+      machine.keptHold = length;
+      machine.onMain(() => this.dispatch({ type: "holdKept", durable: true }));
+    });
+  }
+
+  #record(group: string, record: GroupRecord): void {
+    const { self } = this.state;
+    const mine = record.owner?.node === self.node && record.owner.incarnation === self.incarnation;
+    for (const [volume, entry] of Object.entries(record.volumes)) {
+      const { epoch, version } = record;
+      this.volumes.get(volume)?.order({ type: "record", epoch, version, mine, record: entry });
+    }
+    this.groups.get(group)?.record(record);
+  }
+
+  #group(name: string): GroupShell {
+    const group = this.groups.get(name);
+    if (group === undefined) throw new Error(`group ${name} has no candidate ${this.machine.name}`);
+    return group;
+  }
+
+  #close(): void {
+    this.#over = true;
+    let open = this.volumes.size;
+    const ended = () => {
+      if (open <= 0 && this.machine.agent === this) this.machine.ended();
+    };
+    ended();
+    for (const volume of this.volumes.values()) {
+      volume.close(() => {
+        open--;
+        ended();
+      });
+    }
+  }
+
+  /** Lineage of a group's data, for a promotion; null: not known. */
+  lineageOf(record: GroupRecord): string | null {
+    return lineageOf(this.state, record);
+  }
+}

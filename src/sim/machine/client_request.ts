@@ -1,0 +1,13 @@
+/** What a client asks of a simulated data plane. */
+import type { RequestKind } from "../../volume/types.ts";
+
+/** A client's request and who gets the answer; `values`: what was read. */
+export interface ClientRequest {
+  readonly kind: RequestKind;
+  readonly first: number;
+  readonly blocks: number;
+  readonly value: number;
+  readonly fua: boolean;
+  /** Called once with the outcome; `values` are those of the blocks that were read. */
+  answered(errno: number, values: Int32Array): void;
+}

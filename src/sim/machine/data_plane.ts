@@ -1,0 +1,470 @@
+/**
+ * The data plane of a simulated agent: the production volume on a simulated disk and simulated
+ * connections, as the volume's Worker runs it. Payloads are one number a block.
+ */
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
+import { Silence } from "../../volume/silence.ts";
+import {
+  RequestKind,
+  type VolumeAsk,
+  type VolumeIo,
+  type VolumeOrder,
+  type VolumeReport,
+} from "../../volume/types.ts";
+import { openVolume, type Volume } from "../../volume/volume.ts";
+import type { BlockSums } from "../../wire/block_frames.ts";
+import type { ControlMessage } from "../../wire/link_frames.ts";
+import { carriesData, type DataHeader, NO_HEAD } from "../../wire/replication.ts";
+import { Chance } from "../ground/chance.ts";
+import { gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
+import type { Complete, Disk } from "../hardware/disk.ts";
+import { type DataFrame, End, type Packet } from "../hardware/stream.ts";
+import type { ClientRequest } from "./client_request.ts";
+import type { Listener, MainThread, PlaneHost } from "./plane_host.ts";
+
+const BLOCK = 4096;
+/** What a read that failed leaves in its buffer: no write ever had this value. */
+const NOTHING_READ = -2;
+
+/** The data plane of one simulated agent. */
+export class DataPlane implements VolumeIo, Listener {
+  readonly machine: PlaneHost;
+  readonly #shell: MainThread;
+  readonly #disk: Disk;
+  #volume!: Volume;
+  #over = false;
+  #lease = { epoch: -1, until: 0 };
+  /** Clients may ask. */
+  serving = false;
+  #end: End | null = null;
+  #dialing = 0;
+  readonly #buffers: (Int32Array | null)[] = [];
+  readonly #freeBuffers: number[] = [];
+  readonly #requests = new Map<number, { request: ClientRequest; buffer: number }>();
+  #nextRequest = 0;
+  /** The volume has reported itself. */
+  #told = false;
+  /** Operations of the disk that began and ended. */
+  #begun = 0;
+  #ended = 0;
+  readonly #silence: Silence;
+  readonly #late: Chance;
+  readonly #heldUp: DataFrame[] = [];
+
+  constructor(shell: MainThread, machine: PlaneHost, disk: Disk) {
+    this.#late = Chance.named(machine.world.options.seed, `late frames ${machine.bootId}`);
+    this.#shell = shell;
+    this.machine = machine;
+    this.#disk = disk;
+    this.#silence = new Silence(machine.world.options.deadtime / 10);
+  }
+
+  /** Opens the volume, on its thread. */
+  open(): void {
+    const { machine } = this;
+    const { world } = machine;
+    const { config } = this.#shell;
+    this.#volume = openVolume(this, {
+      name: config.name,
+      node: machine.name,
+      size: this.#disk.place.wanted,
+      internalMetadata: this.#disk.place.internal,
+      protocol: config.protocol,
+      soleBoot: config.soleBoot,
+      timeout: config.timeout,
+      resync: config.resync,
+      verify: config.verify,
+      afterSplitBrain: config.afterSplitBrain,
+      wallClock: machine.world.now,
+      onIoError: config.onIoError,
+      diskTimeout: config.diskTimeout ?? DEFAULT_DISK_TIMEOUT,
+      peers: config.replicas.map(({ node }) => node).filter((node) => node !== machine.name),
+      bootId: machine.bootId,
+      volatileCache: this.#disk.volatileCache,
+      cacheLost: this.#disk.lostCache,
+      freshStorage: `${machine.name}-${world.chance.below(2 ** 32)}`,
+      sessionSeed: world.chance.below(2 ** 31),
+      now: machine.now,
+    }, this.#disk.place.open());
+    this.#tickLater();
+  }
+
+  /** Name of the volume. */
+  get volume(): string {
+    return this.#shell.config.name;
+  }
+
+  /** What is on its disk. */
+  get disk(): Disk {
+    return this.#disk;
+  }
+
+  /** What it would report now. */
+  get state(): VolumeReport {
+    return this.#volume.report();
+  }
+
+  /** Requests that are not answered yet. */
+  get waiting(): number {
+    return this.#requests.size;
+  }
+
+  /** Buffers in use. */
+  get buffersInUse(): number {
+    return this.#buffers.length - this.#freeBuffers.length;
+  }
+
+  /** Something happens on the volume's thread. */
+  turn(action: () => void): void {
+    this.machine.onWorker(() => {
+      if (this.#over) return;
+      this.#refresh();
+      action();
+    });
+  }
+
+  /** An order from the main thread. */
+  order(order: VolumeOrder): void {
+    if (order.type === "demote" || order.type === "close") this.serving = false;
+    if (order.type === "promote") this.machine.world.replicas.promoting(this);
+    this.#volume.order(order);
+  }
+
+  /** A client's request, on the volume's thread. */
+  submit(request: ClientRequest): void {
+    const id = this.#nextRequest++;
+    const { kind, first, blocks, value, fua } = request;
+    const flush = kind === RequestKind.Flush;
+    const buffer = this.#hold(new Int32Array(flush ? 0 : blocks).fill(value));
+    this.#requests.set(id, { request, buffer });
+    this.#volume.request(
+      id,
+      kind,
+      flush ? 0 : first * BLOCK,
+      flush ? 0 : blocks * BLOCK,
+      fua,
+      buffer,
+      0,
+    );
+  }
+
+  /** The agent ended; `silently`: and the machine, so that nobody is told. */
+  end(silently: boolean): void {
+    this.#over = true;
+    this.serving = false;
+    this.#end?.close("the agent ended", silently);
+    this.#end = null;
+    this.#dialing++;
+  }
+
+  /** Breaks the connection, if there is one. */
+  resetConnection(patience: number): void {
+    this.#end?.reset(patience);
+  }
+
+  #refresh(): void {
+    const { epoch, until } = this.#shell.leaseCell;
+    if (epoch !== this.#lease.epoch || until !== this.#lease.until) {
+      this.#lease = { epoch, until };
+      this.#volume.lease(epoch, until);
+    }
+    this.#volume.tick(this.machine.now);
+  }
+
+  #tickLater(): void {
+    const { machine } = this;
+    const { world } = machine;
+    const period = Math.max(40, world.options.deadtime / 40) / machine.rate;
+    const wait = Math.max(period, machine.worker.heldUntil - world.now);
+    world.schedule.after(wait, () => {
+      if (this.#over || machine.agent !== this.#shell.agent) return;
+      if (world.now >= machine.worker.heldUntil) {
+        this.turn(() => this.#volume.silent(this.#listen()));
+      }
+      this.#tickLater();
+    });
+  }
+
+  /** For how long the disk has owed answers and given none. */
+  #listen(): number {
+    return this.#silence.look(this.machine.now, this.#ended < this.#begun, this.#ended);
+  }
+
+  // The disk.
+
+  read(tag: number, offset: number, length: number, buffer: number, at: number): void {
+    this.machine.effect();
+    const values = this.#held(buffer);
+    const first = offset / BLOCK;
+    this.#operate(tag, (failed) => {
+      const { cache } = this.#disk;
+      for (let i = 0; i < length / BLOCK; i++) {
+        values[at / BLOCK + i] = failed ? NOTHING_READ : cache[first + i]!;
+      }
+    }, "read");
+  }
+
+  write(
+    tag: number,
+    offset: number,
+    length: number,
+    buffer: number,
+    at: number,
+    durable: boolean,
+  ): void {
+    this.machine.effect();
+    const values = this.#held(buffer).slice(at / BLOCK, (at + length) / BLOCK);
+    this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, values, durable), "write");
+  }
+
+  discard(tag: number, offset: number, length: number): void {
+    this.zero(tag, offset, length);
+  }
+
+  zero(tag: number, offset: number, length: number): void {
+    this.machine.effect();
+    const zeroes = new Int32Array(length / BLOCK);
+    this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, zeroes, false), "write");
+  }
+
+  flush(tag: number): void {
+    this.machine.effect();
+    this.#operate(tag, this.#disk.beginFlush(), "flush");
+  }
+
+  writeMeta(tag: number, offset: number, bytes: Uint8Array): void {
+    this.machine.effect();
+    // It is written through: that flushes the data, too, where they are on the same disk.
+    const flushes = this.#disk.place.internal;
+    this.#operate(tag, this.#disk.beginMetadata(offset, bytes), "write", flushes);
+  }
+
+  room(size: number, metadata: number): string | null {
+    this.#disk.lengthen(size / BLOCK, metadata);
+    return null;
+  }
+
+  #operate(
+    tag: number,
+    complete: Complete,
+    what: "read" | "write" | "flush",
+    flushes = what === "flush",
+  ): void {
+    this.#begun++;
+    const end = () =>
+      this.turn(() => {
+        this.#ended++;
+        const errno = this.#disk.errnoOf(what);
+        complete(errno !== 0);
+        if (errno !== 0) this.machine.world.replicas.diskFailed(this, flushes);
+        this.#volume.done(tag, errno);
+      });
+    this.machine.world.schedule.after(this.#disk.delay(), () => this.#disk.end(end));
+  }
+
+  // The peer.
+
+  dial(): void {
+    this.machine.effect();
+    this.hangUp();
+    const attempt = ++this.#dialing;
+    const { world } = this.machine;
+    const { network, schedule } = world;
+    const { config } = this.#shell;
+    const name = config.replicas.find(({ node }) => node !== this.machine.name)!.node;
+    const target = world.machine(name);
+    const failed = (delay: number, why: string) =>
+      schedule.after(delay, () =>
+        this.turn(() => {
+          if (attempt !== this.#dialing) return;
+          this.#volume.disconnected(0, why);
+        }));
+    const path = network.replicationPath(config.name);
+    const delay = (back = false) =>
+      back ? network.delay(target, this.machine, path) : network.delay(this.machine, target, path);
+    schedule.after(delay() + delay(true), () => {
+      if (this.#over || attempt !== this.#dialing) return;
+      const open = network.isOpen(this.machine, target, path) &&
+        network.isOpen(target, this.machine, path);
+      if (!open) return failed(config.timeout, "no route to host");
+      const other = world.planeOf(name, config.name);
+      if (other === null) return failed(delay(true), "connection refused");
+      this.#establish(attempt, other);
+    });
+  }
+
+  #establish(attempt: number, other: Listener): void {
+    const { schedule, network } = this.machine.world;
+    const [mine, theirs] = End.pair(this.machine.world, this, other);
+    const connected = () =>
+      this.turn(() => {
+        if (attempt !== this.#dialing || !mine.open) return mine.close("given up");
+        this.#end = mine;
+        this.#volume.connected(0);
+      });
+    const accepted = () => other.turn(() => other.accept(theirs));
+    const path = network.replicationPath(this.volume);
+    const first = network.delay(other.machine, this.machine, path);
+    const second = network.delay(this.machine, other.machine, path);
+    mine.holdUntil(this.machine.world.now + first);
+    theirs.holdUntil(this.machine.world.now + second);
+    schedule.after(first, connected);
+    schedule.after(second, accepted);
+  }
+
+  accept(end: End): void {
+    if (!end.open) return;
+    this.#dialing++;
+    this.#end?.close("another connection came in");
+    this.#end = end;
+    this.#volume.accepted(0);
+    this.#sendLate();
+  }
+
+  hangUp(): void {
+    this.#dialing++;
+    this.#end?.close("the peer hung up");
+    this.#end = null;
+  }
+
+  sendData(_peer: number, header: DataHeader, buffer = -1, at = 0, head = NO_HEAD): void {
+    this.machine.effect();
+    const { length } = header;
+    const data = carriesData(header.kind);
+    const values = data ? this.#held(buffer).slice(at / BLOCK, (at + length) / BLOCK) : null;
+    this.#end?.send({ ...header, values, head });
+  }
+
+  sendControl(_peer: number, control: ControlMessage): void {
+    this.machine.effect();
+    this.#end?.send({ control });
+  }
+
+  /** A packet arrived at an end of this plane. */
+  received(end: End, packet: Packet): void {
+    if (end !== this.#end) return;
+    if (packet.control !== undefined) return this.#volume.control(0, packet.control);
+    if (packet.kind === undefined) {
+      end.close("closed by the peer", true);
+      this.#end = null;
+      return this.#volume.disconnected(0, packet.closed);
+    }
+    this.#frame(packet);
+  }
+
+  #frame(packet: DataFrame): void {
+    const { values, head } = packet;
+    const buffer = values === null ? -1 : this.#hold(values);
+    this.#volume.frame(0, packet, buffer, head);
+  }
+
+  /**
+   * A packet did not arrive on its connection. A data frame may come all the same, in the midst of the
+   * next one: its session says that it is nothing to it.
+   */
+  heldUp(packet: Packet): void {
+    const late = packet.kind !== undefined && this.#late.is(this.machine.world.options.lateFrames);
+    if (late) this.#heldUp.push(packet);
+  }
+
+  /** See {@linkcode heldUp}. */
+  #sendLate(): void {
+    const { schedule, options: { deadtime } } = this.machine.world;
+    for (const packet of this.#heldUp.splice(0)) {
+      const delay = this.#late.between(0, deadtime / 2);
+      schedule.after(delay, () => this.turn(() => this.#frame(packet)));
+    }
+  }
+
+  // Content of blocks. A CRC agrees by chance now and then.
+
+  sums(buffer: number, blocks: number): BlockSums {
+    return valueSums(this.#held(buffer), blocks);
+  }
+
+  digest(buffer: number, picks: Uint8Array): Uint8Array {
+    return valueDigest(this.#held(buffer), picks);
+  }
+
+  gather(buffer: number, picks: Uint8Array): void {
+    gatherValues(this.#held(buffer), picks);
+  }
+
+  // Buffers.
+
+  acquire(length: number): number {
+    if (this.machine.world.chance.is(0.02)) {
+      this.machine.world.schedule.after(1, () => this.turn(() => this.#volume.bufferFree()));
+      return -1;
+    }
+    return this.#hold(new Int32Array(length / BLOCK));
+  }
+
+  release(buffer: number): void {
+    this.#held(buffer);
+    this.#buffers[buffer] = null;
+    this.#freeBuffers.push(buffer);
+  }
+
+  copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
+    const values = this.#held(from).subarray(fromOffset / BLOCK, (fromOffset + length) / BLOCK);
+    this.#held(to).set(values, toOffset / BLOCK);
+  }
+
+  #hold(values: Int32Array): number {
+    const buffer = this.#freeBuffers.pop() ?? this.#buffers.length;
+    this.#buffers[buffer] = values;
+    return buffer;
+  }
+
+  #held(buffer: number): Int32Array {
+    const values = this.#buffers[buffer];
+    if (!values) throw new Error(`buffer ${buffer} is not held`);
+    return values;
+  }
+
+  renew(request: number): number {
+    const entry = this.#requests.get(request)!;
+    const { length } = this.#held(entry.buffer);
+    this.release(entry.buffer);
+    return entry.buffer = this.#hold(new Int32Array(length));
+  }
+
+  // Clients and cluster.
+
+  answer(id: number, errno: number): void {
+    this.machine.effect();
+    const entry = this.#requests.get(id);
+    if (entry === undefined) throw new Error(`request ${id} was answered twice, or never asked`);
+    this.#requests.delete(id);
+    const values = this.#held(entry.buffer);
+    this.release(entry.buffer);
+    entry.request.answered(errno, values);
+  }
+
+  ask(ask: VolumeAsk): void {
+    this.machine.effect();
+    if (ask.type === "promoted") {
+      this.serving = true;
+      // Clients are answered from now on, whatever the main thread does.
+      this.machine.world.replicas.promoted(this, ask.epoch);
+    }
+    if (ask.type === "demoted" || ask.type === "closed") this.serving = false;
+    this.#shell.post(() => this.#shell.asked(ask));
+    if (ask.type === "closed") this.end(false);
+  }
+
+  report(report: VolumeReport): void {
+    if (report.role !== "Primary") this.serving = false;
+    if (report.cacheLost) this.#disk.lostCache = true;
+    else if (!this.#told && report.disk !== "Diskless") this.#disk.lostCache = false;
+    if (report.disk !== "Diskless") this.#disk.place.last = report.size;
+    this.#told = true;
+    this.#shell.reported(report);
+  }
+
+  note(note: Note): void {
+    this.machine.world.note(this.machine.name, note);
+  }
+}

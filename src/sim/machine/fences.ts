@@ -1,0 +1,59 @@
+/**
+ * Simulated fence devices: most do what they are told, some fail, some take so long that the machine
+ * is back before they say so, some lose their answer after they did it. What they confirm is true.
+ */
+
+import { Chance } from "../ground/chance.ts";
+import type { Environment } from "../ground/environment.ts";
+import type { FenceDevices, Fencer } from "./agent_host.ts";
+import type { Machine } from "./machine.ts";
+
+/** Where fence devices find what they switch. */
+export interface FenceWorld extends Environment {
+  /** The machine of this name. */
+  machine(name: string): Machine;
+}
+
+/** The fence devices of a simulated pair. */
+export class Fences implements FenceDevices {
+  readonly #world: FenceWorld;
+  readonly #chance: Chance;
+  /** All work from now on. */
+  mended = false;
+
+  constructor(world: FenceWorld) {
+    this.#world = world;
+    this.#chance = Chance.named(world.options.seed, "fences");
+  }
+
+  /** A machine is to be switched off; its core is told how that went. */
+  fence(agent: Fencer, node: string, attempt: number): void {
+    const { schedule, options: { deadtime, fenceTrouble } } = this.#world;
+    const chance = this.#chance;
+    const trouble = !this.mended && chance.is(fenceTrouble)
+      ? chance.pick(["fails", "slow", "lost"] as const)
+      : null;
+    const done = trouble !== "fails";
+    const confirmed = trouble === null || trouble === "slow";
+    const off = deadtime * chance.between(0.02, 0.3);
+    const most = trouble === "slow" ? 8 : 0.2;
+    const answer = off + deadtime * chance.between(0, this.mended ? 0.1 : most);
+    if (done) schedule.after(off, () => this.#switchOff(node));
+    schedule.after(answer, () => {
+      const { machine } = agent;
+      if (machine.agent !== agent) return;
+      const detail = confirmed ? "it was switched off" : "the device does not answer";
+      machine.onMain(() => agent.dispatch({ type: "fenced", node, attempt, confirmed, detail }));
+    });
+  }
+
+  #switchOff(node: string): void {
+    const machine = this.#world.machine(node);
+    const { deadtime } = this.#world.options;
+    if (machine.agent !== null) machine.kill(true);
+    machine.guards.clear();
+    this.#world.schedule.after(deadtime * this.#chance.between(0.1, 4), () => {
+      if (machine.agent === null) machine.start();
+    });
+  }
+}

@@ -1,0 +1,32 @@
+/** A voter of the first release, which knows of no restart in place. */
+import { sameRun } from "../../cluster/protocol/ballot.ts";
+import type { Frame } from "../../cluster/protocol/messages.ts";
+import type { Core } from "./host.ts";
+
+/** A frame without what the first release neither reads nor writes. */
+export function withoutHolds(frame: Frame): Frame {
+  if (frame.body.type !== "HEARTBEAT") return frame;
+  const { hold: _hold, ...body } = frame.body;
+  const grants = Object.entries(body.grants).map((
+    [group, { window: _window, ...grant }],
+  ) => [group, grant]);
+  return { ...frame, body: { ...body, grants: Object.fromEntries(grants) } };
+}
+
+/**
+ * Lets the first release's voter take a frame: its window is that of the run which it granted last.
+ */
+export function receiveAsReleased(agent: Core, link: number, frame: Frame): void {
+  const { body } = frame;
+  const { granted, windows } = agent.state.acceptor;
+  const takes = body.type === "PREPARE"
+    ? body.takes
+    : body.type === "ACCEPT" && body.proposal.takes;
+  const group = "register" in body ? body.register.slice("group:".length) : "";
+  const isForgotten = takes && takes.node !== frame.node &&
+    !sameRun(granted.get(group)?.grant, takes);
+  const end = isForgotten ? windows.get(group)?.get(takes.node) : undefined;
+  if (isForgotten) windows.get(group)?.delete(takes.node);
+  agent.dispatch({ type: "frame", link, frame: withoutHolds(frame) });
+  if (isForgotten && end !== undefined) windows.get(group)?.set(takes.node, end);
+}

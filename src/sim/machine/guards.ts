@@ -1,0 +1,153 @@
+/** The guards of a simulated machine: what a run started lives on beyond it, until its lease ends. */
+import { CRASH_LOOP, PROVEN } from "../../resource/guard/crash_loop.ts";
+import type { Environment } from "../ground/environment.ts";
+import { Violation } from "../ground/violation.ts";
+import type { Core, Host } from "./host.ts";
+
+/** What the guards of all machines keep together. */
+export interface GuardWorld extends Environment {
+  /** By group: its start in the highest epoch. */
+  readonly newestStarts: Map<string, { readonly node: string; readonly epoch: number }>;
+  /** How often a group was started with what an earlier run had left. */
+  adoptions: number;
+}
+
+/** What guards need of their machine. */
+export interface GuardHost extends Host {
+  readonly world: GuardWorld;
+}
+
+/** What a guard knows; times are of the machine's clock. */
+interface Cell {
+  readonly epoch: number;
+  readonly since: number;
+  until: number;
+  kept: number;
+  deaths: number;
+  /** `left`: its run has ended. */
+  state: "tended" | "left" | "sweeping";
+}
+
+/** So many times deadtime a sole group outlives its agent. */
+const SOLE = 10;
+/** So many times deadtime a sweep takes. */
+const SWEEP = 0.1;
+
+/** One for each group that was started, in worlds with `guards`. */
+export class Guards {
+  readonly #machine: GuardHost;
+  readonly #cells = new Map<string, Cell>();
+  /** What waits for the end of a group's sweep. */
+  readonly #waiting = new Map<string, (() => void)[]>();
+  readonly #leases = new Map<string, Pick<Cell, "until" | "kept">>();
+
+  constructor(machine: GuardHost) {
+    this.#machine = machine;
+  }
+
+  /** By group: the epoch of what is left. */
+  get left(): Record<string, number> {
+    return Object.fromEntries([...this.#cells].map(([group, { epoch }]) => [group, epoch]));
+  }
+
+  /** Whether something of the group runs that no agent tends. */
+  runsOn(group: string): boolean {
+    const cell = this.#cells.get(group);
+    return cell !== undefined && cell.state !== "tended" && this.#machine.now < cell.until;
+  }
+
+  /** The lease of a group has changed. */
+  lease(group: string, until: number, kept: number): void {
+    this.#leases.set(group, { until, kept });
+  }
+
+  /** Starts a group; `then` is told whether what is left was adopted. */
+  start(group: string, epoch: number, then: (adopts: boolean) => void): void {
+    const { world, name } = this.#machine;
+    if (!world.options.guards) return then(false);
+    this.whenSwept(group, () => {
+      const { now } = this.#machine;
+      const left = this.#cells.get(group);
+      const adopts = left?.state === "left" && now < left.until;
+      const last = world.newestStarts.get(group);
+      if (adopts && last !== undefined && last.epoch > left.epoch && last.epoch < epoch) {
+        throw new Violation(
+          "P2",
+          `${name} adopts a mount of ${group} from before ${last.node} had it`,
+        );
+      }
+      if (adopts) world.adoptions++;
+      if (epoch > (last?.epoch ?? 0)) world.newestStarts.set(group, { node: name, epoch });
+      const deaths = adopts || left?.state === "tended" ? left.deaths : 0;
+      this.#cells.set(group, { epoch, since: now, until: 0, kept: 0, deaths, state: "tended" });
+      then(adopts);
+    });
+  }
+
+  /** The group has stopped. */
+  stopped(group: string): void {
+    if (this.#cells.get(group)?.state === "tended") this.#cells.delete(group);
+  }
+
+  /** Calls back when no sweep of the group is under way. */
+  whenSwept(group: string, then: () => void): void {
+    if (this.#waiting.has(group)) this.#waiting.get(group)!.push(then);
+    else then();
+  }
+
+  /** Ends what is left of a group, which takes its time. */
+  sweep(agent: Core, group: string): void {
+    const cell = this.#cells.get(group);
+    if (cell === undefined || cell.state === "tended" || this.#waiting.has(group)) return;
+    const waiting: (() => void)[] = [];
+    cell.state = "sweeping";
+    this.#waiting.set(group, waiting);
+    this.#later(agent, SWEEP * agent.state.timing.deadtime, () => {
+      this.#cells.delete(group);
+      this.#waiting.delete(group);
+      for (const then of waiting) then();
+      agent.dispatch({ type: "swept", group });
+    });
+  }
+
+  /** A run has ended; `planned`: by a restart in place. */
+  orphan(planned: boolean): void {
+    const { now, world } = this.#machine;
+    for (const [group, cell] of this.#cells) {
+      if (cell.state !== "tended") continue;
+      const { until = 0, kept = 0 } = this.#leases.get(group) ?? {};
+      const deaths = planned ? 0 : now - cell.since < PROVEN ? cell.deaths + 1 : 1;
+      const most = now + SOLE * world.options.deadtime;
+      Object.assign(cell, { until: Math.min(until, most), kept, deaths, state: "left" });
+    }
+    this.#waiting.clear();
+    this.#leases.clear();
+  }
+
+  /** The machine is off. */
+  clear(): void {
+    this.#cells.clear();
+  }
+
+  /** A new run finds the cells, before its first frame leaves. */
+  inherit(agent: Core): void {
+    for (const cell of this.#cells.values()) cell.until = Math.min(cell.until, cell.kept);
+    for (const [group, { state, until, deaths }] of this.#cells) {
+      if (state === "sweeping") this.sweep(agent, group);
+      this.#expire(agent, group, until);
+      if (deaths >= CRASH_LOOP) agent.dispatch({ type: "crashLoop", group, deaths });
+    }
+  }
+
+  #expire(agent: Core, group: string, at: number): void {
+    const { now, rate } = this.#machine;
+    if (now >= at) this.sweep(agent, group);
+    else this.#later(agent, (at - now) / rate + 1, () => this.#expire(agent, group, at));
+  }
+
+  #later(agent: Core, delay: number, action: () => void): void {
+    this.#machine.world.schedule.after(delay, () => {
+      if (this.#machine.agent === agent) this.#machine.onMain(action);
+    });
+  }
+}

@@ -1,0 +1,72 @@
+/** What a simulated data plane needs around it: its machine, its peer, and who watches it. */
+import type { VolumeConfig } from "../../config/types.ts";
+import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import type { Disk } from "../hardware/disk.ts";
+import type { Endpoint } from "../hardware/network.ts";
+import type { End, EndHolder, StreamWorld } from "../hardware/stream.ts";
+import type { Core, Host } from "./host.ts";
+
+/** A replica that a data plane has open. */
+export interface OpenReplica {
+  readonly machine: Host;
+  readonly volume: string;
+  readonly disk: Disk;
+}
+
+/** Who is told what happens to replicas. */
+export interface ReplicaObserver {
+  /** It is ordered to become Primary. */
+  promoting(replica: OpenReplica): void;
+  /** It became Primary. */
+  promoted(replica: OpenReplica, epoch: number): void;
+  /** An operation of its disk failed; `flushes`: one that was to make the cache stable. */
+  diskFailed(replica: OpenReplica, flushes: boolean): void;
+  /** The state of the replica on this node changed. */
+  reported(node: string, report: VolumeReport): void;
+}
+
+/** The data plane that is dialed. */
+export interface Listener extends EndHolder {
+  /** A connection comes in, on its thread. */
+  accept(end: End): void;
+}
+
+/** What a data plane needs of its world. */
+export interface PlaneWorld extends StreamWorld {
+  readonly replicas: ReplicaObserver;
+  /** The machine of this name. */
+  machine(name: string): Endpoint;
+  /** Who has a volume open on a node; null: nobody. */
+  planeOf(node: string, volume: string): Listener | null;
+}
+
+/** The machine of an export, to a client that chooses one and weighs its answers. */
+export interface Server {
+  /** Whether its clock stands still, or did a short while ago. */
+  readonly stale: boolean;
+  /** Whether it answers for the address of a group. */
+  holdsAddress(group: string): boolean;
+}
+
+/** What a data plane needs of its machine, and shows of it to clients. */
+export interface PlaneHost extends Host, Endpoint, Server {
+  readonly world: PlaneWorld;
+  readonly bootId: string;
+  readonly worker: { readonly heldUntil: number };
+  /** Something happens to the volume's thread. */
+  onWorker(action: () => void): void;
+}
+
+/** The main thread, as the volume's thread knows it. */
+export interface MainThread {
+  readonly agent: Core;
+  readonly config: VolumeConfig;
+  /** Shared memory: written there, read here. */
+  readonly leaseCell: { readonly epoch: number; readonly until: number };
+  /** Has something done there, as a message does. */
+  post(action: () => void): void;
+  /** The volume asks, or answers an order. To be posted. */
+  asked(ask: VolumeAsk): void;
+  /** The volume's state changed. */
+  reported(report: VolumeReport): void;
+}

@@ -1,0 +1,183 @@
+/**
+ * The main thread's side of a simulated volume: orders go through a pipe, reports and answers come
+ * back by messages, the lease through shared memory; as the daemon's volumes do it.
+ */
+import type { GroupRecord, VolumeRecord } from "../../cluster/protocol/messages.ts";
+import type { VolumeConfig } from "../../config/types.ts";
+import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import { foreignReplica } from "../../volume/history/belonging.ts";
+import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import { Chance } from "../ground/chance.ts";
+import type { Disk } from "../hardware/disk.ts";
+import { DataPlane } from "./data_plane.ts";
+import type { Core } from "./host.ts";
+import type { MainThread, PlaneHost } from "./plane_host.ts";
+
+/** Milliseconds between the threads, at most. */
+const BETWEEN_THREADS = 0.5;
+
+/** The agent that a volume belongs to. */
+export interface VolumeAgent extends Core {
+  readonly machine: PlaneHost;
+}
+
+/** The main thread's side of one simulated volume. */
+export class VolumeShell implements MainThread {
+  readonly agent: VolumeAgent;
+  readonly config: VolumeConfig;
+  readonly #disk: Disk;
+  plane: DataPlane | null = null;
+  /** Shared memory: written here, read there. */
+  leaseCell = { epoch: 0, until: 0 };
+  #report: VolumeReport | null = null;
+  #promotion: { resolve(): void; reject(reason: string): void } | null = null;
+  #demotion: ((clean: boolean) => void) | null = null;
+  #closed: (() => void) | null = null;
+  /** The newest one: a volume that is not open yet gets it when it is. */
+  #record: VolumeOrder | null = null;
+  #ordersUntil = 0;
+  #messagesUntil = 0;
+
+  constructor(agent: VolumeAgent, config: VolumeConfig, disk: Disk) {
+    this.agent = agent;
+    this.config = config;
+    this.#disk = disk;
+  }
+
+  /** Starts the volume's thread; a disk may come late. */
+  open(): void {
+    const { machine, state } = this.agent;
+    const { options: { seed, deadtime, lateDisks } } = machine.world;
+    const run = `${machine.name} ${state.self.incarnation} opens ${this.config.name}`;
+    const chance = Chance.named(seed, run);
+    const wait = chance.is(lateDisks) ? chance.between(0, deadtime) : 0;
+    this.#ordersUntil = machine.world.now + wait;
+    this.#later("orders", () => {
+      const plane = new DataPlane(this, machine, this.#disk);
+      machine.onWorker(() => {
+        const found = newestSuperblock(this.#disk.metadata).superblock!;
+        const peers = this.config.replicas.map(({ node }) => node);
+        // An operator has to look after such a disk: until then there is none.
+        if (foreignReplica(found, { name: this.config.name, node: machine.name, peers }) !== null) {
+          return;
+        }
+        plane.open();
+        this.plane = plane;
+        const record = this.#record;
+        if (record !== null) plane.turn(() => plane.order(record));
+      });
+    });
+  }
+
+  /** Passes an order on. */
+  order(order: VolumeOrder): void {
+    if (order.type === "record") this.#record = order;
+    this.#later("orders", () => this.plane?.turn(() => this.plane!.order(order)));
+  }
+
+  /** The lease of the volume's group. */
+  lease(epoch: number, until: number): void {
+    const rounded = until === Infinity ? until : Math.floor(until * 1000) / 1000;
+    this.leaseCell = { epoch, until: rounded };
+    this.#later("orders", () => this.plane?.turn(() => {}));
+  }
+
+  /** Makes the replica Primary; one of the callbacks is called, unless another order comes first. */
+  promote(
+    { epoch, version }: GroupRecord,
+    lineage: string | null,
+    record: VolumeRecord,
+    resolve: () => void,
+    reject: (reason: string) => void,
+  ): void {
+    if (this.plane === null) return reject(`volume ${this.config.name}: it is not open yet`);
+    this.#promotion = { resolve, reject };
+    this.order({ type: "promote", epoch, version, lineage, record });
+  }
+
+  /** Makes it Secondary. */
+  demote(forced: boolean, done: (clean: boolean) => void): void {
+    if (this.plane === null) return done(false);
+    this.#demotion = done;
+    this.order({ type: "demote", forced });
+  }
+
+  /** Why it is no running resource; null: it is one. */
+  illness(): string | null {
+    if (this.#report?.role !== "Primary") return "it is not Primary";
+    const { disk, throughPeer } = this.#report;
+    return disk === "Diskless" && !throughPeer ? "its disk failed" : null;
+  }
+
+  /** Ends it in order. */
+  close(ended: () => void): void {
+    this.#closed = ended;
+    const { machine } = this.agent;
+    if (this.plane === null) return ended();
+    this.order({ type: "close" });
+    machine.world.schedule.after(8000 / machine.rate, () => {
+      this.plane?.end(false);
+      ended();
+    });
+  }
+
+  /** The agent was killed. */
+  crashed(power: boolean): void {
+    this.plane?.end(power);
+  }
+
+  /** A message from the volume's thread. */
+  post(action: () => void): void {
+    this.#later("messages", () => this.agent.machine.onMain(action));
+  }
+
+  /** The volume's state changed. */
+  reported(report: VolumeReport): void {
+    const { world, name } = this.agent.machine;
+    world.replicas.reported(name, report);
+    this.post(() => {
+      this.#report = report;
+      this.agent.dispatch({ type: "replica", volume: this.config.name, report });
+    });
+  }
+
+  /** The volume asks, or answers an order. */
+  asked(ask: VolumeAsk): void {
+    switch (ask.type) {
+      case "promoted":
+        this.#promotion?.resolve();
+        this.#promotion = null;
+        return;
+      case "promoteFailed":
+        this.#promotion?.reject(`volume ${this.config.name}: ${ask.reason}`);
+        this.#promotion = null;
+        return;
+      case "demoted":
+        this.#demotion?.(ask.clean);
+        this.#demotion = null;
+        return;
+      case "closed":
+        this.#closed?.();
+        return;
+      case "operated":
+        return;
+      default:
+        this.agent.dispatch({ ...ask, volume: this.config.name });
+    }
+  }
+
+  /** In the order of asking, after the time that passes between threads. */
+  #later(way: "orders" | "messages", action: () => void): void {
+    const { machine } = this.agent;
+    const { schedule, chance, now } = machine.world;
+    const at = Math.max(
+      now + chance.between(0, BETWEEN_THREADS),
+      way === "orders" ? this.#ordersUntil : this.#messagesUntil,
+    );
+    if (way === "orders") this.#ordersUntil = at;
+    else this.#messagesUntil = at;
+    schedule.after(at - now, () => {
+      if (machine.agent === this.agent) action();
+    });
+  }
+}
