@@ -4,9 +4,11 @@
 
 import type { Config } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
-import { ownerOf } from "./checks/health.ts";
+import { ownerOf, planesOf } from "./checks/health.ts";
 import { Chance } from "./ground/chance.ts";
 import { Violation } from "./ground/violation.ts";
+import { EIO } from "./hardware/disk.ts";
+import type { DataPlane } from "./machine/data_plane.ts";
 import type { Machine } from "./machine/machine.ts";
 import type { World } from "./world.ts";
 
@@ -34,7 +36,8 @@ export function endWorld(world: World): void {
     : later.is(0.25)
     ? later.pick(LATER_ENDINGS)
     : Chance.named(seed, "ending").pick(endings);
-  ending(world, ownerOf(world, world.config.groups[0]!.name)!);
+  const isDisk = ending === dies && Chance.named(seed, "a disk dies").is(0.35);
+  (isDisk ? losesItsDisk : ending)(world, ownerOf(world, world.config.groups[0]!.name)!);
 }
 
 /** So many times deadtime a node may need that is heard again, is brought the newest data, and serves. */
@@ -97,6 +100,49 @@ function losesLongFrames(world: World, owner: Machine): void {
   schedule.run(schedule.now + slow(world, NARROW * volume!.config.timeout), () => isAnswered);
   if (isAnswered) return;
   throw new Violation("P4", `a write at ${owner.name} waits for a replica that no data reach`);
+}
+
+/** So many times deadtime a group may need to leave a dead disk, beside the timeouts of its volume. */
+const DEAD_DISK = 4;
+
+/**
+ * Its disk fails or hangs, and nobody mends it; perhaps the replicas lose each other then. The other one holds
+ * everything, so a client that tries again has to be answered, through it or by it.
+ */
+function losesItsDisk(world: World, owner: Machine): void {
+  const { schedule, network, options: { seed, deadtime, diskTimeout } } = world;
+  const [volume] = owner.agent!.volumes.values();
+  if (!volume?.plane?.serving) return dies(world, owner);
+  const { config, plane: { disk } } = volume;
+  const chance = Chance.named(seed, "how the disk dies");
+  const value = disk.cache[0]!;
+  if (diskTimeout > 0 && chance.is(0.5)) disk.hangs = true;
+  else disk.failing = EIO;
+  const limit = slow(world, (DEAD_DISK + diskTimeout) * deadtime + NARROW * config.timeout);
+  const demand = (what: string) => {
+    if (isWritten(world, config.name, value, limit)) return;
+    throw new Violation("P4", `nobody takes a write to ${config.name}: ${what}`);
+  };
+  demand(`the disk of ${owner.name} ${disk.hangs ? "hangs" : "has failed"}`);
+  schedule.run(schedule.now + deadtime * chance.between(0, 3));
+  network.cut(network.routes(["*-*/r"]));
+  demand(`${owner.name} has no disk, and does not reach the other replica`);
+}
+
+/** Writes the value that the first block has already, wherever the volume is served, until that succeeds. */
+function isWritten(world: World, volume: string, value: number, limit: number): boolean {
+  const { schedule, options: { keepalive } } = world;
+  let isAnswered = false;
+  const answered = (errno: number) => void (isAnswered ||= errno === 0);
+  const write = { kind: RequestKind.Write, first: 0, blocks: 1, fua: true, value, answered };
+  const end = schedule.now + limit;
+  for (let asked: DataPlane | undefined; !isAnswered && schedule.now < end;) {
+    const plane = planesOf(world).find((each) => each.volume === volume && each.serving);
+    if (plane !== asked || plane?.waiting === 0) plane?.turn(() => plane.submit(write));
+    asked = plane;
+    schedule.run(Math.min(end, schedule.now + keepalive), () => isAnswered);
+  }
+  return isAnswered;
 }
 
 /** The other replica's machine is away, and the owner's agent is restarted: it has nobody to wait for. */

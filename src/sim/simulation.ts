@@ -202,7 +202,8 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   const volumes = buildClients(world);
   const clients = volumes.flatMap((each) => each.clients);
   for (const machine of machines) {
-    schedule.after(chance.between(0, options.deadtime), () => machine.start());
+    // Where the trouble is shorter than deadtime, its mending may have started the machine.
+    schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
   const trouble = chance.between(0, 10 * options.deadtime);

@@ -222,7 +222,8 @@ export class Stage extends World {
   serving(volume: string): DataPlane | null {
     const planes = this.machines.flatMap(({ agent }) => agent?.volumes.get(volume)?.plane ?? [])
       .filter(({ serving }) => serving);
-    return planes.find(({ machine }) => machine.holdsAddress("web")) ?? planes[0] ?? null;
+    return planes.find(({ machine }) => this.machine(machine.name).holdsAddress("web")) ??
+      planes[0] ?? null;
   }
 
   /** Shows what was seen since the last time. */

@@ -81,8 +81,8 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     number: 234,
     name: "a-group-stays-with-a-failed-disk",
-    seeds: 1,
-    test: "tests/scenarios/scenarios_test.ts",
+    seeds: 100,
+    world: CALM,
     patches: [{
       file: "src/cluster/groups/lifecycle.ts",
       before: "  endWithoutDisk(state, group);\n",

@@ -44,8 +44,6 @@ export interface PlaneWorld extends StreamWorld {
 export interface Server {
   /** Whether its clock stands still, or did a short while ago. */
   readonly stale: boolean;
-  /** Whether it answers for the address of a group. */
-  holdsAddress(group: string): boolean;
 }
 
 /** What a data plane needs of its machine, and shows of it to clients. */
