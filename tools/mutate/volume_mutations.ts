@@ -2,7 +2,6 @@
 
 import type { Mutation, Patch } from "./mutation.ts";
 import {
-  CRASHES,
   growInDoubt,
   JOINS_THEN_POWER,
   LATE_FRAMES,
@@ -10,6 +9,7 @@ import {
   pastMeetsPresent,
   RELEASE_UNANSWERED,
   SLOW_JOIN,
+  SLOW_LOG,
   TAKEOVER_SHOWS,
 } from "./worlds.ts";
 
@@ -223,7 +223,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     number: 14,
     name: "log-entry-after-send",
     seeds: 100,
-    world: CRASHES,
+    world: SLOW_LOG,
     patches: [{
       file: WRITES,
       before: "    if (detach !== Detach.No || this.#log.acquire(op)) this.logged(op);",

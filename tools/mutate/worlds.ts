@@ -30,17 +30,13 @@ function weather(routes: readonly RoutePattern[], delay: readonly [number, numbe
   return { at: 30_000, fault: "weather", routes, loss: 0, duplication: 0, delay, for: 60_000 };
 }
 
-/** Agents end between two effects, while writes need new entries of the log all the time. */
-export const CRASHES: DirectedWorld = {
-  options: {
-    ...only("kill", "fuse"),
-    blocks: 14_336,
-    hotBlocks: 64,
-    clients: 3,
-    depth: 4,
-    think: 100,
-    faultInterval: 3000,
-  },
+/** Writes need new entries of the log all the time, and the owner's disk is slow with them until it is killed. */
+export const SLOW_LOG: DirectedWorld = {
+  options: { duration: 60_000, blocks: 14_336, hotBlocks: 64, clients: 3, depth: 4, think: 100 },
+  faults: [
+    { at: 30_000, fault: "slowDisk", node: "n1", volume: "data", latency: [100, 400], for: 20_000 },
+    { at: 45_000, fault: "kill", node: "n1", down: 7000 },
+  ],
 };
 
 /** A replica with a slow disk comes back. */
