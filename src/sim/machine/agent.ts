@@ -97,11 +97,12 @@ export class Agent {
     for (let next = this.#queue.shift(); next; next = this.#queue.shift()) {
       if (this.#effects.isTooLate) this.machine.fail("the disk hangs that votes are written to");
       const effects = step(this.state, this.machine.now, next);
-      this.steppedAt = this.machine.world.now;
       for (const effect of effects) {
         this.#effects.add(effect);
         this.#effects.drain();
       }
+      // Not before the effects: checkers look at each vote, and one may precede the end of a lease.
+      this.steppedAt = this.machine.world.now;
       // The own vote, which may be the last that was needed, is durable only now.
       if (this.#effects.isEmpty) this.#showRegisters(this.state.registers);
     }
