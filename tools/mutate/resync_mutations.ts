@@ -1,7 +1,7 @@
 /** Mutations of the volume: bits, FLUSH, storage, resync, a disk that is gone. */
 
 import type { Mutation } from "./mutation.ts";
-import { AWAY_WITHOUT_POWER, growInDoubt, SERVES_FROM_CACHE } from "./worlds.ts";
+import { AWAY_WITHOUT_POWER, growInDoubt, LOSES_ITS_CACHE, SERVES_FROM_CACHE } from "./worlds.ts";
 
 const FLUSHES = "src/volume/requests/flush.ts";
 const IN_FLIGHT = "src/volume/requests/operations.ts";
@@ -50,7 +50,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   {
     number: 22,
     name: "storage-change-ignored",
-    seeds: 300,
+    seeds: 40,
+    world: LOSES_ITS_CACHE,
     patches: [{
       file: MEETING,
       before: "    if (this.#peerStorage !== null && this.#peerStorage !== welcome.storage) {",

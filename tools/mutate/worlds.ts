@@ -135,6 +135,12 @@ export const AWAY_WITHOUT_POWER: DirectedWorld = {
   ],
 };
 
+/** A replica loses writes that nobody has flushed, and is back before it has left the in-sync set. */
+export const LOSES_ITS_CACHE: DirectedWorld = {
+  options: { duration: 60_000, power: "single", hotBlocks: 64, clients: 1, think: 700, writes: 1 },
+  faults: [{ at: 56_000, fault: "power", node: "n2", down: 300 }],
+};
+
 /** An owner hears late that its release is chosen; the successor hears it at once. */
 export const RELEASE_UNANSWERED: DirectedWorld = {
   options: {},
