@@ -10,8 +10,9 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
   {
     number: 58,
     name: "fences-after-boot",
-    seeds: 200,
-    mode: "fencing",
+    seeds: 1,
+    // Others back it up: who boots behind a cut knows no chosen record, and who reads one learns of `solo`.
+    test: "tests/cluster/fencing_test.ts",
     patches: [{
       file: "src/cluster/state/pair_state.ts",
       before: "  return { joint: false, togetherSince: null,",

@@ -86,7 +86,7 @@ export const RETAKES: DirectedWorld = {
     slow("n1>w1/0", "n1>n2/0"),
     { at: 40_000, fault: "cut", routes: ["n1-n2/r"], for: 60_000 },
     { at: 40_080, fault: "kill", node: "n1", down: 50 },
-    { at: 42_900, fault: "kill", node: "n1", down: 60_000 },
+    { at: 45_000, fault: "kill", node: "n1", down: 60_000 },
   ],
 };
 
