@@ -8,6 +8,8 @@ import { readPage } from "./journal_entries.ts";
 export const JOURNAL_PAGES = "journal-pages";
 /** How long the Worker waits for the next question, in milliseconds. */
 const LINGER = 5_000;
+/** So many have to be free for it: some three times what it takes. */
+const DESCRIPTORS = 32;
 
 interface Question {
   readonly dir: string;
@@ -44,6 +46,9 @@ export class PageReader {
     const question = { dir: this.#dir, after, most };
     const waiting = { question, ...Promise.withResolvers<string>() };
     const isRunning = this.#worker !== null;
+    if (!isRunning && !hasDescriptors()) {
+      return Promise.reject(this.#unread("the agent has too many files open"));
+    }
     if (!isRunning) this.#start();
     if (this.#waiting.push(waiting) === 1 && isRunning) this.#askNext();
     return waiting.promise;
@@ -83,6 +88,19 @@ export class PageReader {
 
   #unread(reason: string): Error {
     return new Error(`the journal in ${this.#dir} cannot be read: ${reason}`);
+  }
+}
+
+/** The runtime ends the whole process when a Worker cannot have its own. */
+function hasDescriptors(): boolean {
+  const opened: Deno.FsFile[] = [];
+  try {
+    while (opened.length < DESCRIPTORS) opened.push(Deno.openSync("/dev/null"));
+    return true;
+  } catch {
+    return false;
+  } finally {
+    for (const file of opened) file.close();
   }
 }
 

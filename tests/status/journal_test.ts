@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Journal, PAGE } from "../../src/status/journal.ts";
 import { type JournalEntry, readJournal } from "../../src/status/journal_entries.ts";
+import { must } from "../e2e/network.ts";
 import { note, PROGRAM, withDirectory } from "./fixtures.ts";
 
 const OPTIONS = { node: "a", moduleUrl: PROGRAM };
@@ -160,4 +161,15 @@ withDirectory("a page that cannot be read is an error for who asked, and no more
   Deno.removeSync(`${dir}/journal.1.jsonl`);
   assert.equal((await entries(journal, 0)).length, PAGE);
   await Promise.all([journal.close(), broken.close()]);
+});
+
+withDirectory("with too many files open a page is refused, and the process lives", async (dir) => {
+  const script = `
+    import { PageReader } from "${import.meta.resolve("../../src/status/journal_pages.ts")}";
+    const reader = new PageReader("${dir}", "${PROGRAM}");
+    const held = [];
+    try { for (;;) held.push(Deno.openSync("/dev/null")); } catch { held.pop().close(); }
+    await reader.read(0, 1).catch(({ message }) => console.log(message));`;
+  const said = await must(["prlimit", "--nofile=200", Deno.execPath(), "eval", script]);
+  assert.match(said, /cannot be read: the agent has too many files open/);
 });
