@@ -191,7 +191,17 @@ function sourceOf(
 /** A volume's device is there only after the volume was started. */
 function givenDevice({ value, at }: Field<string>, context: MountContext): Source | undefined {
   const owner = [...context.volumes].find(([, volume]) => volume.device === value)?.[0];
-  if (owner === undefined) return { device: value };
+  if (owner === undefined) {
+    const [free] = [...context.volumes].find(([, { anyDevice }]) => anyDevice) ?? [];
+    if (free !== undefined && /^\/dev\/nbd\d+$/.test(value)) {
+      context.problems.warning(
+        at,
+        `volume ${free} takes whichever device is free, and ${value} may be another's; ` +
+          `if that volume is meant, write volume = "${free}" in place of device`,
+      );
+    }
+    return { device: value };
+  }
   if (context.before.includes(owner)) return { device: value, volume: owner };
   context.problems.error(
     at,

@@ -56,6 +56,8 @@ export interface VolumeDeclaration {
   readonly defaultExport: boolean;
   /** Where a mount finds it: the kernel's device if the file names one, else the link to it. */
   readonly device: string;
+  /** The file says `device = "auto"`. */
+  readonly anyDevice?: boolean;
 }
 
 /** What volumes are checked against. */
@@ -126,6 +128,7 @@ function readVolume(
       replicaNodes: replicas?.nodes ?? [],
       defaultExport,
       device: device === undefined || device.value === "auto" ? link : device.value,
+      anyDevice: device?.value === "auto",
     };
     if (!bytes || !socket || !replicas) return { declaration, volume: undefined };
     const volume: VolumeConfig = {

@@ -127,3 +127,10 @@ Deno.test("configuration: a mount over the agent's own files is warned of", () =
   const { problems } = parseConfig(edited([IP, '"mount:/data"']), "file", { state: "/data/state" });
   assert.match(JSON.stringify(problems), /mount:\/data hides \/data\/state, which the agent needs/);
 });
+
+bad("mount of a device that a volume may take", [
+  ['size = "20GiB"', 'size = "20GiB"\ndevice = "auto"'],
+  [IP, '{ kind = "mount", path = "/srv", device = "/dev/nbd0" }'],
+], [
+  '34:45: groups.web.resources[2].device: warning: volume data takes whichever device is free, and /dev/nbd0 may be another\'s; if that volume is meant, write volume = "data" in place of device',
+]);
