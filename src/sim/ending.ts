@@ -106,7 +106,7 @@ function losesLongFrames(world: World, owner: Machine): void {
 const DEAD_DISK = 4;
 
 /**
- * Its disk fails or hangs, and nobody mends it; perhaps the replicas lose each other then. The other one holds
+ * Its disk fails or hangs, and nobody mends it; later the replicas lose each other. The other one holds
  * everything, so a client that tries again has to be answered, through it or by it.
  */
 function losesItsDisk(world: World, owner: Machine): void {
@@ -136,7 +136,8 @@ function isWritten(world: World, volume: string, value: number, limit: number): 
   const answered = (errno: number) => void (isAnswered ||= errno === 0);
   const write = { kind: RequestKind.Write, first: 0, blocks: 1, fua: true, value, answered };
   const end = schedule.now + limit;
-  for (let asked: DataPlane | undefined; !isAnswered && schedule.now < end;) {
+  let asked: DataPlane | undefined;
+  while (!isAnswered && schedule.now < end) {
     const plane = planesOf(world).find((each) => each.volume === volume && each.serving);
     if (plane !== asked || plane?.waiting === 0) plane?.turn(() => plane.submit(write));
     asked = plane;
