@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { floorsOf, roomsOf } from "../tools/graph.ts";
 import { checkPatches } from "../tools/mutate/mutation.ts";
 import { LONG_FILES } from "./long_files.ts";
 import { MUTATIONS } from "../tools/mutate/mutations.ts";
@@ -168,6 +170,12 @@ Deno.test("no file needs itself, at any distance, to be loaded", () => {
 
 Deno.test("no file names itself, at any distance, not even in types", () => {
   assert.deepEqual(findCycle(IMPORTS), undefined);
+});
+
+Deno.test("no folder needs what needs it", () => {
+  const folders = new Set(SOURCES.map((path) => dirname(path)).filter((path) => path !== "."));
+  const circles = ["src", ...folders].filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
+  assertNone(circles, 'a circle; "deno task graph FOLDER" shows it');
 });
 
 /**

@@ -5,7 +5,7 @@ import { endAsAnyOther, groupMembers, identityOf, isThere, killGroup } from "../
 import type { ProcessIdentity, Signal } from "../os/process.ts";
 import { endOf, type ProcessEnd } from "../os/process_end.ts";
 import { findAccount, mayEnter, withGroups } from "./account.ts";
-import type { Enclosure } from "./guard/reach.ts";
+import type { Enclosure } from "./reach.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";

@@ -1,5 +1,5 @@
 /** What every kind of resource has in common, and what it is given. */
-import type { Reach } from "./guard/reach.ts";
+import type { Reach } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 
 /** What the agent gives for each volume. */

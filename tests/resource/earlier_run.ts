@@ -4,7 +4,7 @@ import { replaceProcess } from "../../src/os/exec.ts";
 import { childrenOf } from "../../src/os/process.ts";
 import { reapInherited } from "../../src/os/process_end.ts";
 import { runCommand } from "../../src/resource/child.ts";
-import type { Reach } from "../../src/resource/guard/reach.ts";
+import type { Reach } from "../../src/resource/reach.ts";
 import { outletsOf } from "../../src/resource/output/outlet.ts";
 import { ProcessKind } from "../../src/resource/process.ts";
 import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.ts";

@@ -27,7 +27,7 @@ import {
   leftCells,
   sweepGuarded,
 } from "./left_cells.ts";
-import type { Enclosure, Reach, UnitPlace } from "./reach.ts";
+import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
 import { type GuardNote, reportOf } from "./report.ts";
 import { refugeDirectory, unitCgroupName } from "./unit_cgroups.ts";
 

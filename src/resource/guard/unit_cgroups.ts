@@ -2,7 +2,7 @@
 
 import { cgroupDirectory, cgroupNameOf } from "../../os/cgroup.ts";
 import { hasSystemd } from "../systemctl.ts";
-import type { UnitPlace } from "./reach.ts";
+import type { UnitPlace } from "../reach.ts";
 
 /** The name of systemd's topmost cgroup, which in a container need not be the root. */
 function topName(): string {

@@ -1,6 +1,6 @@
 /** How resources bring what they start within reach of the guard. */
 
-import type { KeptAddress } from "../service_address.ts";
+import type { KeptAddress } from "./service_address.ts";
 
 /** How a child comes within reach of its group's guard. */
 export interface Enclosure {
