@@ -15,7 +15,7 @@ import { readAt, signaturesOf } from "../agent/disk/disk_content.ts";
 import { mountOf } from "../config/mounts.ts";
 import type { Config } from "../config/types.ts";
 import { formatSize } from "../config/units.ts";
-import { FILE_SYSTEMS, probeCommand, toolsOf } from "../resource/file_systems.ts";
+import { FILE_SYSTEMS, probeCommand, soundCodeOf, toolsOf } from "../resource/file_systems.ts";
 import { mountTable } from "../resource/mount_table.ts";
 import { pause } from "../resource/process_group.ts";
 import { confirm } from "./by_hand.ts";
@@ -116,7 +116,10 @@ async function runVolumeFsck(
   const config = openConfig(options);
   const { name } = findVolume(config, options.volume);
   await withUnmountedDevice(config, name, async (device) => {
-    if (options.program.length > 0) return await runTool([...options.program, device], "it");
+    const [program] = options.program;
+    if (program !== undefined) {
+      return await runTool([...options.program, device], "it", soundCodeOf(program));
+    }
     // Its first superblock may be what is damaged.
     const type = await typeOn(device) || mountOf(config.groups, name)?.type;
     const tools = toolsOf(type);

@@ -17,7 +17,7 @@ import {
 } from "./netlink_message.ts";
 
 /** Protocols: whom in the kernel to ask. */
-export const NETLINK = { ROUTE: 0, GENERIC: 16 } as const;
+export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, GENERIC: 16 } as const;
 
 const AF_NETLINK = 16;
 const SOCK_RAW = 3;
@@ -88,9 +88,19 @@ export function failure(what: string, errno: number, text: string): OsError {
 
 /** What follows the header of every message in a list of rtnetlink. Throws an OsError. */
 export function dump(type: number, fixedLength: number, what: string): Uint8Array<ArrayBuffer>[] {
+  return dumpOf(NETLINK.ROUTE, type, new Uint8Array(fixedLength), what);
+}
+
+/** What follows the header of every message in the list that `fixed` asks for. Throws an OsError. */
+export function dumpOf(
+  protocol: number,
+  type: number,
+  fixed: Uint8Array,
+  what: string,
+): Uint8Array<ArrayBuffer>[] {
   // A change while the kernel lists shows as a flag; the list is then taken again.
   for (let attempt = 0; attempt < 10; attempt++) {
-    const found = withSocket(NETLINK.ROUTE, what, (fd) => dumpOnce(fd, type, fixedLength, what));
+    const found = withSocket(protocol, what, (fd) => dumpOnce(fd, type, fixed, what));
     if (found !== undefined) return found;
   }
   throw new Error(`netlink ${what}: the list changed during ten readings`);
@@ -99,12 +109,12 @@ export function dump(type: number, fixedLength: number, what: string): Uint8Arra
 function dumpOnce(
   fd: number,
   type: number,
-  fixedLength: number,
+  fixed: Uint8Array,
   what: string,
 ): Uint8Array<ArrayBuffer>[] | undefined {
   const sequence = ++lastSequence;
   const flags = NLM_F.REQUEST | NLM_F.DUMP;
-  send(fd, encodeMessage(type, flags, sequence, new Uint8Array(fixedLength), []), what);
+  send(fd, encodeMessage(type, flags, sequence, fixed, []), what);
   const bodies: Uint8Array<ArrayBuffer>[] = [];
   let interrupted = false;
   for (let datagrams = 0; datagrams < 100_000; datagrams++) {

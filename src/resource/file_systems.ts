@@ -56,6 +56,12 @@ export function toolsOf(type: string | undefined): FileSystemTools | undefined {
   return known && TOOLS[known];
 }
 
+/** The highest exit code with which a program that a person names leaves a sound file system. */
+export function soundCodeOf(program: string): number {
+  // These say by 1 and 2 that they have corrected errors: fsck(8).
+  return /(^|\/)(e2fsck|fsck(\.ext[234])?)$/.test(program) ? TOOLS.ext4.sound : 0;
+}
+
 /** Prints the type of what a device holds, or nothing. */
 export function probeCommand(device: string): string[] {
   return ["blkid", "-p", "-s", "TYPE", "-o", "value", device];

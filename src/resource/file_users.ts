@@ -4,8 +4,9 @@
  */
 
 import { identityOf, parentOf, type ProcessIdentity } from "../os/process.ts";
+import { socketDevices } from "../os/unix_diag.ts";
 import { runCommand } from "./child.ts";
-import { isWithin } from "./mount_table.ts";
+import { isWithin, majorAndMinor } from "./mount_table.ts";
 import { within } from "./process_group.ts";
 
 /** A process, and the name of its program. */
@@ -37,24 +38,25 @@ export interface Place {
  * their paths first, for no other file system is to be asked: it may hang. This process is left out. If they cannot be
  * looked for, nobody is found, and `complain` hears why.
  *
- * @param covered the device of the file system below a mount point: its files may have the same paths
+ * @param others MAJOR:MINOR of other file systems: where a mount covers them, their files have the same paths
  */
 export async function usersOf(
   places: readonly Place[],
   complain: (text: string) => void,
-  covered?: number,
+  others: ReadonlySet<string> = new Set(),
 ): Promise<FileUser[]> {
   /** Links in /proc, with the process of each. */
   const links = new Map<string, number>();
   const paths = [...new Set(places.map(({ path }) => path))];
-  const sockets = await socketsIn(places);
+  const sockets = await socketsIn(places, others);
   const tests = [...paths.flatMap(linksTo), ...[...sockets.keys()].flatMap(linkNamed)];
   const what = [
     ...["(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
-    ...(covered === undefined ? [] : PRINT_DEVICE),
+    ...(others.size === 0 ? [] : PRINT_DEVICE),
   ];
   await search(paths.join(", "), what, complain, (line) => {
-    if (line.startsWith(`${covered} `)) return void links.delete(line.replace(/^\d+ /, ""));
+    const [, device, stated = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
+    if (others.has(majorAndMinor(Number(device)))) return void links.delete(stated);
     const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
     if (link === undefined) return;
     const file = target.replace(/ \(deleted\)$/, "");
@@ -70,16 +72,19 @@ export async function usersOf(
 /**
  * Processes with files on a block device, whatever their paths: those of a detached file system say nothing. Asks
  * every file system that anybody uses, so it is for when {@linkcode usersOf} has found nobody.
+ *
+ * @param shown the device that its files show, where that is one of its own make, as with btrfs
  */
 export async function holdersOf(
   device: string,
   complain: (text: string) => void,
+  shown?: number,
 ): Promise<FileUser[]> {
   const { rdev } = await Deno.stat(device).catch(() => ({ rdev: null }));
   const pids: number[] = [];
   await search(device, ["-lname", "/*", ...PRINT_DEVICE], complain, (line) => {
     const [, on, pid] = /^(\d+) \/proc\/(\d+)\//.exec(line) ?? [];
-    if (Number(on) === rdev) pids.push(Number(pid));
+    if (Number(on) === rdev || Number(on) === shown) pids.push(Number(pid));
   });
   return othersAmong(pids);
 }
@@ -136,8 +141,12 @@ function quote(text: string): string {
  * Sockets that wait for others at these places, as links name them: they keep a file system busy, though their
  * owners have no file of it open.
  */
-async function socketsIn(places: readonly Place[]): Promise<Map<string, Place[]>> {
+async function socketsIn(
+  places: readonly Place[],
+  others: ReadonlySet<string>,
+): Promise<Map<string, Place[]>> {
   const found = new Map<string, Place[]>();
+  const devices = others.size === 0 ? undefined : knownSocketDevices();
   for (const place of places) {
     const table = await Deno.readTextFile(`/proc/${place.pid ?? "self"}/net/unix`).catch(() => "");
     for (const line of table.split("\n")) {
@@ -146,11 +155,21 @@ async function socketsIn(places: readonly Place[]): Promise<Map<string, Place[]>
         /^\S+ \S+ \S+ (\S+) (\S+) \S+ +(\d+) (\/.*)$/.exec(line) ?? [];
       const waits = flags === "00010000" || type === "0002";
       if (name === undefined || !waits || !isWithin(name, place.path)) continue;
+      if (others.has(devices?.get(Number(inode)) ?? "")) continue;
       const link = `socket:[${inode}]`;
       found.set(link, [...found.get(link) ?? [], place]);
     }
   }
   return found;
+}
+
+/** Undefined: the kernel does not tell, and names have to do. */
+function knownSocketDevices(): Map<number, string> | undefined {
+  try {
+    return socketDevices();
+  } catch {
+    return undefined;
+  }
 }
 
 /** The mount namespace of a process; undefined: it has ended. */

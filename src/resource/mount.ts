@@ -1,11 +1,10 @@
 /** A file system of a block device on its mount point. */
 
-import { dirname } from "node:path";
 import type { MountResource } from "../config/types.ts";
 import { isClaimed } from "../os/claimed.ts";
 import { killProcess, type SIGNAL } from "../os/process.ts";
 import { Child, runCommand } from "./child.ts";
-import { type FileUser, holdersOf, nameUsers, usersOf } from "./file_users.ts";
+import { type FileUser, holdersOf, nameUsers } from "./file_users.ts";
 import { childEnvironment } from "./kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "./kind.ts";
 import { MountHealth } from "./mount_health.ts";
@@ -16,12 +15,13 @@ import {
   deviceOf,
   type ForeignMount,
   foreignMounts,
+  homeElsewhere,
   isKeptIn,
   type Mount,
   mountTable,
-  ownNamespace,
   withBelow,
 } from "./mount_table.ts";
+import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
 import { pause } from "./process_group.ts";
 import { question } from "./question.ts";
@@ -48,6 +48,8 @@ export class MountKind implements ResourceKind {
   #unmounting: Child | null = null;
   /** It was mounted, or is being mounted: whatever the kernel has of the device is to go. */
   #taken = false;
+  /** The device that its files showed when it was mounted. */
+  #shown: number | undefined;
   #health: MountHealth;
   /** Is there a file system on the device that is being mounted or written back, or was detached? */
   readonly #isHeld = question(async () => {
@@ -79,19 +81,19 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
-    if (there !== undefined && isOurs(there)) {
-      this.#taken = true;
-      this.#health = new MountHealth(this.#config, there);
-      return;
+    const home = this.#homeElsewhere(table, isOurs);
+    if (home !== undefined) {
+      throw new Error(
+        `${device} is mounted on ${home} already, as this machine's own; mend device, or umount it`,
+      );
     }
+    if (there !== undefined && isOurs(there)) return this.#mounted(there);
     if (there !== undefined) {
       throw new Error(`${there.source} is mounted on ${path}; unmount it, or take another path`);
     }
-    const elsewhere = table.find(isOurs);
-    if (elsewhere !== undefined) {
-      throw new Error(
-        `${device} is mounted on ${elsewhere.path} already; umount ${elsewhere.path}`,
-      );
+    const elsewhere = table.find(isOurs)?.path;
+    if (elsewhere) {
+      throw new Error(`${device} is mounted on ${elsewhere} already; umount ${elsewhere}`);
     }
     await this.ready();
     const mounting = new Mounting(this.#config, this.#context, signal);
@@ -103,7 +105,22 @@ export class MountKind implements ResourceKind {
       this.#taken = signal.aborted || mounting.wasCutShort;
       throw error;
     }
-    this.#health = new MountHealth(this.#config, (await this.#mounts())[0]);
+    this.#mounted((await this.#mounts())[0]);
+  }
+
+  #mounted(mount: Mount | undefined): void {
+    this.#taken = true;
+    this.#health = new MountHealth(this.#config, mount);
+    this.#shown = undefined;
+    if (mount?.type !== "btrfs") return;
+    // Nothing waits for a file system that may be frozen.
+    Deno.stat(mount.path).then(({ dev }) => this.#shown = dev, () => {});
+  }
+
+  #homeElsewhere(table: readonly Mount[], isOurs: (mount: Mount) => boolean): string | undefined {
+    const { path, volume } = this.#config;
+    const paths = table.filter(isOurs).map((mount) => mount.path);
+    return homeElsewhere(paths, path, volume !== undefined || this.#taken);
   }
 
   async ready(): Promise<void> {
@@ -135,8 +152,8 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const paths = [...await mountTable(), ...await this.#foreign()].filter(isOurs)
       .map((mount) => mount.path);
-    const isRoot = (await mountTable()).some((mount) => mount.path === "/" && isOurs(mount));
-    this.#taken = volume !== undefined || paths.includes(path) && !isRoot;
+    const isOwn = this.#homeElsewhere(await mountTable(), isOurs) !== undefined;
+    this.#taken = volume !== undefined || paths.includes(path) && !isOwn;
     this.#taken &&= (await this.#mounts()).length > 0 || (await this.#foreign()).length > 0;
     return { state: this.#taken ? "running" : "stopped" };
   }
@@ -252,7 +269,7 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const table = await mountTable();
     const own = table.findLast((mount) => mount.path === path && isOurs(mount));
-    if (own === undefined && !this.#taken) return [];
+    if (own === undefined && !this.#taken || this.#homeElsewhere(table, isOurs)) return [];
     const all = withBelow(table, await this.#belongs());
     return own === undefined ? all : [own, ...all.filter((mount) => mount !== own)];
   }
@@ -366,15 +383,11 @@ export class MountKind implements ResourceKind {
   async #findUsers(): Promise<FileUser[]> {
     const { id, path } = this.#config;
     const complain = (text: string) => this.#context.log("warning", `${id}: ${text}`);
-    const belongs = await this.#belongs();
-    const namespace = await ownNamespace();
-    const here = (await this.#mounts()).filter(belongs);
-    const { dev: covered } = await Deno.stat(dirname(path)).catch(() => ({ dev: undefined }));
-    const places = here.map(({ path }) => ({ path, namespace }));
-    const all = [...places, ...(await this.#foreign()).filter(belongs)];
-    const users = all.length === 0 ? [] : await usersOf(all, complain, covered);
+    const users = await usersOfMounts(path, await this.#mounts(), await this.#belongs(), complain);
     const device = this.#source;
-    return users.length > 0 || device === null ? users : await holdersOf(device, complain);
+    if (users.length > 0 || device === null) return users;
+    // Once the file system is gone, the number that it showed may be another's.
+    return await holdersOf(device, complain, await this.#isHeld() ? this.#shown : undefined);
   }
 }
 

@@ -69,6 +69,21 @@ export function withBelow(table: readonly Mount[], meant: (mount: Mount) => bool
   });
 }
 
+/**
+ * Where the machine has mounted a device for itself, given the paths of all its mounts: what is on `path` is a
+ * part of that, and a stop would end the machine's own processes. Undefined: nowhere.
+ *
+ * @param isGroups whatever is mounted of it is known to be a group's
+ */
+export function homeElsewhere(
+  paths: readonly string[],
+  path: string,
+  isGroups: boolean,
+): string | undefined {
+  if (paths.includes("/")) return "/";
+  return !isGroups && paths.indexOf(path) > 0 ? paths[0] : undefined;
+}
+
 /** Is this an overlay, as the root of a container is, whose files are kept in this directory? */
 export function isKeptIn(directory: string, { type, options }: Mount): boolean {
   return type === "overlay" && options.some((option) => {
@@ -108,7 +123,11 @@ export function isWithin(path: string, directory: string): boolean {
 
 /** MAJOR:MINOR of a block device's file, as `Deno.stat` describes it. */
 export function deviceNumber({ rdev }: Deno.FileInfo): string {
-  const number = rdev ?? 0;
+  return majorAndMinor(rdev ?? 0);
+}
+
+/** MAJOR:MINOR of a device's number, as stat(2) gives it. */
+export function majorAndMinor(number: number): string {
   const major = Math.floor(number / 256) % 4096;
   const minor = (number % 256) + (Math.floor(number / 2 ** 20) % 4096) * 256;
   return `${major}:${minor}`;

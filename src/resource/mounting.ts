@@ -36,7 +36,9 @@ export class Mounting {
   async check(): Promise<void> {
     const { fsck, options = "", path, id } = this.#config;
     if (fsck === "never" || fsck === undefined && options.split(",").includes("ro")) return;
-    const type = await this.#probe().catch(() => this.#config.type);
+    const type = await this.#probe().catch((error) =>
+      this.#config.type ?? void this.#unchecked(`its type is not known: ${error.message}`)
+    );
     const tools = toolsOf(type);
     if (fsck === undefined) return tools?.preen && await this.#checkWith(tools.preen, tools);
     if (tools === undefined) {
@@ -76,25 +78,29 @@ export class Mounting {
   }
 
   async #checkWith(command: readonly string[], tools: FileSystemTools): Promise<void> {
-    const { id, device, fsck } = this.#config;
-    // A check that cannot be made is no reason to stay down, unless it was asked for.
-    const unchecked = (why: string) => {
-      if (fsck === "always") throw new Error(`${why}; mend that, or leave fsck out`);
-      this.#context.log("warning", `${id}: it is mounted without a check: ${why}`);
-    };
+    const { device } = this.#config;
     const ended = await this.#run([...command, device], this.#signal, (line) => {
       const progress = checkProgress(line);
       if (progress === null) this.#output(line);
       else this.#progress = progress;
     }).catch((error) => isAbsence(error) ? null : Promise.reject(error));
-    if (ended === null) return unchecked(`there is no ${command[0]}; install ${tools.package}`);
+    if (ended === null) {
+      return this.#unchecked(`there is no ${command[0]}; install ${tools.package}`);
+    }
     const isTooOld = ended.text.includes("newer version");
-    if (ended.code === NOT_CHECKED || isTooOld) return unchecked(ended.text);
+    if (ended.code === NOT_CHECKED || isTooOld) return this.#unchecked(ended.text);
     if (ended.code <= tools.sound) return;
     throw new Error(
       `its file system is damaged (${command[0]} exited with code ${ended.code}); ` +
         this.#repairAdvice(tools.repair),
     );
+  }
+
+  /** A check that cannot be made is no reason to stay down, unless it was asked for. */
+  #unchecked(why: string): void {
+    const { id, fsck } = this.#config;
+    if (fsck === "always") throw new Error(`${why}; mend that, or leave fsck out`);
+    this.#context.log("warning", `${id}: it is mounted without a check: ${why}`);
   }
 
   async #probe(): Promise<string | undefined> {

@@ -141,6 +141,75 @@ await deviceTest("ext4", "a container whose files are on it is ended, too", asyn
   });
 });
 
+function sitting(directory: string): string[] {
+  return ["sh", "-c", 'cd "$1"; exec sleep 300', "sh", directory];
+}
+
+await deviceTest("ext4", "who has only what a mount covers is left alone", async (loop) => {
+  const [old, other] = [`${loop.path}/old`, `${loop.directory}/other`];
+  for (const path of [old, other]) {
+    await Deno.mkdir(path);
+    await must(["mount", "-t", "tmpfs", "tmpfs", path]);
+  }
+  await Deno.mkdir(`${other}/www`);
+  const kind = kindOf(loop);
+  const endsItsUserAlone = async (...innocent: number[]) => {
+    await kind.start(never());
+    await must(["mount", "--bind", loop.path, `${other}/www`]);
+    await beside(sitting(loop.path), "sleep", async (user) => {
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      assert.deepEqual([user, ...innocent].map(lives), [false, true, true, true]);
+    });
+  };
+  try {
+    await beside(
+      listening(`${loop.path}/socket`),
+      "listening",
+      (listener) =>
+        beside(
+          sitting(old),
+          "sleep",
+          (below) =>
+            beside(sitting(`${other}/www`), "sleep", (aside) =>
+              endsItsUserAlone(listener, below, aside)),
+        ),
+    );
+  } finally {
+    for (const path of [old, other]) await run(["umount", "--lazy", path]);
+  }
+});
+
+for (const type of ["ext4", "btrfs"] as const) {
+  await deviceTest(type, `who holds a detached ${type} is found`, async (loop) => {
+    const kind = kindOf(loop);
+    await kind.start(never());
+    await beside(sitting(loop.path), "sleep", async (pid) => {
+      await must(["umount", "--lazy", loop.path]);
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      assert.ok(!lives(pid));
+    });
+  });
+}
+
+await deviceTest("ext4", "a part of the machine's own file system is not taken", async (loop) => {
+  // Breaks when a wrong device lets a stop end the machine's processes and take its mounts.
+  const home = `${loop.directory}/home`;
+  await Deno.mkdir(home);
+  await must(["mount", loop.device, home]);
+  await must(["mount", "--bind", `${home}/lost+found`, loop.path]);
+  const kind = kindOf(loop);
+  await beside(sitting(home), "sleep", async (pid) => {
+    assert.equal((await kind.leftover()).state, "stopped");
+    await assert.rejects(
+      kind.start(never()),
+      /is mounted on .*home already, as this machine's own/,
+    );
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.ok(lives(pid));
+  });
+  for (const path of [loop.path, home]) await must(["umount", path]);
+});
+
 /** Waits until this program, with this argument, waits for a disk and no signal reaches it. */
 async function untilItHangs(program: string, argument: string): Promise<void> {
   const hangs = ({ name }: Deno.DirEntry) => {

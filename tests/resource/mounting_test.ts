@@ -1,7 +1,7 @@
 /** What comes before a mount, checks and holds, and the mount of a volume's own device. */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
-import { checkProgress } from "../../src/resource/file_systems.ts";
+import { checkProgress, soundCodeOf } from "../../src/resource/file_systems.ts";
 import type { VolumeControl, VolumeDevice } from "../../src/resource/kind.ts";
 import { MountKind } from "../../src/resource/mount.ts";
 import { MountHealth } from "../../src/resource/mount_health.ts";
@@ -170,4 +170,23 @@ await deviceTest("ext4", "a volume that was left is unmounted wherever it is", a
   assert.equal((await kind.leftover()).state, "running");
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
   assert.equal(await mountOn(loop), undefined);
+});
+
+await deviceTest("ext4", "a check is not left out in silence when blkid fails", async (loop) => {
+  await Deno.writeTextFile(`${loop.directory}/blkid`, "#!/bin/sh\necho ambivalent; exit 8\n", {
+    mode: 0o755,
+  });
+  const path = Deno.env.get("PATH")!;
+  Deno.env.set("PATH", `${loop.directory}:${path}`);
+  try {
+    await assert.rejects(cycle(loop, { fsck: "always" }), /its type is not known: .*ambivalent/);
+    assert.match(await cycle(loop), /mounted without a check: its type is not known/);
+  } finally {
+    Deno.env.set("PATH", path);
+  }
+});
+
+Deno.test("errors that e2fsck has corrected are no failure, whoever names it", () => {
+  const programs = ["e2fsck", "/sbin/fsck.ext4", "fsck", "xfs_repair", "fsck.f2fs"];
+  assert.deepEqual(programs.map(soundCodeOf), [3, 3, 3, 0, 0]);
 });
