@@ -137,7 +137,8 @@ export class EffectQueue {
 
   /**
    * The others must not take this node for dead because its disk is slow. They hear what they were told last,
-   * and what no vote is needed for: whom it hears, and that it lets nobody take a group from its owner.
+   * and what no vote is needed for: whom it hears, and that it lets nobody take a group from its owner. And
+   * what its replicas hold now: by that a taker judges whether its own may lack writes.
    *
    * Who owns a group is silent, since it cannot let go of anything now; and so is whoever's disk seems to hang.
    */
@@ -149,13 +150,13 @@ export class EffectQueue {
     const isOwner = Object.keys({ ...said.asks, ...body.asks }).length > 0;
     // It is over in a moment, as a rule.
     if (isOwner || this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
-    const { heard, grants } = body;
+    const { replicas, heard, grants } = body;
     // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     this.#ports.carryOut({
       type: "send",
       to,
-      frame: { ...frame, body: { ...said, heard, grants, voteTime } },
+      frame: { ...frame, body: { ...said, replicas, heard, grants, voteTime } },
     });
     return true;
   }
