@@ -118,7 +118,8 @@ function losesItsDisk(world: World, owner: Machine): void {
   const value = disk.cache[0]!;
   if (diskTimeout > 0 && chance.is(0.5)) disk.hangs = true;
   else disk.failing = EIO;
-  const limit = slow(world, (DEAD_DISK + diskTimeout) * deadtime + NARROW * config.timeout);
+  const timeouts = diskTimeout * deadtime + NARROW * config.timeout + waitForEarlier(world);
+  const limit = slow(world, DEAD_DISK * deadtime + timeouts);
   const demand = (what: string) => {
     if (isWritten(world, config.name, value, limit)) return;
     throw new Violation("P4", `nobody takes a write to ${config.name}: ${what}`);
@@ -127,6 +128,18 @@ function losesItsDisk(world: World, owner: Machine): void {
   schedule.run(schedule.now + deadtime * chance.between(0, 3));
   network.cut(network.routes(["*-*/r"]));
   demand(`${owner.name} has no disk, and does not reach the other replica`);
+}
+
+/** So many times deadtime a group waits for those that it stands `after`, beside their timeouts on each node. */
+const EARLIER = 10;
+
+/** What the first group stands after may be up for a resync that cannot end: it is waited for to the limit. */
+function waitForEarlier({ config: { groups }, options: { deadtime } }: World): number {
+  const times = groups.filter(({ name }) => groups[0]!.after?.includes(name))
+    .flatMap(({ candidates, resources }) =>
+      resources.map((each) => candidates.length * (each.startTimeout + each.stopTimeout))
+    );
+  return times.length === 0 ? 0 : times.reduce((sum, time) => sum + time, EARLIER * deadtime);
 }
 
 /** Writes the value that the first block has already, wherever the volume is served, until that succeeds. */
