@@ -208,6 +208,25 @@ Deno.test("the register is watched in every world: its operations end, and a sta
   assert.throws(() => observer.look([register], 8), /shows version 0; version 9 had been shown/);
 });
 
+Deno.test("an operation lasts from its step until the votes before its end are durable", () => {
+  const clients = new RegisterClients();
+  const observer = new RegisterObserver(clients, "n1");
+  const register = createRegister("cluster");
+  const read = (startedAt: number, meanwhile = () => {}) => {
+    register.attempt = { startedAt } as unknown as NonNullable<typeof register.attempt>;
+    observer.look([register], startedAt, false);
+    meanwhile();
+    Object.assign(register, { attempt: null, confirmedAt: startedAt });
+    observer.look([register], startedAt + 3, false);
+  };
+  read(0, () => clients.end(clients.begin("cluster", 1), 9, 2, "somebody"));
+  assert.equal(clients.ended, 1);
+  observer.look([register], 4);
+  assert.equal(clients.ended, 2);
+  read(5);
+  assert.throws(() => observer.look([register], 9), /\[5.0, 9.0\] shows version 0; version 9/);
+});
+
 Deno.test("P2: data that parted under protocol A are parted, once a side has left the other out", () => {
   // Breaks when all of it passes for what was in flight at the takeover, which that protocol may lose.
   const parted = (routes: string[], duration: number) => {

@@ -27,13 +27,13 @@ export class ConsensusWatch implements ConsensusObserver {
     const world = this.#world;
     const observer = new RegisterObserver(this.#clients, node);
     const claimed = new Map<string, unknown>();
-    return (registers) => {
-      for (const [name, { known }] of registers) {
+    return (registers, carriedOut) => {
+      for (const [name, { known }] of carriedOut ? registers : []) {
         if (!known?.record || claimed.get(name) === known.record) continue;
         claimed.set(name, known.record);
         world.registers.claimed(name, known.record);
       }
-      if (world.survivors === null) observer.look(registers.values(), world.now);
+      if (world.survivors === null) observer.look(registers.values(), world.now, carriedOut);
     };
   }
 

@@ -54,28 +54,41 @@ export class RegisterObserver {
     string,
     { readonly attempt: Attempt; readonly operation: RegisterOperation }
   >();
+  /** Those that the core has settled, with the version that each shows. */
+  readonly #settled: { readonly operation: RegisterOperation; readonly version: number }[] = [];
 
   constructor(clients: RegisterClients, who: string) {
     this.#clients = clients;
     this.#who = who;
   }
 
-  /** A step was made. */
-  look(registers: Iterable<Register>, now: number): void {
+  /**
+   * A step was made. An operation begins with it, since voters may answer while a later vote is on its way
+   * to the disk. It ends only once all effects are `carriedOut`: until then nothing follows from its result.
+   */
+  look(registers: Iterable<Register>, now: number, carriedOut = true): void {
+    const begun: Register[] = [];
     for (const register of registers) {
       const { name, attempt } = register;
       const before = this.#running.get(name);
       if (before?.attempt === attempt) continue;
-      if (before !== undefined) {
-        this.#running.delete(name);
-        // Only an operation that said what is chosen moves this on, to its own beginning.
-        const settled = register.confirmedAt === before.attempt.startedAt;
-        const version = register.known?.record?.version ?? 0;
-        if (settled) this.#clients.end(before.operation, version, now, this.#who);
-      }
-      if (attempt !== null) {
-        this.#running.set(name, { attempt, operation: this.#clients.begin(name, now) });
-      }
+      if (attempt !== null) begun.push(register);
+      if (before === undefined) continue;
+      this.#running.delete(name);
+      // Only an operation that said what is chosen moves this on, to its own beginning.
+      if (register.confirmedAt !== before.attempt.startedAt) continue;
+      const version = register.known?.record?.version ?? 0;
+      this.#settled.push({ operation: before.operation, version });
+    }
+    if (carriedOut) this.#end(now);
+    for (const { name, attempt } of begun) {
+      this.#running.set(name, { attempt: attempt!, operation: this.#clients.begin(name, now) });
+    }
+  }
+
+  #end(now: number): void {
+    for (let next = this.#settled.shift(); next; next = this.#settled.shift()) {
+      this.#clients.end(next.operation, next.version, now, this.#who);
     }
   }
 }

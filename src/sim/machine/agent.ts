@@ -103,8 +103,8 @@ export class Agent {
       }
       // Not before the effects: checkers look at each vote, and one may precede the end of a lease.
       this.steppedAt = this.machine.world.now;
-      // The own vote, which may be the last that was needed, is durable only now.
-      if (this.#effects.isEmpty) this.#showRegisters(this.state.registers);
+      // The own vote, which may be the last that was needed, is durable only when no effect waits.
+      this.#showRegisters(this.state.registers, this.#effects.isEmpty);
     }
     this.#running = false;
     this.#wakeLater();

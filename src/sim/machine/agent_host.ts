@@ -7,8 +7,8 @@ import type { GroupHost, GroupWorld } from "./group_shell.ts";
 import type { Core, Host } from "./host.ts";
 import type { PlaneHost, PlaneWorld } from "./plane_host.ts";
 
-/** Shows the registers of one run, after a step whose effects are all carried out. */
-export type ShowRegisters = (registers: ClusterState["registers"]) => void;
+/** Shows the registers of one run, after a step; `carriedOut`: none of its effects waits for a vote. */
+export type ShowRegisters = (registers: ClusterState["registers"], carriedOut: boolean) => void;
 
 /** Who is told what proposers and voters do. */
 export interface ConsensusObserver {
