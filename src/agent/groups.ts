@@ -43,6 +43,9 @@ export interface GroupsPorts {
   note(note: Note): void;
 }
 
+/** So many timeouts of its volume pass until a silent replica is noticed, and the record leaves it out. */
+const REPLICA_WAIT = 2;
+
 /** A group with what drives it here. */
 export interface RunningGroup {
   config: GroupConfig;
@@ -72,6 +75,7 @@ export class Groups {
   readonly #node: string;
   readonly #instance: string;
   readonly #deadtime: number;
+  readonly #volumes: Config["volumes"];
   readonly #managed = new Map<string, Managed>();
   /** The cluster is in maintenance. */
   #held = false;
@@ -89,6 +93,7 @@ export class Groups {
     this.#ports = ports;
     this.#node = node;
     this.#deadtime = config.cluster.deadtime;
+    this.#volumes = config.volumes;
     this.#instance = instanceOf(config.paths.state);
     const configured = config.groups.flatMap(({ resources }) =>
       resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
@@ -334,6 +339,7 @@ export class Groups {
       demote: (forced) => this.#ports.demote(volume, forced),
       health: () => this.#ports.health(volume),
       device: () => this.#ports.device?.(volume) ?? null,
+      replicaWait: REPLICA_WAIT * (this.#volumes.find(({ name }) => name === volume)?.timeout ?? 0),
     };
   }
 

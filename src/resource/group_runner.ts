@@ -4,13 +4,12 @@ import type { GroupConfig } from "../config/types.ts";
 import { runsPrograms } from "./guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "./kind.ts";
 import { Lacks } from "./lacking.ts";
-import { createResource } from "./resource.ts";
+import { createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
-  type RunnerResource,
   startOf,
 } from "./runner_types.ts";
 import { allSwept, stopStrays, sweepLeftovers, type Swept } from "./sweep.ts";
@@ -389,11 +388,4 @@ export class GroupRunner {
       known: { resource: this.#config.resources[index]!.id },
     });
   }
-}
-
-function forRunner({ resources }: GroupConfig, kinds: readonly ResourceKind[]): RunnerResource[] {
-  return resources.map((each, index) => ({
-    ...each,
-    suspends: kinds[index]!.suspend !== undefined,
-  }));
 }

@@ -18,6 +18,8 @@ export interface VolumeControl {
   health(): Health;
   /** Null: the kernel is not to have it as a device. */
   device?(): VolumeDevice | null;
+  /** Milliseconds for which a write may wait until a silent replica is given up. */
+  readonly replicaWait?: number;
 }
 
 /** A volume as a device of the kernel. */
@@ -56,6 +58,8 @@ export interface StopResult {
  * its signal is aborted it ends soon, taking along whatever it started. Operations are idempotent.
  */
 export interface ResourceKind {
+  /** Milliseconds that a sound stop may take, whatever `stop_timeout` says. */
+  readonly leastStopTimeout?: number;
   /**
    * Whether it runs though nobody started it here: its agent was killed, or the boot started it. Unlike a
    * monitor it may find `stopped` where nothing is installed. Absent: it ends with its agent.

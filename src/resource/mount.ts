@@ -25,7 +25,7 @@ import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
 import { pause } from "./process_group.ts";
 import { question } from "./question.ts";
-import { whileWorking } from "./while_working.ts";
+import { patienceWith, whileWorking } from "./while_working.ts";
 
 /** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
 const BUSY_PATIENCE = 2_000;
@@ -140,7 +140,7 @@ export class MountKind implements ResourceKind {
         ? "a longer stop_timeout gives it more time"
         : "which takes nothing any more";
       throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : mend}`);
-    });
+    }, forced ? undefined : patienceWith(this.#config, this.#context));
   }
 
   /**

@@ -5,7 +5,7 @@ import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./fi
 import { childEnvironment, operationOutput, type ResourceContext } from "./kind.ts";
 import { outletsOf } from "./output/outlet.ts";
 import { isAbsence } from "./program.ts";
-import { whileWorking } from "./while_working.ts";
+import { patienceWith, whileWorking } from "./while_working.ts";
 
 /** How often a check or a replay that takes long is told of, milliseconds. */
 const PROGRESS = 10_000;
@@ -144,7 +144,8 @@ export class Mounting {
   #runOnDisk(command: readonly string[], onLine: (line: string) => void): Promise<CommandResult> {
     const run = (signal: AbortSignal) => this.#run(command, signal, onLine);
     const isFrozen = () => this.#context.leaseHolds?.() === false;
-    return whileWorking(this.#config.device, this.#signal, run, STALL_PATIENCE, isFrozen);
+    const patience = patienceWith(this.#config, this.#context, STALL_PATIENCE);
+    return whileWorking(this.#config.device, this.#signal, run, patience, isFrozen);
   }
 
   async #run(

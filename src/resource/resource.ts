@@ -14,7 +14,7 @@
  * @module
  */
 
-import type { ResourceConfig } from "../config/types.ts";
+import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 import { CommandKind } from "./command.ts";
 import { ContainerKind } from "./container.ts";
 import { HeartbeatKind } from "./heartbeat.ts";
@@ -24,6 +24,7 @@ import { LsbKind } from "./lsb.ts";
 import { MountKind } from "./mount.ts";
 import { OcfKind } from "./ocf.ts";
 import { ProcessKind } from "./process.ts";
+import type { RunnerResource } from "./runner_types.ts";
 import { SystemdKind } from "./systemd.ts";
 import { VolumeKind } from "./volume.ts";
 
@@ -51,4 +52,16 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
     case "container":
       return new ContainerKind(config, context);
   }
+}
+
+/** What the runner has to know of a group's resources. */
+export function forRunner(
+  { resources }: GroupConfig,
+  kinds: readonly ResourceKind[],
+): RunnerResource[] {
+  return resources.map((each, index) => {
+    const { suspend, leastStopTimeout = 0 } = kinds[index]!;
+    const stopTimeout = Math.max(each.stopTimeout, leastStopTimeout);
+    return { ...each, stopTimeout, suspends: suspend !== undefined };
+  });
 }

@@ -1,11 +1,22 @@
 /** Patience with a disk for as long as it has something to do. */
 
+import type { MountResource } from "../config/types.ts";
+import type { ResourceContext } from "./kind.ts";
 import { deviceNumber } from "./mount_table.ts";
 
 /** A disk that has done nothing for so long will not go on, milliseconds. */
 const STALL_PATIENCE = 30_000;
 /** Looks in that time. */
 const LOOKS = 10;
+
+/** For how long the disk of a mount may do nothing: a volume rests while it waits for a silent replica. */
+export function patienceWith(
+  { volume }: Pick<MountResource, "volume">,
+  context: Pick<ResourceContext, "volumes">,
+  least = STALL_PATIENCE,
+): number {
+  return volume === undefined ? least : Math.max(least, context.volumes(volume).replicaWait ?? 0);
+}
 
 /**
  * Does something under a signal that is aborted, too, when this block device has done nothing for as long as

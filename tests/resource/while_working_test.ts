@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { whileWorking } from "../../src/resource/while_working.ts";
+import { patienceWith, whileWorking } from "../../src/resource/while_working.ts";
 import { pause } from "../../src/resource/process_group.ts";
 import { must } from "../e2e/network.ts";
 import { never } from "./fixtures.ts";
@@ -18,4 +18,11 @@ await deviceTest("ext4", "a disk is waited for as long as it writes", async ({ d
     assert.equal(signal.reason, "its disk does nothing");
   }, 2_000);
   assert.equal(writes, 30);
+});
+
+Deno.test("the disk of a volume may rest until a silent replica is given up", () => {
+  const waiting = (replicaWait: number) => ({ volumes: () => ({ replicaWait }) as never });
+  assert.equal(patienceWith({ volume: "data" }, waiting(120_000)), 120_000);
+  assert.equal(patienceWith({ volume: "data" }, waiting(4000)), 30_000);
+  assert.equal(patienceWith({}, waiting(120_000)), 30_000);
 });

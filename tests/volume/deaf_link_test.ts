@@ -17,6 +17,19 @@ Deno.test("a member that cannot be sent a write is given up, however often it co
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
+Deno.test("a stop gives such a member up within twice the timeout, and is clean", () => {
+  const pair = Pair.settled({ timeout: 2000 });
+  pair.world.request(0, RequestKind.Write, 1);
+  pair.settle(100);
+  pair.world.filter = (_to, message) => !isFrame(message, FrameKind.Write);
+  const write = pair.world.request(0, RequestKind.Write, 1);
+  pair.world.nodes[0].volume!.order({ type: "demote", forced: false });
+  pair.settle(3500);
+  assert.equal(write.answered, 0);
+  assert.equal(pair.cluster.demoted[0], true);
+  assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
+});
+
 Deno.test("a resync that never gets on is tried ever more rarely", () => {
   // Breaks when the journal holds nothing but its attempts.
   const pair = Pair.settled({ timeout: 2000 });

@@ -8,6 +8,8 @@ const LAST = 1000;
 const REFUSED = 10_000;
 /** So many timeouts without an answer, over all sessions, are in vain. */
 const VAIN = 2;
+/** A stop has no time for a second session: it would end by force, and bar the node. */
+const VAIN_IN_A_STOP = 0.5;
 
 /** The pauses between attempts to connect. */
 export class Redial {
@@ -69,10 +71,11 @@ export class Redial {
    * count as present each time: what waits for the peer goes on only if it stays away long enough to be given up.
    */
   lost(unansweredSince: number, isMember: boolean): void {
-    const { now, bitmap, init: { timeout } } = this.#context;
+    const { now, bitmap, draining, init: { timeout } } = this.#context;
     const since = Math.max(unansweredSince, this.#acknowledgedAt);
     this.#owedSince = Math.min(this.#owedSince, since);
-    if (now - this.#owedSince > VAIN * timeout) this.#at = now + timeout / 2;
+    const vain = draining ? VAIN_IN_A_STOP : VAIN;
+    if (now - this.#owedSince > vain * timeout) this.#at = now + timeout / 2;
     // A resync that never gets on would fill the journal with its attempts.
     const stuck = !isMember && this.#dirty > 0 && bitmap.count >= this.#dirty;
     this.#fruitless = stuck ? this.#fruitless + 1 : 0;
