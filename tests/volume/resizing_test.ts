@@ -153,6 +153,27 @@ Deno.test("what a replica zeroes for its Primary is over before it is taken itse
   assert.equal(beta.disk.get(NEW), write.value);
 });
 
+Deno.test("a replica that is promoted while it makes room grows only with its own replica", () => {
+  const pair = Pair.settled();
+  const { world } = pair;
+  const [alpha, beta] = world.nodes;
+  world.diskMay = (node, what) => node !== 1 || what !== "disk zero";
+  enlarge(pair);
+  pair.settle(500);
+  const zeroing = world.pending.filter(({ node, what }) => node === 1 && what === "disk zero");
+  assert.ok(zeroing.length > 0);
+  alpha.volume!.order({ type: "demote", forced: false });
+  pair.settle(100);
+  pair.cluster.release(alpha);
+  pair.settle(100);
+  pair.take(1);
+  pair.settle(100);
+  assert.equal(beta.report!.peers[0]!.connection, "Connected");
+  world.diskMay = () => true;
+  pair.settle(3000);
+  assert.deepEqual(sizes(pair), [LARGE, LARGE]);
+});
+
 Deno.test("a replica with an older program is not asked to grow", () => {
   const pair = Pair.settled();
   const { world } = pair;

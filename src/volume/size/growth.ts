@@ -93,8 +93,11 @@ export class Growth {
     });
   }
 
-  /** Gives the replica the size that was prepared; `done` once it is durable and may be used. */
-  commit(size: number, done: () => void): void {
+  /**
+   * Gives the replica the size that was prepared, if that `isWanted` still after the changes of role that come
+   * first; `done` once it is durable and may be used.
+   */
+  commit(size: number, done: () => void, isWanted = () => true): void {
     const context = this.#context;
     context.tasks.add((end) => {
       const { layout, superblock, init } = context;
@@ -102,7 +105,7 @@ export class Growth {
         done();
         end();
       };
-      if (layout.size >= size) return finish();
+      if (layout.size >= size || !isWanted()) return finish();
       const larger = geometry(size, layout.logSlots, layout.maxPeers);
       const counts = () => {
         context.layout = larger;

@@ -111,7 +111,9 @@ export class Resizing {
   tick(): void {
     const { role, draining, failure, hasPeer, now } = this.#context;
     const link = this.#link;
-    if (this.#state === State.Asked && link.session !== this.#session) this.#state = State.Idle;
+    // The end of the role ends the link, too, and leaves its session as it was.
+    const isOver = !link.streaming || link.session !== this.#session;
+    if (this.#state === State.Asked && isOver) this.#state = State.Idle;
     if (!this.#isSmall || this.#state !== State.Idle) return;
     if (role !== "Primary" || draining || failure !== null || now < this.#retryAt) return;
     if (hasPeer && !link.streaming) this.#tell(this.#absent);
@@ -136,7 +138,8 @@ export class Resizing {
     isThere: () => boolean,
     done: (problem: string | null) => void,
   ): void {
-    const { init } = this.#context;
+    const context = this.#context;
+    const { init, epoch } = context;
     if (size > this.#wanted) {
       const text = `${init.node}: the configuration that runs there says ${this.#wanted} bytes, ` +
         `not ${size}: copy the file to every node, then bascule config push`;
@@ -149,11 +152,14 @@ export class Resizing {
       this.#tell(problem);
       done(problem);
     };
+    const gone = `${init.node}: its Primary has gone`;
+    // Promoted meanwhile, it would outgrow a replica that has been welcomed already, and is never asked.
+    const follows = () => context.role !== "Primary" || context.epoch === epoch;
     this.#growth.clear(from, isThere, (whole) => {
-      if (!whole) return end(`${init.node}: its Primary has gone`);
+      if (!whole) return end(gone);
       this.#growth.reserve(size, (problem) => {
-        if (problem === null) this.#growth.commit(size, () => end(null));
-        else end(problem);
+        if (problem !== null) return end(problem);
+        this.#growth.commit(size, () => end(context.layout.size < size ? gone : null), follows);
       });
     });
   }
