@@ -76,6 +76,7 @@ const groupRecord = shapeOf<GroupRecord>()(object({
   cleanups: optional(count),
   lineage: optional(id),
   stopped: optional(flag),
+  bare: optional(flag),
   last: optional(name),
 }, "refuse"));
 

@@ -77,7 +77,7 @@ export interface LogReading {
  */
 export function logVersionFor(records: readonly VoterLogRecord[]): number {
   const values = records.flatMap((each) => each.kind === "accept" ? [each.proposal.value] : []);
-  return values.some((value) => "stopped" in value || "last" in value) ? 2 : 1;
+  return values.some((value) => "stopped" in value || "bare" in value || "last" in value) ? 2 : 1;
 }
 
 /** A whole new log that holds `records`, as an atomic rewrite puts it into place. */

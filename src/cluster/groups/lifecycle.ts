@@ -246,11 +246,15 @@ function moveOn(state: ClusterState, group: Group, record: GroupRecord): void {
   beginStart(state, group);
 }
 
-/** The lease is there. A stopped group without volumes, or one whose rival stays, is released again. */
+/**
+ * The lease is there. A stopped group that was not taken for its volumes, or one whose rival stays, is released
+ * again.
+ */
 function startTaken(state: ClusterState, group: Group): void {
   if (group.leaving !== null) return;
-  if (group.part === null && knownGroup(state, group)?.stopped) {
-    if (group.volumes.length === 0) return;
+  const { stopped, bare } = knownGroup(state, group) ?? {};
+  if (group.part === null && (stopped || bare)) {
+    if (!bare) return;
     group.bare = true;
     group.part = group.volumes.map(({ name }) => name);
   }

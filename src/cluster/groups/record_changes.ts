@@ -123,6 +123,7 @@ export function takeChange(
       ...(base?.cleanups === undefined ? {} : { cleanups: base.cleanups }),
       ...(lineage === undefined ? {} : { lineage }),
       ...(base?.stopped && { stopped: true }),
+      ...(base?.stopped && group.volumes.length > 0 && { bare: true }),
     };
     const proposal: Proposal = takes ? { value, takes } : { value };
     return { proposal, mints };
@@ -142,7 +143,8 @@ export function plainChange(
 }
 
 /** RELEASE, after the group was stopped, drained and flushed, and its volumes are Secondary. */
-export function releaseChange({ decision: { why } }: Group, base: GroupRecord): Change {
+export function releaseChange({ decision: { why } }: Group, record: GroupRecord): Change {
+  const { bare: _ofItsEpoch, ...base } = record;
   const { wanted, ...rest } = base;
   const last = base.owner?.node;
   // An earlier move would bring it back, against the one for which it makes room.

@@ -69,6 +69,8 @@ function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
     | undefined;
   const record = known && known.version >= (accepted?.version ?? 0) ? known : accepted;
   if (record === undefined || record.epoch < epoch || record.stopped) return false;
+  // The start that it tells of may never have been chosen, or a stop has followed it.
+  if (record.bare) return false;
   return group.volumes.every(({ name }) => record.volumes[name]?.upToDate.length === 1);
 }
 

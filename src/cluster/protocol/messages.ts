@@ -51,6 +51,8 @@ export interface GroupRecord {
   readonly lineage?: string;
   /** Since version 2. An operator has stopped it: an owner starts nothing but its volumes. */
   readonly stopped?: boolean;
+  /** Since version 2. It was stopped when this epoch was taken: the epoch is for its volumes only, whatever follows. */
+  readonly bare?: boolean;
   /** Since version 2. The node that released it for a stop or a start: it goes before `prefer` at the next take. */
   readonly last?: string;
 }
