@@ -17,10 +17,20 @@ export function uri(node: Node): string {
  * could be the last to go when everything is killed: it would unmount what it serves itself, and wait for
  * itself for ever, as would whoever looks at loop devices on this machine.
  */
-export const SERVE_FILE = `mkdir -p fuse mnt
+export const SERVE_FILE = serveFile('"$uri"');
+
+/** The same through nbdkit, which connects anew once a second while its requests wait. */
+export const SERVE_FILE_PATIENTLY = serveFile(
+  '--command nbdkit --single --exit-with-parent --filter=retry nbd uri="$uri" ' +
+    "retries=60 retry-delay=1 retry-exponential=no",
+);
+
+function serveFile(source: string): string {
+  return `mkdir -p fuse mnt
 mountpoint -q fuse || { mount --bind fuse fuse; mount --make-shared fuse; }
-setsid unshare --mount --propagation unchanged nbdfuse fuse "$uri" >>nbdfuse.log 2>&1 & nbd=$!
+setsid unshare --mount --propagation unchanged nbdfuse fuse ${source} >>nbdfuse.log 2>&1 & nbd=$!
 for _ in $(seq 600); do [ -e fuse/nbd ] && break; kill -0 $nbd; sleep 0.1; done`;
+}
 
 /** Mounts the export, as a shell on the node; `$m` is the mount. */
 export function mounted(node: Node, prepare: string, work: string): string[] {

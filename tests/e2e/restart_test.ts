@@ -12,10 +12,8 @@ import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
-import { printLine } from "../../src/cli/output.ts";
+import { install, ROUNDS, say, show, startByLink } from "./restarts.ts";
 import { request } from "../../src/status/client.ts";
-
-const ROUNDS = Number(Deno.env.get("BASCULE_RESTARTS") ?? 0);
 
 /** A program that notes its pid and prints on and on; `word` changes nothing but the configuration. */
 function service(name: string, word = "one"): string {
@@ -39,40 +37,14 @@ function pidOf(node: Node, name: string): number {
 
 const pidsOf = (node: Node) => ["db", "daemon", "app"].map((name) => pidOf(node, name));
 
-/** Alpha's agent is started by a link, which an upgrade lets lead elsewhere. */
 function withServices(deadtime: string, test: (cluster: Cluster) => Promise<void>): Promise<void> {
   const resources = [service("db"), DAEMON, service("app")];
   return withCluster({ sizeMiB: 8, resources }, async (cluster) => {
-    const { alpha, network } = cluster;
     cluster.reconfigure([`"${DEADTIME}ms"`, `"${deadtime}"`]);
-    Deno.symlinkSync(alpha.executable, alpha.executable = `${network.directory}/bascule`);
-    await cluster.start();
-    alpha.executable = cluster.beta.executable;
-    await cluster.until("all is up", () => !pidsOf(alpha).includes(0));
+    await startByLink(cluster);
+    await cluster.until("all is up", () => !pidsOf(cluster.alpha).includes(0));
     await test(cluster);
   });
-}
-
-/** Puts a script in the program's place; null: a copy of the program. Gives its path. */
-function install(
-  { network: { directory }, beta }: Cluster,
-  script: string | null,
-  mode = 0o755,
-): string {
-  const path = `${directory}/${crypto.randomUUID()}`;
-  if (script === null) Deno.copyFileSync(beta.executable, path);
-  else Deno.writeTextFileSync(path, `#!/bin/sh\n${script}\n`, { mode });
-  const before = Deno.readLinkSync(`${directory}/bascule`);
-  if (before.startsWith(directory)) Deno.removeSync(before);
-  Deno.removeSync(`${directory}/bascule`);
-  Deno.symlinkSync(path, `${directory}/bascule`);
-  return path;
-}
-
-async function say(node: Node, ...words: string[]): Promise<string> {
-  const { code, stdout, stderr } = await node.bascule(...words);
-  assert.equal(code, 0, stderr);
-  return stdout;
 }
 
 async function refused(node: Node, why: RegExp, ...words: string[]): Promise<void> {
@@ -242,12 +214,6 @@ e2eTest(
       }
     }),
 );
-
-function show(what: string, times: number[]): void {
-  times.sort((one, other) => one - other);
-  const [median, most] = [times[times.length >> 1]!, times.at(-1)!].map(Math.round);
-  printLine(`${what}, ${times.length} times: median ${median} ms, at most ${most} ms`);
-}
 
 const MEASURED = [
   ["restart", "1s", ROUNDS, ({ alpha }: Cluster) => say(alpha, "restart", "--disconnect")],

@@ -1,0 +1,46 @@
+/** What the tests of restarts in place share. */
+import assert from "node:assert/strict";
+import { printLine } from "../../src/cli/output.ts";
+import type { Cluster } from "./cluster.ts";
+import type { Node } from "./node.ts";
+
+/** So many rounds are measured; 0: none. */
+export const ROUNDS = Number(Deno.env.get("BASCULE_RESTARTS") ?? 0);
+
+/** Alpha's agent is started by a link, which an upgrade lets lead elsewhere. */
+export async function startByLink(cluster: Cluster, start = () => cluster.start()): Promise<void> {
+  const { alpha, beta, network } = cluster;
+  Deno.symlinkSync(alpha.executable, alpha.executable = `${network.directory}/bascule`);
+  await start();
+  alpha.executable = beta.executable;
+}
+
+/** Puts a script in the program's place; null: a copy of the program. Gives its path. */
+export function install(
+  { network: { directory }, beta }: Cluster,
+  script: string | null,
+  mode = 0o755,
+): string {
+  const path = `${directory}/${crypto.randomUUID()}`;
+  if (script === null) Deno.copyFileSync(beta.executable, path);
+  else Deno.writeTextFileSync(path, `#!/bin/sh\n${script}\n`, { mode });
+  const before = Deno.readLinkSync(`${directory}/bascule`);
+  if (before.startsWith(directory)) Deno.removeSync(before);
+  Deno.removeSync(`${directory}/bascule`);
+  Deno.symlinkSync(path, `${directory}/bascule`);
+  return path;
+}
+
+/** A command that has to succeed. */
+export async function say(node: Node, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await node.bascule(...words);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+/** Prints the median and the longest of some times. */
+export function show(what: string, times: number[]): void {
+  times.sort((one, other) => one - other);
+  const [median, most] = [times[times.length >> 1]!, times.at(-1)!].map(Math.round);
+  printLine(`${what}, ${times.length} times: median ${median} ms, at most ${most} ms`);
+}
