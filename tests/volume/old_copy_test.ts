@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
+import { FrameKind } from "../../src/wire/link_frames.ts";
 import type { FakeDisk } from "./fake_disk.ts";
+import { isFrame } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
 /** Remembers a disk; the returned function sets it back. */
@@ -64,6 +66,33 @@ Deno.test("a member that was set back leaves the set before it gets what it lack
   }
   assert.equal(pair.cluster.register.upToDate.length, 2);
   for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.get(block), value);
+});
+
+Deno.test("a member that was set back by a generation holds up no FLUSH while it gets everything", () => {
+  const pair = Pair.settled();
+  const { world } = pair;
+  const [alpha, beta] = world.nodes;
+  const setBack = snapshot(beta.disk);
+  world.setLink(false);
+  world.request(0, RequestKind.Write, 100);
+  pair.settle(6000);
+  world.setLink(true);
+  pair.settle(6000);
+  assert.equal(pair.cluster.register.upToDate.length, 2);
+  pair.fail(1, false);
+  setBack();
+  world.filter = (_to, message) => !isFrame(message, FrameKind.Resync);
+  pair.restart(1);
+  pair.settle(1500);
+  const flush = world.request(0, RequestKind.Flush, 0);
+  pair.settle(50);
+  assert.equal(flush.answered, 0);
+  assert.deepEqual(pair.cluster.register.upToDate, [alpha.replicaId]);
+  assert.equal(beta.report!.disk, "Inconsistent");
+  world.filter = () => true;
+  pair.settle(30_000);
+  assert.equal(pair.cluster.register.upToDate.length, 2);
+  assert.equal(beta.disk.get(100), alpha.disk.get(100));
 });
 
 Deno.test("an old Primary that was set back gets everything from one that never had a replica to fill", () => {

@@ -140,11 +140,7 @@ export class Meeting {
     const isBound = boundTo === "" || boundTo === welcome.replicaId;
     const ahead = isBound ? aheadBy(own, welcome) : 0;
     // A member would count as the newest while it is still being brought up to that.
-    if (ahead > 0 && this.#isMember) {
-      const why = "its disk is an old copy";
-      this.#inSyncSet.giveUp(welcome.replicaId, why);
-      return this.#host.close(why);
-    }
+    if (ahead > 0 && this.#isMember) return this.#expel("its disk is an old copy");
     let decision: SyncDecision = ahead < 0 ? OLD_SOURCE : decideSync(
       {
         generations: own.generations,
@@ -168,6 +164,8 @@ export class Meeting {
       decision = { verdict, reason: `${apart.reason}, its data are given up: ${given}` };
     }
     const { verdict, reason } = decision;
+    // Every FLUSH would wait for the whole copy, and the mixture would not be called Inconsistent.
+    if (verdict === "full" && this.#isMember) return this.#expel(`it needs everything: ${reason}`);
     for (let i = 0; i < this.#theirs.length; i += 2) {
       bitmap.set(this.#theirs[i]!, this.#theirs[i + 1]!);
     }
@@ -194,6 +192,12 @@ export class Meeting {
         if (host.isPreparing(session)) this.sync();
       });
     });
+  }
+
+  /** The replica is met again once it has left the in-sync set. */
+  #expel(why: string): void {
+    this.#inSyncSet.giveUp(this.#peerId, why);
+    this.#host.close(why);
   }
 
   /** Why the target's data may be given up; null: nobody said so. */
