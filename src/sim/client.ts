@@ -133,7 +133,7 @@ export class Client {
             this.#sees(plane.state.size, sizeBefore, where);
             if (what === "read") operation.value = values[0]!;
             history.end(operation, world.now);
-            if (write) world.replicas.acknowledged(plane, block, value);
+            if (write) world.replicas.acknowledged(plane, block, value, operation.began);
           }
           world.say(
             this.#name,

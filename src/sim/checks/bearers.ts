@@ -21,8 +21,8 @@ export class Bearers {
     { readonly epoch: number; readonly upToDate: readonly string[] }
   >();
 
-  /** Backups that have taken the place of a disk, until they join a set. */
-  readonly #restored = new Set<Disk>();
+  /** Backups that have taken the place of a disk, and when, until they join a set. */
+  readonly #restored = new Map<Disk, number>();
 
   constructor(world: Observed) {
     this.#world = world;
@@ -30,12 +30,12 @@ export class Bearers {
 
   /** A backup has taken the place of a replica's disk. */
   restored(disk: Disk): void {
-    this.#restored.add(disk);
+    this.#restored.set(disk, this.#world.now);
   }
 
-  /** Whether a disk is a backup that has joined no set since. */
-  isRestored(disk: Disk): boolean {
-    return this.#restored.has(disk);
+  /** Whether a disk is a backup that has joined no set, and came at that time or later. */
+  isRestored(disk: Disk, since = 0): boolean {
+    return (this.#restored.get(disk) ?? -1) >= since;
   }
 
   /** A voter made something durable: what was chosen by that is looked at. */

@@ -38,10 +38,10 @@ export class ReplicaWatch implements ReplicaObserver {
     this.#bearers.promoted(replica, epoch);
   }
 
-  /** A client's write of this value was acknowledged. */
-  acknowledged(plane: DataPlane, block: number, value: number): void {
+  /** A client's write of this value was acknowledged, which `began` then. */
+  acknowledged(plane: DataPlane, block: number, value: number, began: number): void {
     const { survivors } = this.#world;
-    if (survivors === null) this.#checkMembers(plane.volume, block);
+    if (survivors === null) this.#checkMembers(plane.volume, block, began);
     else survivors.acknowledged(plane, plane.state.epoch, block, value);
   }
 
@@ -80,7 +80,7 @@ export class ReplicaWatch implements ReplicaObserver {
    * blocks when the set has changed. While machines may lose power, what a member holds shows only
    * when it comes back.
    */
-  #checkMembers(volume: string, block: number): void {
+  #checkMembers(volume: string, block: number, began: number): void {
     const world = this.#world;
     if (world.options.power !== "none") return;
     const members = membersOf(world, volume);
@@ -91,6 +91,8 @@ export class ReplicaWatch implements ReplicaObserver {
       for (const { name, disks } of world.machines) {
         const disk = disks.get(volume);
         if (disk?.replicaId !== id) continue;
+        // The answer of the disk that it has replaced was on its way.
+        if (this.#bearers.isRestored(disk, began)) continue;
         for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
       }
     }
