@@ -1,5 +1,6 @@
 /** `stop` and `start` of a group, and a group that a push brings. */
 import assert from "node:assert/strict";
+import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
 import { ask, count, places, settled, tied } from "./tied_world.ts";
 
 const TWO = tied({ app: {} });
@@ -48,6 +49,19 @@ Deno.test("a stop outlasts all agents and a takeover, and the volume is served m
   places(world);
   world.watch = null;
   assert.deepEqual([ask(world, start("web")), world.owner()], [null, "b"]);
+});
+
+Deno.test("only the record of an epoch that was taken while stopped says so", () => {
+  const world = settled(TWO);
+  const bare = (group: string) => {
+    places(world);
+    const { state } = world.node("a");
+    return knownGroup(state!, state!.groups.get(group)!)!.bare;
+  };
+  for (const group of ["web", "app"]) assert.equal(ask(world, stop(group)), null);
+  assert.deepEqual([bare("web"), bare("app")], [true, undefined]);
+  assert.equal(ask(world, start("web")), null);
+  assert.equal(bare("web"), undefined);
 });
 
 Deno.test("a group starts again where it was stopped, not where it is preferred", () => {

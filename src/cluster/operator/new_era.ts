@@ -111,7 +111,7 @@ function promotedRecord(
   lineage: string,
 ): Omit<GroupRecord, "version"> {
   const known = knownGroup(state, group);
-  const { wanted: _moved, ...before }: Partial<GroupRecord> = known ?? {};
+  const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = known ?? {};
   const replicas = ownReplicas(state);
   const volumes: Record<string, VolumeRecord> = {};
   for (const { name } of group.volumes) {

@@ -164,6 +164,7 @@ export class Meeting {
       decision = { verdict, reason: `${apart.reason}, its data are given up: ${given}` };
     }
     const { verdict, reason } = decision;
+    context.parting.settle();
     // Every FLUSH would wait for the whole copy, and the mixture would not be called Inconsistent.
     if (verdict === "full" && this.#isMember) return this.#expel(`it needs everything: ${reason}`);
     for (let i = 0; i < this.#theirs.length; i += 2) {
@@ -171,7 +172,6 @@ export class Meeting {
     }
     this.#theirs = [];
     if (verdict === "full") bitmap.set(0, layout.blocks);
-    context.parting.settle();
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
     const known = { ...host.known(), verdict, dirtyBlocks: bitmap.count };
     const text = `meeting replica ${welcome.replicaId}: ${verdict}, ${reason}`;
