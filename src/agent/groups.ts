@@ -5,6 +5,7 @@
  */
 import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import { replicaWait } from "../cluster/groups/stop_time.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";
@@ -42,9 +43,6 @@ export interface GroupsPorts {
   /** One line for the log and the journal. */
   note(note: Note): void;
 }
-
-/** So many timeouts of its volume pass until a silent replica is noticed, and the record leaves it out. */
-const REPLICA_WAIT = 2;
 
 /** A group with what drives it here. */
 export interface RunningGroup {
@@ -339,7 +337,7 @@ export class Groups {
       demote: (forced) => this.#ports.demote(volume, forced),
       health: () => this.#ports.health(volume),
       device: () => this.#ports.device?.(volume) ?? null,
-      replicaWait: REPLICA_WAIT * (this.#volumes.find(({ name }) => name === volume)?.timeout ?? 0),
+      replicaWait: replicaWait(this.#volumes, volume),
     };
   }
 

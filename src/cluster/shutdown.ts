@@ -1,4 +1,5 @@
 /** A planned stop of the agent: announce it, stop and release every own group, then end, bounded. */
+import { stopTimeOf } from "./groups/stop_time.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
@@ -55,9 +56,9 @@ export function driveShutdown(state: ClusterState): void {
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */
-function patienceOf({ groups, timing }: ClusterState): number {
+function patienceOf({ groups, timing, config: { volumes } }: ClusterState): number {
   return [...groups.values()].flatMap(({ config }) => config.resources)
-    .reduce((sum, { stopTimeout }) => sum + stopTimeout, 10 * timing.deadtime);
+    .reduce((sum, each) => sum + stopTimeOf(each, volumes), 10 * timing.deadtime);
 }
 
 /** Whether an owner that goes on would wait for the replica here: it asks for that to leave the in-sync set. */

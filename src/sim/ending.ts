@@ -2,6 +2,7 @@
  * How a world ends: all is well, and then one thing goes wrong for good. Who is left has to go on in time.
  */
 
+import { stopTimeOf } from "../cluster/groups/stop_time.ts";
 import type { Config } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { ownerOf, planesOf } from "./checks/health.ts";
@@ -134,10 +135,10 @@ function losesItsDisk(world: World, owner: Machine): void {
 const EARLIER = 10;
 
 /** What the first group stands after may be up for a resync that cannot end: it is waited for to the limit. */
-function waitForEarlier({ config: { groups }, options: { deadtime } }: World): number {
+function waitForEarlier({ config: { groups, volumes }, options: { deadtime } }: World): number {
   const times = groups.filter(({ name }) => groups[0]!.after?.includes(name))
     .flatMap(({ candidates, resources }) =>
-      resources.map((each) => candidates.length * (each.startTimeout + each.stopTimeout))
+      resources.map((each) => candidates.length * (each.startTimeout + stopTimeOf(each, volumes)))
     );
   return times.length === 0 ? 0 : times.reduce((sum, time) => sum + time, EARLIER * deadtime);
 }

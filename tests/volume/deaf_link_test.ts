@@ -1,5 +1,6 @@
 /** A link that carries small frames and no large ones, as when a switch takes only shorter packets. */
 import assert from "node:assert/strict";
+import { replicaWait } from "../../src/cluster/groups/stop_time.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
 import { isFrame } from "./harness.ts";
@@ -12,7 +13,7 @@ Deno.test("a member that cannot be sent a write is given up, however often it co
   pair.world.filter = (_to, message) =>
     !isFrame(message, FrameKind.Write) && !isFrame(message, FrameKind.Resync);
   const write = pair.world.request(0, RequestKind.Write, 1);
-  pair.settle(20_000);
+  pair.settle(replicaWait([{ name: "data", timeout: 2000 }], "data"));
   assert.equal(write.answered, 0);
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });

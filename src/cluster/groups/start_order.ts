@@ -1,4 +1,5 @@
 /** `after`, at a start: a group waits for those that are on their way up, and not for those that cannot come. */
+import { stopTimeOf } from "./stop_time.ts";
 import { wait } from "../ownership/decision.ts";
 import { resyncsFirst } from "../ownership/resync_first.ts";
 import type { Decision } from "../protocol/decision.ts";
@@ -34,8 +35,8 @@ export function canCome(state: ClusterState, group: Group): boolean {
 
 /** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
 export function timeFor(groups: readonly Group[]): number {
-  return groups.flatMap(({ config: { resources, candidates } }) =>
-    resources.map((each) => (each.startTimeout + each.stopTimeout) * candidates.length)
+  return groups.flatMap(({ config: { resources, candidates }, volumes }) =>
+    resources.map((each) => (each.startTimeout + stopTimeOf(each, volumes)) * candidates.length)
   ).reduce((sum, time) => sum + time, 0);
 }
 

@@ -2,6 +2,7 @@
  * What operators ask for: standby, move, cleanup, maintenance, push. Each is a change of a record, so it may be asked of
  * any node, survives restarts, and the node that it concerns acts on what was chosen.
  */
+import { stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
@@ -32,7 +33,9 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   const { deadtime } = state.timing;
   let patience = 10 * deadtime + 5000;
   for (const group of movedBy(state, command)) {
-    for (const each of group.config.resources) patience += each.stopTimeout + each.startTimeout;
+    for (const each of group.config.resources) {
+      patience += stopTimeOf(each, state.config.volumes) + each.startTimeout;
+    }
   }
   const known = Object.fromEntries(
     Object.entries(command).map(([key, value]) => [key, `${value}`]),

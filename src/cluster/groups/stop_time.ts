@@ -1,0 +1,21 @@
+/**
+ * How long a stop may take. It is worked out here and stands in no resource, as the hash of a configuration has to
+ * stay the one of earlier releases.
+ */
+import type { ResourceConfig, VolumeConfig } from "../../config/types.ts";
+
+/** A replica that connects and answers nothing gets up to three sessions; then the record has to leave it out. */
+const TIMEOUTS = 4;
+
+type Volumes = readonly Pick<VolumeConfig, "name" | "timeout">[];
+
+/** Milliseconds for which a write to this volume may wait until a silent replica is given up. */
+export function replicaWait(volumes: Volumes, volume: string): number {
+  return TIMEOUTS * (volumes.find(({ name }) => name === volume)?.timeout ?? 0);
+}
+
+/** Milliseconds after which the stop of this resource goes on by force. */
+export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
+  const least = resource.kind === "volume" ? replicaWait(volumes, resource.volume) : 0;
+  return Math.max(resource.stopTimeout, least);
+}
