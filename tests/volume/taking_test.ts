@@ -100,3 +100,22 @@ Deno.test("a member that left the set while it joined anew is let in again", () 
   pair.settle(3000);
   assert.deepEqual(register.upToDate, ["aaaaaaaa", "bbbbbbbb"]);
 });
+
+Deno.test("an epoch that is resumed under the sole mark keeps the lineage of its data", () => {
+  // Breaks when a forced promotion is forgotten: the other side's data are then overwritten unasked.
+  const pair = Pair.settled();
+  const [alpha] = pair.world.nodes;
+  pair.world.setLink(false);
+  pair.world.request(0, RequestKind.Write, 1);
+  pair.settle(6000);
+  const { lineage, epoch, generations, upToDate, sole } = pair.superblock(0);
+  assert.equal(sole?.epoch, epoch);
+  pair.fail(0, false);
+  pair.restart(0);
+  pair.world.run(100);
+  const record = { generation: generations.current, upToDate };
+  alpha.volume!.order({ type: "promote", epoch, version: 0, lineage: "0123456789abcdef", record });
+  pair.world.run(100);
+  assert.equal(alpha.report!.role, "Primary");
+  assert.equal(pair.superblock(0).lineage, lineage);
+});

@@ -193,9 +193,9 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       file: ROLES,
       before: `    superblock.update({
       epoch,
-      lineage: order.lineage ??`,
+      lineage: lineageAfter`,
       after: `    superblock.update({
-      lineage: order.lineage ??`,
+      lineage: lineageAfter`,
     }, GENERATIONS],
   },
   {

@@ -23,3 +23,12 @@ export function unfitFor(context: VolumeContext, order: Promote): string | null 
     (own.sole.bootId === init.bootId || init.soleBoot);
   return resumes ? null : `epoch ${order.epoch} is past, it has served or seen ${own.epoch}`;
 }
+
+/**
+ * The lineage under which its data go on. An epoch that is resumed under the `sole` mark keeps its own: the order
+ * rests on no record then, and knows of no forced promotion.
+ */
+export function lineageAfter({ superblock }: VolumeContext, { epoch, lineage }: Promote): string {
+  const own = superblock.value;
+  return own.sole?.epoch === epoch ? own.lineage : lineage ?? own.lineage;
+}

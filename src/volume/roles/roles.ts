@@ -9,7 +9,7 @@ import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
 import { adopt } from "../history/generations.ts";
 import { learned, sameList } from "../history/learned.ts";
-import { type Promote, unfitFor } from "../history/promotion.ts";
+import { lineageAfter, type Promote, unfitFor } from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { FlushPath } from "../requests/flush.ts";
@@ -213,7 +213,7 @@ export class Roles {
     const resumed = epoch === superblock.value.epoch && epoch !== context.ownedEpoch;
     superblock.update({
       epoch,
-      lineage: order.lineage ?? superblock.value.lineage,
+      lineage: lineageAfter(context, order),
       generations: adopt(superblock.value.generations, record.generation),
       pending: superblock.value.pending === record.generation ? null : superblock.value.pending,
       upToDate: record.upToDate,

@@ -8,7 +8,7 @@
  */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
-import type { Promote } from "../history/promotion.ts";
+import { lineageAfter, type Promote } from "../history/promotion.ts";
 import type { GrowthReport, VolumeOrder } from "../types.ts";
 import type { Growth } from "./growth.ts";
 
@@ -173,10 +173,10 @@ export class Resizing {
   }
 
   /** Its data are to go on under another lineage than they had. */
-  #isForced({ lineage }: Promote): boolean {
+  #isForced(order: Promote): boolean {
     const { superblock, role } = this.#context;
     const own = superblock.value.lineage;
-    return role === "Secondary" && own !== "" && lineage !== null && lineage !== own;
+    return role === "Secondary" && own !== "" && lineageAfter(this.#context, order) !== own;
   }
 
   get #isSmall(): boolean {
