@@ -23,7 +23,7 @@ import {
   sendingTime,
 } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import type { Peer } from "../state/peer_state.ts";
+import { isAlive, type Peer } from "../state/peer_state.ts";
 import { HOLD, windowFor } from "../register/windows.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
@@ -133,10 +133,16 @@ export function isSole(state: ClusterState, group: Group): boolean {
     group.volumes.every(({ name }) => state.replicas.get(name)?.sole === group.epoch);
 }
 
-/** In `survivor` mode a sole member may have a rival that is one, too. */
+/** A sole member may have a rival that is one, too: in `survivor` mode, and after a forced promotion. */
 function isDoubled(state: ClusterState, group: Group): boolean {
-  return state.config.cluster.quorum === "survivor" &&
-    (group.awaitingRead || peerServes(state, group));
+  if (state.config.cluster.quorum === "survivor") {
+    return group.awaitingRead || peerServes(state, group);
+  }
+  // The read that would tell may have to wait for slow voters, and its retry for longer.
+  for (const peer of state.membership.peers.values()) {
+    if (isAlive(peer) && (peer.heartbeat?.asks[group.config.name] ?? 0) > group.epoch) return true;
+  }
+  return false;
 }
 
 /** Until when the group may be served now. 0: not at all. */
