@@ -41,9 +41,9 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     mode: "fencing",
     patches: [{
       file: ALONE,
-      before: `  if (quorum === "fencing") return record.solo === state.self.node;`,
+      before: `  if (quorum === "fencing") return record.solo === state.self.node && hasListened;`,
       after:
-        `  if (quorum === "fencing") return record.solo === state.self.node || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
+        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
     }],
   },
   {
