@@ -11,7 +11,10 @@ toolTest(
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 4000 });
+        // Twice `timeout` after the session began a mark goes to the superblock. Should the disk be silent by
+        // then, the thread leaves its writes to others, and is not stopped.
+        const times = { diskTimeout: 4000, timeout: 120_000 };
+        const pair = await Pair.start(rig, { diskA: disk.path, ...times });
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
