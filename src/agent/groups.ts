@@ -5,7 +5,7 @@
  */
 import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
-import { replicaWait } from "../cluster/groups/stop_time.ts";
+import { replicaWait, stopTimeOf } from "../cluster/groups/stop_time.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";
@@ -323,6 +323,7 @@ export class Groups {
       output: (text, id) =>
         note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
       volumes: (volume) => this.#control(group, volume),
+      stopTime: (resource) => stopTimeOf(resource, this.#volumes),
       vacate,
     };
   }

@@ -2,7 +2,7 @@
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { GroupGuard } from "./guard/group_guard.ts";
 import type { ResourceContext } from "./kind.ts";
-import type { GroupConfig } from "../config/types.ts";
+import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 
 /** What the agent is told. The epoch is that of the start or stop that is answered. */
 export interface GroupCallbacks {
@@ -28,7 +28,11 @@ export type GroupContext =
     ResourceContext,
     "group" | "mounts" | "probeDuplicates" | "died" | "epoch" | "guard"
   >
-  & { readonly guard?: GroupGuard | undefined };
+  & {
+    readonly guard?: GroupGuard | undefined;
+    /** Milliseconds after which a stop goes on by force; absent: the resource's `stop_timeout`. */
+    readonly stopTime?: (resource: ResourceConfig) => number;
+  };
 
 /** How a group is started. */
 export interface StartOptions {

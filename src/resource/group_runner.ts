@@ -79,7 +79,7 @@ export class GroupRunner {
     this.#callbacks = callbacks;
     this.#create = create;
     this.#resources = this.#createFrom(config, 0);
-    this.#runner = new Runner(forRunner(config, this.#resources));
+    this.#runner = new Runner(forRunner(config, this.#resources, context));
     if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
   }
 
@@ -107,13 +107,14 @@ export class GroupRunner {
     const from = changed ?? config.resources.length;
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     this.#next = { config, resources };
-    this.#feed({ type: "replace", from, resources: forRunner(config, resources) });
+    this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
   }
 
   /** Stops the resources from this one on, and starts them again. No failure is counted. */
   restartFrom(from: number): void {
     this.#next = { config: this.#config, resources: this.#resources };
-    this.#feed({ type: "replace", from, resources: forRunner(this.#config, this.#resources) });
+    const resources = forRunner(this.#config, this.#resources, this.#context);
+    this.#feed({ type: "replace", from, resources });
   }
 
   /** The last thing before a restart in place. */

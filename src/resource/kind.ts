@@ -58,8 +58,6 @@ export interface StopResult {
  * its signal is aborted it ends soon, taking along whatever it started. Operations are idempotent.
  */
 export interface ResourceKind {
-  /** Milliseconds that a sound stop may take, whatever `stop_timeout` says. */
-  readonly leastStopTimeout?: number;
   /**
    * Whether it runs though nobody started it here: its agent was killed, or the boot started it. Unlike a
    * monitor it may find `stopped` where nothing is installed. Absent: it ends with its agent.

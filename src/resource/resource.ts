@@ -17,6 +17,7 @@
 import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 import { CommandKind } from "./command.ts";
 import { ContainerKind } from "./container.ts";
+import type { GroupContext } from "./group_ports.ts";
 import { HeartbeatKind } from "./heartbeat.ts";
 import { IpKind } from "./ip.ts";
 import type { ResourceContext, ResourceKind } from "./kind.ts";
@@ -58,10 +59,11 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
 export function forRunner(
   { resources }: GroupConfig,
   kinds: readonly ResourceKind[],
+  { stopTime }: Pick<GroupContext, "stopTime">,
 ): RunnerResource[] {
-  return resources.map((each, index) => {
-    const { suspend, leastStopTimeout = 0 } = kinds[index]!;
-    const stopTimeout = Math.max(each.stopTimeout, leastStopTimeout);
-    return { ...each, stopTimeout, suspends: suspend !== undefined };
-  });
+  return resources.map((each, index) => ({
+    ...each,
+    stopTimeout: stopTime?.(each) ?? each.stopTimeout,
+    suspends: kinds[index]!.suspend !== undefined,
+  }));
 }

@@ -10,11 +10,6 @@ export class VolumeKind implements ResourceKind {
     this.#control = context.volumes(config.volume);
   }
 
-  /** A replica that falls silent in that moment must not cost the node that is left its group. */
-  get leastStopTimeout(): number {
-    return this.#control.replicaWait ?? 0;
-  }
-
   inherit(): void {
     this.#control.device?.()?.inherit?.();
   }

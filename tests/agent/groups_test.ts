@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, TIMES } from "../resource/fixtures.ts";
 import { Groups, type GroupsPorts } from "../../src/agent/groups.ts";
+import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
 import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
 import type { CommandResource, ProcessResource } from "../../src/config/types.ts";
 
@@ -117,4 +118,33 @@ Deno.test({
     groups.close();
     await Deno.remove(dir, { recursive: true });
   },
+});
+
+Deno.test("a volume that waits for a silent replica is not stopped by force", async () => {
+  const dir = await Deno.makeTempDir();
+  const base = configOf(edited());
+  const { name: volume } = base.volumes[0]!;
+  const resource = { kind: "volume", id: `volume:${volume}`, volume, ...TIMES } as const;
+  const config = {
+    ...base,
+    paths: { state: dir, runtime: dir },
+    groups: [{ ...base.groups[0]!, resources: [{ ...resource, stopTimeout: 10 }] }],
+  };
+  const events: ClusterEvent[] = [];
+  const groups = new Groups(config, "a", {
+    ...NOTHING,
+    promote: () => Promise.resolve(),
+    demote: (_, forced) => new Promise((resolve) => setTimeout(resolve, 200, { clean: !forced })),
+    health: () => ({ state: "running" }),
+    event: (event) => events.push(event),
+    note: () => {},
+  });
+  const told = (type: string) => eventually(type, () => events.at(-1)?.type === type);
+  groups.start("web", { version: 1, epoch: 1, owner: { node: "a", incarnation: 1 }, volumes: {} });
+  await told("started");
+  groups.stop("web", 1, false);
+  await told("stopped");
+  assert.deepEqual(events.at(-1), { type: "stopped", group: "web", epoch: 1, clean: true });
+  groups.close();
+  await Deno.remove(dir, { recursive: true });
 });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { replicaWait } from "../../src/cluster/groups/stop_time.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 
@@ -312,9 +313,10 @@ Deno.test("a group that was stopped by force is not released, and the other node
   // Breaks when `released` is claimed for a volume that was not drained: it would keep upToDate.
   const world = settled();
   // The last flush takes longer than a stop may.
-  world.node("a").disk.latency = [3 * DEADTIME, 3 * DEADTIME];
+  const stopTime = replicaWait(world.config.volumes, "data");
+  world.node("a").disk.latency = [3 * stopTime, 3 * stopTime];
   world.event("a", { type: "failed", group: "web", reason: "disk" });
-  world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
+  world.until("b serves", () => world.owner() === "b", 2 * stopTime + 3 * DEADTIME);
   assert.deepEqual(members(world, "b"), ["replica-b-1"]);
   assert.ok(!world.node("a").notes.some(({ rule }) => rule === "released"));
 });

@@ -221,19 +221,6 @@ withDirectory(
   },
 );
 
-withDirectory("a volume that waits for a silent replica is not stopped by force", async () => {
-  const { runner, told } = stage([{ ...VOLUME, stopTimeout: 10 }], {
-    replicaWait: 60_000,
-    demote: (forced) => new Promise((resolve) => setTimeout(resolve, 200, { clean: !forced })),
-  });
-  runner.start(record(1));
-  await eventually("the start", () => told.includes("started 1"));
-  runner.stop({ forced: false, epoch: 1 });
-  await eventually("the stop", () => told.some((line) => line.startsWith("stopped")));
-  assert.equal(told.at(-1), "stopped 1 clean");
-  runner.close();
-});
-
 withDirectory("a deposed group ends by force, whatever its volume is waiting for", async () => {
   const { runner, told } = stage([VOLUME, speaker("one")], {
     promote: () => new Promise(() => {}),

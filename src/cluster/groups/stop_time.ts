@@ -14,7 +14,10 @@ export function replicaWait(volumes: Volumes, volume: string): number {
   return TIMEOUTS * (volumes.find(({ name }) => name === volume)?.timeout ?? 0);
 }
 
-/** Milliseconds after which the stop of this resource goes on by force. */
+/**
+ * Milliseconds after which the stop of this resource goes on by force. A replica that falls silent in that moment
+ * must not cost the node that is left its group.
+ */
 export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
   const least = resource.kind === "volume" ? replicaWait(volumes, resource.volume) : 0;
   return Math.max(resource.stopTimeout, least);

@@ -2,6 +2,7 @@
  * The resources of one group on one machine: the production runner with simulated services, as the
  * group runner of the daemon drives it.
  */
+import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
@@ -92,6 +93,7 @@ export class GroupShell {
     });
     this.#runner = new Runner(config.resources.map((resource) => ({
       ...resource,
+      stopTimeout: stopTimeOf(resource, agent.state.config.volumes),
       suspends: resource.kind === "ip",
     })));
   }
