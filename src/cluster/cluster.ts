@@ -41,6 +41,7 @@ import type { Frame, Message, RegisterName } from "./protocol/messages.ts";
 import { createRandom, nextBetween } from "./protocol/random.ts";
 import { SPOKEN, unfitFor, UnfitProgram } from "./protocol/versions.ts";
 import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
+import { listen } from "./register/listening.ts";
 import { acceptedCluster } from "./register/own_voter.ts";
 import {
   handleAccepted,
@@ -105,6 +106,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     speaks,
     timing: { keepalive, warntime, deadtime, initdead, shrinkAfter, lease: 0.8 * deadtime },
     startedAt: now,
+    hasListened: false,
     now,
     random,
     phase: "starting",
@@ -179,6 +181,7 @@ export function step(state: ClusterState, now: number, event: ClusterEvent): Clu
   if (gap > state.timing.lease) handlePause(state, gap);
   handleEvent(state, event);
   tickMembership(state);
+  listen(state);
   // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
   if (state.urgent && awaitsAdoption(state)) sendHeartbeat(state);
   settle(state);

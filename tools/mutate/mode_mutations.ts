@@ -41,9 +41,10 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     mode: "fencing",
     patches: [{
       file: ALONE,
-      before: `  if (quorum === "fencing") return record.solo === state.self.node && hasListened;`,
+      before:
+        `  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened;`,
       after:
-        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
+        `  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
     }],
   },
   {

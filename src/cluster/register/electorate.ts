@@ -59,6 +59,7 @@ export function saidVoterId(state: ClusterState, node: string): string | null {
 
 /** Whether enough of the voters are heard for an operation to have a chance. */
 export function canReach(state: ClusterState, { voters, needed }: Electorate): boolean {
+  if (needed === 1 && !state.hasListened) return false;
   let heard = 0;
   for (const { node, voterId } of voters) if (saidVoterId(state, node) === voterId) heard++;
   return heard >= needed;

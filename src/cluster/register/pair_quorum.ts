@@ -66,9 +66,7 @@ export function decidesAlone(state: ClusterState): boolean {
   const record = acceptedCluster(acceptor);
   const peer = record && isListed(state) ? otherVoter(state, record) : null;
   if (record === null || peer === null) return false;
-  // A log from a backup may name it `solo` for a time that is over: a peer that lives says so at once.
-  const hasListened = state.now - state.startedAt >= timing.keepalive;
-  if (quorum === "fencing") return record.solo === state.self.node && hasListened;
+  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened;
   if (isAlive(peer) && !lostItsState(state, record, peer)) return false;
   // After an own pause the peer gets the time to be heard that it gets after a start.
   if (state.now < acceptor.restartedUntil) return false;

@@ -74,6 +74,8 @@ export interface ClusterState {
   readonly speaks: ProtocolRange;
   readonly timing: Timing;
   readonly startedAt: number;
+  /** The own vote may be a quorum: nobody has said that its log is an old one. */
+  hasListened: boolean;
   /** Time of the last step. */
   now: number;
   readonly random: Random;

@@ -1,0 +1,27 @@
+/**
+ * A voter's log may come from a backup, and let its node decide alone for a time that is over: as `solo`, or as the
+ * only voter of an era. A peer that lives says so (`voters/seen_votes.ts`), so a run listens first.
+ */
+import type { ClusterState } from "../state/cluster_state.ts";
+import { isAlive, type Peer } from "../state/peer_state.ts";
+
+/** In so many times keepalive every peer that runs has sent a frame. */
+const SILENCE = 1.25;
+
+/** When a run that hears nobody has listened for long enough. */
+export function silenceEnds({ startedAt, timing }: ClusterState): number {
+  return startedAt + SILENCE * timing.keepalive;
+}
+
+/** Ends the listening, for good, once every peer has had its say; after deadtime in any case. */
+export function listen(state: ClusterState): void {
+  if (state.hasListened) return;
+  state.hasListened = state.now - state.startedAt >= state.timing.deadtime ||
+    [...state.membership.peers.values()].every((peer) => hasHadItsSay(state, peer));
+}
+
+/** A peer takes a new run's frames only when the old one has fallen silent, and judges it a round trip later. */
+function hasHadItsSay(state: ClusterState, peer: Peer): boolean {
+  if (peer.incarnation === 0) return state.now >= silenceEnds(state);
+  return isAlive(peer) && state.now - peer.aliveSince >= state.timing.keepalive;
+}

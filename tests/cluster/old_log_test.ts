@@ -1,0 +1,53 @@
+/** A voter's log from a time in which its node decided alone. The world's checkers see a second value of a version. */
+import assert from "node:assert/strict";
+import { DEADTIME, makeConfig } from "./configs.ts";
+import { World } from "./world.ts";
+
+/** Copies the log of `a`, lets the group go on at `b`, and starts `a` at once from the copy. */
+function restoreAfterMove(world: World, others: readonly string[]): void {
+  const a = world.node("a");
+  world.run(DEADTIME);
+  const backup = [...a.voterLog];
+  for (const node of others) world.start(node);
+  world.run(10 * DEADTIME);
+  world.event("a", { type: "command", id: 2, command: { type: "move", group: "web" } });
+  world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
+  world.run(DEADTIME);
+  world.crash("a");
+  Object.assign(a, { voterLog: backup, restored: true });
+  world.delay = [20, 25];
+  world.start("a");
+  world.run(5 * DEADTIME);
+  assert.ok(world.node("b").notes.some(({ rule }) => rule === "voter-restored"));
+  assert.equal(world.serving().length, 1);
+}
+
+function serving(shape: Parameters<typeof makeConfig>[0], seed: number): World {
+  const world = new World({ config: makeConfig({ ...shape, volume: false }), seed });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(DEADTIME);
+  return world;
+}
+
+Deno.test("a log that says solo decides nothing before the peer has had its say", () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const world = serving({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" }, seed);
+    world.crash("b");
+    world.until("a is solo", () => world.view("a").records.cluster?.solo === "a", 14 * DEADTIME);
+    restoreAfterMove(world, ["b"]);
+  }
+});
+
+Deno.test("nor does one that names the only voter of an era", () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const world = serving({}, seed);
+    for (const node of ["a", "b", "w"]) world.crash(node);
+    world.mayLose();
+    world.start("a");
+    world.run(3 * DEADTIME);
+    world.event("a", { type: "command", id: 1, command: { type: "promote", group: "web" } });
+    world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+    restoreAfterMove(world, ["b", "w"]);
+  }
+});
