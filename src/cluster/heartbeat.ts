@@ -1,7 +1,7 @@
 /** HEARTBEAT: what this node tells all others every keepalive, and what it learns from theirs. */
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
-import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { askedHold, handleGrants, hearLaterEpochs, leaseAsks, voteForOwn } from "./groups/lease.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
@@ -108,6 +108,7 @@ export function handleHeartbeat(
   noteParted(state, peer, heartbeat);
   noteUnfit(state, peer, heartbeat);
   grantAsked(state, run, seq, heartbeat);
+  hearLaterEpochs(state, heartbeat);
   if (!peer.forgetful) handleGrants(state, peer, heartbeat);
   for (const [name, { version }] of Object.entries(heartbeat.known)) {
     hearVersion(state, name as RegisterName, version);

@@ -201,10 +201,14 @@ export class VolumeContext {
     return this.failure !== null && this.detach !== Detach.Done;
   }
 
-  /** Whether clients may be served now: Primary, and leased or sole. */
+  /**
+   * Whether clients may be served now: Primary, and leased or sole. The mark outlasts a lease that runs out, and not
+   * one that is withdrawn: after a forced promotion another node may serve.
+   */
   get serving(): boolean {
-    return this.role === "Primary" && !this.stalled &&
-      (this.leaseEpoch === this.epoch && this.now < this.leaseUntil || this.sole);
+    if (this.role !== "Primary" || this.stalled) return false;
+    if (this.leaseEpoch !== this.epoch) return this.sole;
+    return this.now < this.leaseUntil || this.leaseUntil > 0 && this.sole;
   }
 
   /** How far the peer's replica is on its way into the in-sync set. */

@@ -57,6 +57,7 @@ export function volumeReport(
     role: context.role,
     sole: soleValid ? own.sole!.epoch : null,
     pending: own.pending,
+    ...(own.lineage !== "" && { lineage: own.lineage }),
     ...(own.verified && { verified: own.verified }),
     ...(own.discard === true && { discard: true }),
     ...(context.parting.shown !== null && { standAlone: context.parting.shown }),

@@ -91,4 +91,15 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
       after: "  if (pending.lineage !== null && record?.owner?.node === state.self.node) {",
     }],
   },
+  {
+    number: 66,
+    name: "first-record-forgets-lineage",
+    seeds: 1,
+    test: "tests/cluster/after_promotion_test.ts",
+    patches: [{
+      file: "src/cluster/groups/record_changes.ts",
+      before: "(base === null ? borneLineage(state, group) : base.lineage)",
+      after: "(base === undefined ? borneLineage(state, group) : base?.lineage)",
+    }],
+  },
 ];

@@ -19,11 +19,12 @@ import {
   type ClusterState,
   emit,
   knownCluster,
+  knownGroup,
   note,
   sendingTime,
 } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import type { Peer } from "../state/peer_state.ts";
 import { HOLD, windowFor } from "../register/windows.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
@@ -133,22 +134,39 @@ export function isSole(state: ClusterState, group: Group): boolean {
     group.volumes.every(({ name }) => state.replicas.get(name)?.sole === group.epoch);
 }
 
-/** A sole member may have a rival that is one, too: in `survivor` mode, and after a forced promotion. */
+/** In `survivor` mode a sole member may have a rival that is one, too. */
 function isDoubled(state: ClusterState, group: Group): boolean {
-  if (state.config.cluster.quorum === "survivor") {
-    return group.awaitingRead || peerServes(state, group);
-  }
-  // The read that would tell may have to wait for slow voters, and its retry for longer.
-  for (const peer of state.membership.peers.values()) {
-    if (isAlive(peer) && (peer.heartbeat?.asks[group.config.name] ?? 0) > group.epoch) return true;
-  }
-  return false;
+  return state.config.cluster.quorum === "survivor" &&
+    (group.awaitingRead || peerServes(state, group));
 }
 
-/** Until when the group may be served now. 0: not at all. */
+/**
+ * Takes what a peer of the own era serves. A later epoch by a newer record ends the own one, also under the `sole`
+ * mark, after a forced promotion: the read that would tell may have to wait for slow voters. Epochs alone say
+ * nothing, as a node that was just admitted still asks for that of its former era.
+ */
+export function hearLaterEpochs(state: ClusterState, { asks, known }: Heartbeat): void {
+  if (state.config.cluster.quorum === "survivor") return;
+  for (const group of state.groups.values()) {
+    if (!isServing(group) || (asks[group.config.name] ?? 0) <= group.epoch) continue;
+    const own = knownGroup(state, group)?.version ?? 0;
+    if ((known[group.register]?.version ?? 0) > own) group.overtakenIn = group.epoch;
+  }
+}
+
+/** Until when the group may be served now. 0: not at all, not even by a volume under its `sole` mark. */
 function heldUntil(state: ClusterState, group: Group): number {
   if (!isServing(group) || group.outdated || isPast(state)) return 0;
-  if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
+  if (group.overtakenIn === group.epoch) return 0;
+  if (!isSole(state, group)) return grantedUntil(state, group);
+  if (!isDoubled(state, group)) return Infinity;
+  // A volume goes on under its mark where a lease has only run out.
+  const until = grantedUntil(state, group);
+  return until > state.now ? until : 0;
+}
+
+/** Until when the voters' grants last. */
+function grantedUntil(state: ClusterState, group: Group): number {
   const voters = knownCluster(state)?.voters;
   if (!voters || group.awaitingRead || group.underMark || state.fencing.pending) return 0;
   const base = leasesAlone(state, group)
@@ -199,8 +217,10 @@ export function updateLease(state: ClusterState, group: Group): void {
   } else if (group.frozenSince === null) {
     group.frozenSince = state.now;
     if (group.phase === "taken") return;
-    const text =
-      `No majority of voters granted the lease of ${name} in time: addresses go, I/O freezes`;
+    const why = group.overtakenIn === group.epoch
+      ? `Another node serves ${name} in a later epoch`
+      : `No majority of voters granted the lease of ${name} in time`;
+    const text = `${why}: addresses go, I/O freezes`;
     const known = { epoch: group.epoch, ...voteAges(state, group) };
     note(state, "warning", "lease-lost", text, known, { group: name });
     emit(state, { type: "suspend", group: name });

@@ -60,6 +60,15 @@ export function highestEpoch(state: ClusterState, group: Group, base: GroupRecor
   return highest;
 }
 
+/**
+ * The lineage that the own replicas bear, where it is not the cluster's. A first record keeps it: the record of a
+ * forced promotion is gone with its era, or with its group's name, and the data are still the same.
+ */
+function borneLineage(state: ClusterState, group: Group): string | undefined {
+  const borne = group.volumes.flatMap(({ name }) => state.replicas.get(name)?.lineage ?? []);
+  return borne.find((lineage) => lineage !== knownCluster(state)?.lineage);
+}
+
 /** What is not as in every take. */
 export interface Unusual {
   /** Lineage of the data from now on, where a person forces it. */
@@ -82,7 +91,7 @@ export function takeChange(
 ): Change {
   const takes: Takes | undefined = base?.owner ? { ...base.owner, epoch: base.epoch } : undefined;
   const keeps = base !== null && base.owner === null && forced === undefined;
-  const lineage = forced ?? base?.lineage;
+  const lineage = forced ?? (base === null ? borneLineage(state, group) : base.lineage);
   const baseVersion = base?.version ?? emptyVersion(state);
   // What is adopted can be stopped in order, and then goes where it was moved meanwhile.
   const keepsWish = base?.wanted !== undefined &&

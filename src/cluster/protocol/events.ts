@@ -152,7 +152,7 @@ export type ClusterEffect =
     readonly epoch: number;
     readonly forced: boolean;
   }
-  /** The lease of the group lasts until this time (0: none, Infinity: sole). */
+  /** The lease of the group lasts until this time (0: none, even under a `sole` mark; Infinity: sole). */
   | {
     readonly type: "lease";
     readonly group: string;

@@ -290,6 +290,8 @@ export interface ReplicaReport extends ReplicaHealth {
   readonly sole: number | null;
   /** Pending generation in the superblock, kept beside the present one until it is known chosen. */
   readonly pending: string | null;
+  /** Of its data; absent: it has none yet. */
+  readonly lineage?: string;
   /** A Primary without a disk serves through its peer's, or is about to. */
   readonly throughPeer?: boolean;
 }

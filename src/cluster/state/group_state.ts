@@ -73,6 +73,8 @@ export interface Group {
   awaitingRead: boolean;
   /** The era in which this life began is over: not even a `sole` mark is worth anything. */
   outdated: boolean;
+  /** The own epoch in which another node was heard to serve a later one; 0: none. */
+  overtakenIn: number;
   /** By voter: sending time of the newest own frame that it granted in this epoch. */
   readonly votes: Map<string, number>;
   /** By voter: until when its votes last that state their window. */
@@ -153,6 +155,7 @@ export function createGroup(
     readAt: 0,
     awaitingRead: false,
     outdated: false,
+    overtakenIn: 0,
     votes: new Map(),
     keeps: new Map(),
     earlyVotes: new Map(),

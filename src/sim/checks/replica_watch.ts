@@ -5,6 +5,7 @@ import { Violation } from "../ground/violation.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { OpenReplica, ReplicaObserver } from "../machine/plane_host.ts";
 import type { Bearers } from "./bearers.ts";
+import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
 import type { Judged } from "./survivors.ts";
 
@@ -12,6 +13,7 @@ import type { Judged } from "./survivors.ts";
 export class ReplicaWatch implements ReplicaObserver {
   readonly #world: Judged;
   readonly #bearers: Bearers;
+  readonly #lineages = new LineageWatch();
   /** By volume: the in-sync set whose members were looked at as a whole. */
   readonly #checkedMembers = new Map<string, readonly string[]>();
   /** An operation of some disk failed: what cannot be read counts as different. */
@@ -25,7 +27,9 @@ export class ReplicaWatch implements ReplicaObserver {
   /**
    * What a loss of power took shows when its replica is served. It may be killed on the way there.
    */
-  promoting({ volume, disk }: OpenReplica): void {
+  promoting(replica: OpenReplica): void {
+    const { volume, disk } = replica;
+    this.#lineages.promoting(replica);
     if (!newestSuperblock(disk.metadata).superblock?.unclean) return;
     this.#world.history(volume).storageLost(this.#world.now);
   }
@@ -33,6 +37,7 @@ export class ReplicaWatch implements ReplicaObserver {
   promoted(replica: OpenReplica, epoch: number): void {
     const { survivors, now } = this.#world;
     this.#world.history(replica.volume).promoted(now, replica);
+    this.#lineages.promoted(replica);
     if (survivors !== null) return survivors.promoted(replica, epoch);
     this.#checkPromoted(replica, epoch);
     this.#bearers.promoted(replica, epoch);
