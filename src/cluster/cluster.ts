@@ -107,6 +107,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     timing: { keepalive, warntime, deadtime, initdead, shrinkAfter, lease: 0.8 * deadtime },
     startedAt: now,
     hasListened: false,
+    listenedFor: 0,
     now,
     random,
     phase: "starting",
@@ -181,7 +182,7 @@ export function step(state: ClusterState, now: number, event: ClusterEvent): Clu
   if (gap > state.timing.lease) handlePause(state, gap);
   handleEvent(state, event);
   tickMembership(state);
-  listen(state);
+  listen(state, gap);
   // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
   if (state.urgent && awaitsAdoption(state)) sendHeartbeat(state);
   settle(state);

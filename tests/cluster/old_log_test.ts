@@ -4,7 +4,7 @@ import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
 /** Copies the log of `a`, lets the group go on at `b`, and starts `a` at once from the copy. */
-function restoreAfterMove(world: World, others: readonly string[]): void {
+function restoreAfterMove(world: World, others: readonly string[], stall = 0): void {
   const a = world.node("a");
   world.run(DEADTIME);
   const backup = [...a.voterLog];
@@ -17,7 +17,9 @@ function restoreAfterMove(world: World, others: readonly string[]): void {
   Object.assign(a, { voterLog: backup, restored: true });
   world.delay = [20, 25];
   world.start("a");
-  world.run(5 * DEADTIME);
+  world.run(1);
+  if (stall > 0) world.pause("a", stall);
+  world.run(5 * DEADTIME + stall);
   assert.ok(world.node("b").notes.some(({ rule }) => rule === "voter-restored"));
   assert.equal(world.serving().length, 1);
 }
@@ -39,7 +41,7 @@ Deno.test("a log that says solo decides nothing before the peer has had its say"
   }
 });
 
-Deno.test("nor does one that names the only voter of an era", () => {
+Deno.test("nor does one that names the only voter of an era, though its start stalls", () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = serving({}, seed);
     for (const node of ["a", "b", "w"]) world.crash(node);
@@ -48,6 +50,6 @@ Deno.test("nor does one that names the only voter of an era", () => {
     world.run(3 * DEADTIME);
     world.event("a", { type: "command", id: 1, command: { type: "promote", group: "web" } });
     world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
-    restoreAfterMove(world, ["b", "w"]);
+    restoreAfterMove(world, ["b", "w"], [0, 300, 1200][seed % 3]);
   }
 });

@@ -7,16 +7,27 @@ import { isAlive, type Peer } from "../state/peer_state.ts";
 
 /** In so many times keepalive every peer that runs has sent a frame. */
 const SILENCE = 1.25;
+/** Steps come every keepalive at least. After a longer gap frames may wait unread, and it counts for little. */
+const STALL = { from: 1.1, counts: 0.25 };
 
 /** When a run that hears nobody has listened for long enough. */
-export function silenceEnds({ startedAt, timing }: ClusterState): number {
-  return startedAt + SILENCE * timing.keepalive;
+export function silenceEnds({ now, listenedFor, timing }: ClusterState): number {
+  return now + SILENCE * timing.keepalive - listenedFor;
 }
 
-/** Ends the listening, for good, once every peer has had its say; after deadtime in any case. */
-export function listen(state: ClusterState): void {
+/**
+ * Ends the listening, for good, once every peer has had its say; after deadtime in any case.
+ *
+ * @param gap milliseconds since the step before
+ */
+export function listen(state: ClusterState, gap: number): void {
   if (state.hasListened) return;
-  state.hasListened = state.now - state.startedAt >= state.timing.deadtime ||
+  const { keepalive, deadtime } = state.timing;
+  // Before the first step the links may not have been open.
+  if (state.seq > 0) {
+    state.listenedFor += gap > STALL.from * keepalive ? STALL.counts * keepalive : Math.max(0, gap);
+  }
+  state.hasListened = state.listenedFor >= deadtime ||
     [...state.membership.peers.values()].every((peer) => hasHadItsSay(state, peer));
 }
 

@@ -76,6 +76,8 @@ export interface ClusterState {
   readonly startedAt: number;
   /** The own vote may be a quorum: nobody has said that its log is an old one. */
   hasListened: boolean;
+  /** Milliseconds, until then. */
+  listenedFor: number;
   /** Time of the last step. */
   now: number;
   readonly random: Random;
