@@ -16,7 +16,7 @@ import { Pace } from "./pace.ts";
 import { Parting } from "./parting.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
-import type { VolumeInit, VolumeIo } from "./types.ts";
+import { type VolumeInit, type VolumeIo, WITHDRAWN } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** errno of a request to a volume that is not, or no longer, Primary here. */
@@ -208,7 +208,7 @@ export class VolumeContext {
   get serving(): boolean {
     if (this.role !== "Primary" || this.stalled) return false;
     if (this.leaseEpoch !== this.epoch) return this.sole;
-    return this.now < this.leaseUntil || this.leaseUntil > 0 && this.sole;
+    return this.now < this.leaseUntil || this.leaseUntil !== WITHDRAWN && this.sole;
   }
 
   /** How far the peer's replica is on its way into the in-sync set. */

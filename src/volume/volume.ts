@@ -95,7 +95,7 @@ export interface Volume {
   control(peer: number, message: ControlMessage): void;
   /** An order from the cluster. */
   order(order: VolumeOrder): void;
-  /** The lease of `epoch` lasts until this time: 0 none, even under the `sole` mark; Infinity sole. */
+  /** The lease of `epoch` lasts until this time: 0 none, Infinity sole, or `WITHDRAWN`. */
   lease(epoch: number, until: number): void;
   /** The time. To be called at least every 50 ms, and before events are handled after a wait. */
   tick(now: number): void;

@@ -12,7 +12,14 @@ const vote = (n = 1): ClusterEffect => ({
 });
 const SUSPEND: ClusterEffect = { type: "suspend", group: "web" };
 const RESUME: ClusterEffect = { type: "resume", group: "web" };
-const LEASE: ClusterEffect = { type: "lease", group: "web", epoch: 1, until: 0, kept: 0 };
+const LEASE: ClusterEffect = {
+  type: "lease",
+  group: "web",
+  epoch: 1,
+  until: 0,
+  kept: 0,
+  withdrawn: false,
+};
 const stop = (forced: boolean): ClusterEffect => ({ type: "stop", group: "web", epoch: 1, forced });
 
 /** A queue whose disk is as slow as the test wants. */

@@ -52,7 +52,9 @@ export class World extends Conditions {
     world.network = new ScriptedNetwork(world, this, wire);
     world.fences = new ScriptedFences(world, this);
     world.registers = new RegisterWatch(config.nodes.length, mode === "survivor");
-    world.histories.set("data", new History("nothing"));
+    for (const name of ["data", ...config.volumes.map(({ name }) => name)]) {
+      world.histories.set(name, new History("nothing"));
+    }
     world.onNote = (who, note) => this.node(who).notes.push(note);
     world.checkOneOwner = () => this.#checkOneOwner();
     for (const _ of config.nodes) this.#add(config, drift ? world.chance.pick([0.9, 1.1]) : 1);

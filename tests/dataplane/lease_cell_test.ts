@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { LeaseCell } from "../../src/agent/dataplane/control/lease_cell.ts";
+import { WITHDRAWN } from "../../src/volume/types.ts";
 
 Deno.test("both sides of a lease cell see the same lease", () => {
   const writer = new LeaseCell();
@@ -13,7 +14,9 @@ Deno.test("both sides of a lease cell see the same lease", () => {
   assert.deepEqual(reader.read(), { epoch: 7, until: Infinity });
   writer.write(7, 0, 0);
   assert.deepEqual(reader.read(), { epoch: 7, until: 0 });
-  assert.throws(() => writer.write(7, -1, 0), RangeError);
+  writer.write(7, WITHDRAWN, 0);
+  assert.equal(reader.read().until, WITHDRAWN);
+  assert.throws(() => writer.write(7, -2, 0), RangeError);
 });
 
 Deno.test("a reader is woken when its lease ended, came back or changed its epoch", () => {

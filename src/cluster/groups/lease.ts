@@ -136,8 +136,10 @@ export function isSole(state: ClusterState, group: Group): boolean {
 
 /** In `survivor` mode a sole member may have a rival that is one, too. */
 function isDoubled(state: ClusterState, group: Group): boolean {
-  return state.config.cluster.quorum === "survivor" &&
-    (group.awaitingRead || peerServes(state, group));
+  if (state.config.cluster.quorum !== "survivor") return false;
+  // Under the mark no read can end while the peer is away: it gets the time to be heard, as after a start.
+  const mayEnd = !group.underMark || state.now < state.acceptor.restartedUntil;
+  return group.awaitingRead && mayEnd || peerServes(state, group);
 }
 
 /**
@@ -154,19 +156,24 @@ export function hearLaterEpochs(state: ClusterState, { asks, known }: Heartbeat)
   }
 }
 
-/** Until when the group may be served now. 0: not at all, not even by a volume under its `sole` mark. */
-function heldUntil(state: ClusterState, group: Group): number {
-  if (!isServing(group) || group.outdated || isPast(state)) return 0;
-  if (group.overtakenIn === group.epoch) return 0;
-  if (!isSole(state, group)) return grantedUntil(state, group);
-  if (!isDoubled(state, group)) return Infinity;
-  // A volume goes on under its mark where a lease has only run out.
-  const until = grantedUntil(state, group);
-  return until > state.now ? until : 0;
+/** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
+function isSuperseded(state: ClusterState, group: Group): boolean {
+  return group.outdated || isPast(state) || group.overtakenIn === group.epoch;
 }
 
-/** Until when the voters' grants last. */
-function grantedUntil(state: ClusterState, group: Group): number {
+/** Whether another node may serve, so that not even a volume under its `sole` mark goes on. */
+function isWithdrawn(state: ClusterState, group: Group, until: number): boolean {
+  // What is being stopped by force stays as it was.
+  if (!isServing(group)) return group.withdrawn;
+  if (until > state.now) return false;
+  return isSuperseded(state, group) ||
+    state.config.cluster.quorum === "survivor" && peerServes(state, group);
+}
+
+/** Until when the group may be served now. 0: not at all. */
+function heldUntil(state: ClusterState, group: Group): number {
+  if (!isServing(group) || isSuperseded(state, group)) return 0;
+  if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
   if (!voters || group.awaitingRead || group.underMark || state.fencing.pending) return 0;
   const base = leasesAlone(state, group)
@@ -199,7 +206,11 @@ export function updateLease(state: ClusterState, group: Group): void {
   if (group.earlyVotes.size > 0) countEarlyVotes(state, group);
   const until = heldUntil(state, group);
   const kept = keptOf(state, group, until);
-  if (until !== group.leaseUntil || kept !== group.keptUntil) sayLease(state, group, until, kept);
+  const withdrawn = isWithdrawn(state, group, until);
+  if (until !== group.leaseUntil || kept !== group.keptUntil || withdrawn !== group.withdrawn) {
+    group.withdrawn = withdrawn;
+    sayLease(state, group, until, kept);
+  }
   if (!isServing(group)) {
     group.frozenSince = null;
     return;
@@ -230,7 +241,8 @@ export function updateLease(state: ClusterState, group: Group): void {
 function sayLease(state: ClusterState, group: Group, until: number, kept: number): void {
   group.leaseUntil = until;
   group.keptUntil = kept;
-  emit(state, { type: "lease", group: group.config.name, epoch: group.epoch, until, kept });
+  const { config: { name }, epoch, withdrawn } = group;
+  emit(state, { type: "lease", group: name, epoch, until, kept, withdrawn });
 }
 
 /** Milliseconds since the newest granted heartbeat, by voter; -1: none. */

@@ -152,7 +152,7 @@ export type ClusterEffect =
     readonly epoch: number;
     readonly forced: boolean;
   }
-  /** The lease of the group lasts until this time (0: none, even under a `sole` mark; Infinity: sole). */
+  /** The lease of the group lasts until this time (0: none, Infinity: sole). */
   | {
     readonly type: "lease";
     readonly group: string;
@@ -160,6 +160,8 @@ export type ClusterEffect =
     readonly until: number;
     /** Until then it holds whatever a later run of this node does. */
     readonly kept: number;
+    /** Another node may serve: volumes freeze even under their `sole` mark. */
+    readonly withdrawn: boolean;
   }
   /** Lease lost: addresses go at once, processes stay, I/O freezes by itself. */
   | { readonly type: "suspend"; readonly group: string }

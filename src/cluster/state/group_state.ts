@@ -84,6 +84,7 @@ export interface Group {
   /** As last said in a `lease` effect. */
   leaseUntil: number;
   keptUntil: number;
+  withdrawn: boolean;
   /** What an earlier run left: the epoch of its start while it may be adopted, see `groups/adoption.ts`. */
   left: number | "sweeping" | null;
   /** Asks and votes for no lease until then, so that a half-made take can be completed. */
@@ -161,6 +162,7 @@ export function createGroup(
     earlyVotes: new Map(),
     leaseUntil: 0,
     keptUntil: 0,
+    withdrawn: false,
     left: null,
     yieldUntil: 0,
     failed: null,

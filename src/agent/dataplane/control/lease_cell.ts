@@ -9,6 +9,8 @@
  * @module
  */
 
+import { WITHDRAWN } from "../../../volume/types.ts";
+
 const EPOCH = 0;
 const UNTIL = 1;
 /** Stands for Infinity (a sole up-to-date replica): no clock gets there. */
@@ -17,7 +19,7 @@ const FOREVER = 2n ** 62n;
 /** What a reader found: the epoch and the end of the lease, milliseconds of the monotonic clock. */
 export interface Lease {
   readonly epoch: number;
-  /** 0: none. Infinity: without end. */
+  /** 0: none. Infinity: without end. Or {@linkcode WITHDRAWN}. */
   readonly until: number;
 }
 
@@ -83,6 +85,8 @@ export class LeaseCell {
 
 function toMicroseconds(milliseconds: number): bigint {
   if (milliseconds === Infinity) return FOREVER;
-  if (!(milliseconds >= 0)) throw new RangeError(`a lease until ${milliseconds} ms`);
+  if (!(milliseconds >= 0 || milliseconds === WITHDRAWN)) {
+    throw new RangeError(`a lease until ${milliseconds} ms`);
+  }
   return BigInt(Math.floor(milliseconds * 1000));
 }
