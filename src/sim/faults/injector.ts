@@ -2,9 +2,8 @@
  * Does to a simulated cluster what it is told, and mends it again. Draws nothing: the same faults at
  * the same times in the same world give the same run, whether they were drawn or read from a list.
  */
-import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
-import { protocolOf } from "../../cluster/protocol/versions.ts";
 import { complaint, isUntroubled, settledVariant } from "../checks/health.ts";
 import { Survivors } from "../checks/survivors.ts";
 import { names } from "../ground/configuration.ts";
@@ -18,6 +17,7 @@ import {
   type RoutePattern,
   type TimedFault,
 } from "./faults.ts";
+import { protocolInForce, startAll, startAllWhenStopped } from "./late_starts.ts";
 import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 
@@ -78,8 +78,8 @@ export class Injector {
   /** Mends everything and does nothing any more. */
   stop(): void {
     this.#over = true;
-    const { machines, network, options, variants, registers } = this.#world;
-    const inForce = protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
+    const { machines, network, options, variants } = this.#world;
+    const inForce = protocolInForce(this.#world);
     this.#settled = settledVariant(this.#world);
     this.#world.say("sim", () => "=== everything is mended");
     network.heal();
@@ -104,8 +104,8 @@ export class Injector {
     }
     this.#settleSizes();
     // One more look: some end in order after this.
-    this.#after(3 * options.deadtime, () => this.#startAll());
-    this.#after(8 * options.deadtime, () => this.#startAll());
+    this.#after(3 * options.deadtime, () => startAll(this.#world));
+    this.#after(8 * options.deadtime, () => startAllWhenStopped(this.#world));
     this.#after(4 * options.deadtime, () => this.#pardon());
     this.#after(MENDING * options.deadtime, () => this.#pardon());
   }
@@ -308,19 +308,6 @@ export class Injector {
     this.#after(delay, () => {
       if (machine.agent === null && !this.#over) machine.start();
     });
-  }
-
-  #startAll(): void {
-    const { machines, registers } = this.#world;
-    const inForce = protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
-    for (const machine of machines) {
-      // The protocol may have been raised since, without a machine that a later push names.
-      if (machine.isOlderThan(inForce)) {
-        machine.upgrade(inForce);
-        if (machine.agent !== null) machine.kill(false);
-      }
-      if (machine.agent === null) machine.startAfter(1);
-    }
   }
 
   #shutdown(machine: Machine, down: Duration, reboot: boolean): void {

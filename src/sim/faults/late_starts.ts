@@ -1,0 +1,35 @@
+/** After everything is mended: agents that end only then are started again, as their operator would. */
+import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import { protocolOf } from "../../cluster/protocol/versions.ts";
+import type { World } from "../world.ts";
+
+/** The version of the protocol that every program has to speak. */
+export function protocolInForce({ registers }: World): number {
+  return protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
+}
+
+/** Starts every agent that is down. */
+export function startAll(world: World): void {
+  const inForce = protocolInForce(world);
+  for (const machine of world.machines) {
+    // The protocol may have been raised since, without a machine that a later push names.
+    if (machine.isOlderThan(inForce)) {
+      machine.upgrade(inForce);
+      if (machine.agent !== null) machine.kill(false);
+    }
+    if (machine.agent === null) machine.startAfter(1);
+  }
+}
+
+/** The last look. A stop may outlast it, as one that waits for a slow fence does. */
+export function startAllWhenStopped(world: World): void {
+  startAll(world);
+  for (const machine of world.machines) {
+    const { agent } = machine;
+    const look = () => {
+      if (machine.agent === agent) world.schedule.after(world.options.deadtime, look);
+      else if (machine.agent === null) machine.startAfter(1);
+    };
+    if (agent?.state.shutdown) look();
+  }
+}
