@@ -1,7 +1,7 @@
 /** Mutations of the lease: who grants what, when a group may be taken, until when it may be served. */
 
 import type { Mutation } from "./mutation.ts";
-import { GRANTED_AFTER_THE_PROMISE, growInDoubt } from "./worlds.ts";
+import { GRANTED_AFTER_THE_PROMISE, growInDoubt, ONLY_THE_WITNESS_RETURNS } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const WINDOWS = "src/cluster/register/windows.ts";
@@ -12,7 +12,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
   {
     number: 46,
     name: "grant-after-the-vote",
-    seeds: 100,
+    seeds: 20,
+    world: ONLY_THE_WITNESS_RETURNS,
     patches: [{
       file: ACCEPTOR,
       before:
@@ -179,7 +180,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
   {
     number: 57,
     name: "thaw-without-grants",
-    seeds: 100,
+    seeds: 20,
+    world: ONLY_THE_WITNESS_RETURNS,
     // A frozen owner takes it for a grant that a voter heard it, whatever that voter accepted since.
     patches: [{
       file: LEASE,

@@ -336,3 +336,16 @@ export const RESTORED_DISK: DirectedWorld = {
     { at: 140_000, fault: "diskRestore", node: "n1", volume: "data", down: 600 },
   ],
 };
+
+/**
+ * An owner that was cut off hears the witness again, whose answer to its read is slow. It does not hear its
+ * successor: that alone would end its lease.
+ */
+export const ONLY_THE_WITNESS_RETURNS: DirectedWorld = {
+  options: {},
+  faults: [
+    { at: 40_000, fault: "cut", routes: ["n1-n2", "*-*/r"], for: 60_000 },
+    { at: 40_000, fault: "cut", routes: ["n1-w1"], for: 15_000 },
+    { at: 54_000, fault: "slowVotes", node: "w1", latency: [500, 900], for: 10_000 },
+  ],
+};
