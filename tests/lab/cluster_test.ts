@@ -14,7 +14,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     // Breaks when the unit does not fit the agent, or the executable needs what a plain Debian lacks.
     // It hears of it a heartbeat later.
     await lab.until("the witness says that all is well", async () => {
-      const text = await lab.witness.must("bascule status");
+      const text = await lab.whenAnswered(lab.witness, "bascule status");
       return text.includes("quorum, 3 of 3 votes") && /^web +serveur-a +running/m.test(text) &&
         !/offline|Connecting|Inconsistent/.test(text);
     });

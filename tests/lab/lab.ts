@@ -228,6 +228,22 @@ export class Lab {
     }
   }
 
+  /**
+   * Runs a command that asks the agent before it does anything, and has to succeed. On a busy host an emulated
+   * agent takes longer than the command line waits: then it is said again, as a person would.
+   */
+  async whenAnswered(guest: Guest, command: string): Promise<string> {
+    let said = "";
+    await this.until(`the agent answers ${command}`, async () => {
+      const { code, stdout, stderr } = await guest.run(command);
+      if (code !== 0 && stderr.includes("did not answer within 5 s")) return false;
+      assert.equal(code, 0, `${guest.name}: ${command}: exit code ${code}: ${stdout}${stderr}`);
+      said = stdout;
+      return true;
+    });
+    return said;
+  }
+
   /** Lets so many seconds pass. */
   sleep(seconds: number): Promise<void> {
     return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
@@ -279,7 +295,7 @@ export class Lab {
 
   async #format(): Promise<void> {
     const format = `bascule volume format data --type ${this.plan.type} --yes`;
-    if (!this.plan.ownMount) await this.a.must(format);
+    if (!this.plan.ownMount) await this.whenAnswered(this.a, format);
     else {
       const failed = async () => (await this.status(this.a))?.groups[0]?.failed ?? {};
       await this.until("it has failed", async () => Object.keys(await failed()).length === 2);
