@@ -277,3 +277,13 @@ for (const lost of ["a", "b"]) {
     assert.equal(solo(world, other), undefined);
   });
 }
+
+Deno.test("fencing: an owner's planned stop ends soon after its group has moved", () => {
+  // Breaks when its replica's wish to join rewrites the record faster than it can read that.
+  for (let seed = 1; seed <= 12; seed++) {
+    const world = settled({}, seed);
+    world.run(3 * DEADTIME);
+    world.event("a", { type: "shutdown" });
+    world.until("a has ended", () => world.node("a").shutdownDone, DEADTIME);
+  }
+});

@@ -51,7 +51,8 @@ export function backOff(
   if (granted && refusedFor !== null) return Math.min(deadtime, refusedFor * 1.02 + 1);
   if (granted) return keepalive / 2;
   const most = Math.min(deadtime, keepalive * register.failures);
-  const pause = change !== null
+  // An agent that stops waits for what it reads, and an owner may write once a keepalive meanwhile.
+  const pause = change !== null || state.phase === "stopping"
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
   return pause + timeForRival(state, attempt);
