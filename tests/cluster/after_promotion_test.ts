@@ -93,3 +93,87 @@ Deno.test("data keep their lineage through an era that another group's promotion
     lineage,
   ]);
 });
+
+Deno.test("an era admits nobody who fell silent just before it began", () => {
+  // Breaks when the take waits for the vote of a node that is gone.
+  const world = settled();
+  for (const node of ["a", "w"]) world.crash(node);
+  world.node("w").voterLog = [];
+  world.start("w");
+  world.run(4 * DEADTIME);
+  world.crash("w");
+  world.event("b", { type: "command", id: 1, command: { type: "promote", group: "web" } });
+  world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
+  world.run(3 * DEADTIME);
+  assert.ok(world.view("b").quorum.have);
+});
+
+/** `b` serves in an era of two voters, of which `w` has lost its state; `a` is back, and outside. */
+function eraWithoutMajority(): World {
+  const world = settled();
+  for (const node of ["a", "b", "w"]) world.crash(node);
+  startAndPromote(world, "web");
+  world.start("w");
+  world.until("w votes", () => voters(world, "b") === 2, 5 * DEADTIME);
+  world.run(DEADTIME);
+  world.crash("w");
+  world.node("w").voterLog = [];
+  for (const node of ["a", "w"]) world.start(node);
+  world.run(8 * DEADTIME);
+  assert.ok(!world.view("b").quorum.have);
+  return world;
+}
+
+function voters(world: World, node: string): number {
+  return world.view(node).records.cluster?.voters.length ?? 0;
+}
+
+function promoted(world: World, node: string): string | null {
+  const { commands } = world.node(node);
+  world.event(node, { type: "command", id: 2, command: { type: "promote", group: "web" } });
+  world.until("it is answered", () => commands.has(2), 12 * DEADTIME);
+  return commands.get(2)!;
+}
+
+Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
+  const world = eraWithoutMajority();
+  assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*--force" again/);
+  assert.match(promoted(world, "a") ?? "", /^b is heard and runs web since a later forced/);
+  assert.equal(promoted(world, "b"), null);
+  world.until("all vote", () => voters(world, "b") === 3, 10 * DEADTIME);
+  assert.equal(world.owner(), "b");
+});
+
+Deno.test("a promotion does not wait for ever for an era that admits nobody", () => {
+  const world = eraWithoutMajority();
+  world.crash("b");
+  world.node("b").newDisk();
+  world.start("b");
+  world.run(4 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  assert.equal(promoted(world, "a"), null);
+  world.until("all vote", () => voters(world, "a") === 3, 10 * DEADTIME);
+  world.run(DEADTIME);
+  assert.equal(world.owner(), "a");
+});
+
+for (const quorum of ["majority", "fencing", "survivor"] as const) {
+  Deno.test(`${quorum}: a promotion goes on without a node that was lost in its admission`, () => {
+    const pair = quorum === "majority" ? {} : { nodes: ["a", "b"], witnesses: [] };
+    let isLost = false;
+    const world: World = settled({ quorum, ...pair }, (frame, _, to) => {
+      if (!isLost || to !== "a" || frame.body.type !== "ACCEPT") return frame;
+      world.crash("a");
+      return null;
+    });
+    for (const node of world.nodes.keys()) world.crash(node);
+    startAndPromote(world, "web");
+    isLost = true;
+    world.start("a");
+    world.run(6 * DEADTIME);
+    assert.match(world.view("b").quorum.problem ?? "", /needs the vote of a\./);
+    assert.equal(promoted(world, "b"), null);
+    assert.equal(world.view("b").quorum.problem, undefined);
+    assert.equal(world.owner(), "b");
+  });
+}

@@ -13,13 +13,17 @@ import { sameRun } from "../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import { hasQuorum } from "../register/quorum.ts";
+import { missingInEra } from "../register/stalled_era.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { isAlive } from "../state/peer_state.ts";
+import { isAlive, type Peer } from "../state/peer_state.ts";
 import { lend } from "../voters/fencing.ts";
 import { beginEra } from "./new_era.ts";
 import { isCurrent } from "./progress.ts";
+
+/** Deadtimes in which an era that has a quorum admits a node that it hears. */
+const ADMITTED_WITHIN = 6;
 
 /** A person states that a node is off: in a pair this is worth as much as a confirmed fence. */
 export function confirmOff(state: ClusterState, node: string): Progress {
@@ -98,11 +102,11 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     endByForce(state, group);
     return "waiting";
   }
-  if (!hasQuorum(state)) {
+  if (!hasQuorum(state) || missingInEra(state).length > 0) {
     // Whoever is silent gets the time to be heard: it may only just have been started.
     if (state.now - state.startedAt < 2 * state.timing.deadtime) return "waiting";
-    // Somebody has been there before, and is heard: this node is admitted there in a moment.
-    if (isLedPast(state)) return "waiting";
+    const led = ledPast(state, pending, name);
+    if (led !== null) return led;
     if (!pending.eraBegun) beginEra(state, group, pending.lineage, soleGroups(state, group));
     pending.eraBegun = true;
     return "waiting";
@@ -115,10 +119,22 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
   };
 }
 
-/** Whether a node of a newer era is heard now. */
-function isLedPast(state: ClusterState): boolean {
-  return [...state.membership.peers.values()].some((peer) =>
+/**
+ * Where a node of a newer era is heard, somebody has been there before, and this node is admitted in
+ * a moment. An era that has lost its own quorum never does that. Null: none is in the way.
+ */
+function ledPast(state: ClusterState, pending: PendingCommand, group: string): Progress | null {
+  const leaders = [...state.membership.peers.values()].filter((peer) =>
     isAlive(peer) && (peer.heartbeat?.era ?? 0) > ownEra(state)
+  );
+  const isAwaited = ({ aliveSince }: Peer) =>
+    state.now - Math.max(aliveSince, pending.at) < ADMITTED_WITHIN * state.timing.deadtime;
+  if (leaders.some(isAwaited)) return "waiting";
+  const owner = leaders.find(({ heartbeat }) => heartbeat?.asks[group] !== undefined);
+  if (owner === undefined) return null;
+  return refuse(
+    `${owner.node} is heard and runs ${group} since a later forced promotion, but has not ` +
+      `admitted this node: bascule status there says why`,
   );
 }
 
@@ -139,9 +155,9 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
       group.config.candidates.join(", ")
     }`;
   }
-  if (isServing(group) && group.frozenSince === null && (group.part === null || group.bare)) {
-    return `${name} runs here already`;
-  }
+  const runs = isServing(group) && group.frozenSince === null &&
+    (group.part === null || group.bare);
+  if (runs && missingInEra(state).length === 0) return `${name} runs here already`;
   const own = ownReplicas(state);
   for (const volume of group.volumes) {
     const replica = own[volume.name];

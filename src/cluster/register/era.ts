@@ -13,7 +13,6 @@
  */
 import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
-import { isAlive } from "../state/peer_state.ts";
 import { createRegister } from "../state/register_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
 
@@ -78,15 +77,20 @@ export function forgetEra(state: ClusterState): void {
   state.urgent = true;
 }
 
-/** A node that an era left behind and that is heard now: it is to be admitted as a voter. */
+/**
+ * A node that an era left behind and that is heard now: it is to be admitted as a voter. Its admission
+ * needs its own vote, and until then nothing else is decided. So what was heard before the era had a
+ * quorum does not count: the node may have fallen silent since, like those for whom the era began.
+ */
 export function nextDropped(state: ClusterState, record: ClusterRecord): {
   readonly node: string;
   readonly voterId: string;
 } | null {
   for (const node of record.dropped ?? []) {
     const peer = state.membership.peers.get(node);
-    if (peer === undefined || !isAlive(peer) || peer.heartbeat === null) continue;
-    if (state.now - peer.aliveSince < state.timing.deadtime) continue;
+    if (peer?.liveness !== "alive" || peer.heartbeat === null) continue;
+    const since = Math.max(peer.aliveSince, state.quorumSince ?? state.now);
+    if (state.now - since < state.timing.deadtime) continue;
     // Who is in a higher era does not come back into this one: this one is past.
     if ((peer.heartbeat.era ?? 0) <= (record.era ?? 0)) {
       return { node, voterId: peer.heartbeat.voterId };
