@@ -21,7 +21,6 @@ import type { StatusApi } from "../status/api.ts";
 import type { Journal } from "../status/journal.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
-import { WITHDRAWN } from "../volume/types.ts";
 import { AgentError } from "./agent_error.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
@@ -322,9 +321,9 @@ export class Agent {
         this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
       },
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
-      lease: (group, epoch, until, kept, withdrawn) => {
+      lease: (group, epoch, until, kept, forVolumes) => {
         for (const volume of this.#groups.volumesOf(group)) {
-          this.#volumes.lease(volume, epoch, withdrawn ? WITHDRAWN : until);
+          this.#volumes.lease(volume, epoch, forVolumes);
         }
         this.#groups.lease(group, until, kept);
       },

@@ -48,7 +48,7 @@ export interface ClusterPorts {
   /** Stops them in reverse; answered by `stopped`. */
   stop(group: string, epoch: number, forced: boolean): void;
   /** The lease of a group, in milliseconds of the core's clock; Infinity: sole. */
-  lease(group: string, epoch: number, until: number, kept: number, withdrawn: boolean): void;
+  lease(group: string, epoch: number, until: number, kept: number, forVolumes: number): void;
   /** The lease is lost: addresses go before this returns. */
   suspend(group: string): void;
   /** The lease of the own epoch is back. */
@@ -184,7 +184,13 @@ export class ClusterShell {
       case "stop":
         return ports.stop(effect.group, effect.epoch, effect.forced);
       case "lease":
-        return ports.lease(effect.group, effect.epoch, effect.until, effect.kept, effect.withdrawn);
+        return ports.lease(
+          effect.group,
+          effect.epoch,
+          effect.until,
+          effect.kept,
+          effect.forVolumes,
+        );
       case "suspend":
         return ports.suspend(effect.group);
       case "resume":

@@ -1,7 +1,8 @@
 /** HEARTBEAT: what this node tells all others every keepalive, and what it learns from theirs. */
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
-import { askedHold, handleGrants, hearLaterEpochs, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { hearLaterEpochs } from "./groups/superseded.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";

@@ -2,6 +2,7 @@
  * What the parts of a volume share: its identity on the disk, its role, what the cluster told it,
  * the time, and the count of I/O that must end before a role may change.
  */
+import { WITHDRAWN } from "../cluster/protocol/events.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
 import { FrameHeader } from "../wire/replication.ts";
 import { DirtyBitmap } from "./disk/bitmap.ts";
@@ -16,7 +17,7 @@ import { Pace } from "./pace.ts";
 import { Parting } from "./parting.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
-import { type VolumeInit, type VolumeIo, WITHDRAWN } from "./types.ts";
+import type { VolumeInit, VolumeIo } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** errno of a request to a volume that is not, or no longer, Primary here. */

@@ -20,9 +20,6 @@ import type { BlockSums } from "../wire/block_frames.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";
 
-/** In the place of a lease's end: there is none, and the `sole` mark does not stand in for it. */
-export const WITHDRAWN = -1;
-
 /** Index of a buffer of the data plane; -1 for none. */
 export type BufferHandle = number;
 

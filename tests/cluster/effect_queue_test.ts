@@ -18,7 +18,7 @@ const LEASE: ClusterEffect = {
   epoch: 1,
   until: 0,
   kept: 0,
-  withdrawn: false,
+  forVolumes: 0,
 };
 const stop = (forced: boolean): ClusterEffect => ({ type: "stop", group: "web", epoch: 1, forced });
 

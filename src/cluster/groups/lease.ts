@@ -8,9 +8,9 @@
  * A vote that states its window lasts 0.8 × that. Only such votes **keep** what this run started beyond its end.
  */
 import { sameRun } from "../protocol/ballot.ts";
+import { WITHDRAWN } from "../protocol/events.ts";
 import type { GroupRecord, Heartbeat, Voter } from "../protocol/messages.ts";
 import { grant } from "../register/acceptor.ts";
-import { isPast } from "../register/era.ts";
 import { newerSince } from "../register/learner.ts";
 import { countsForLease, ownVotersVersion } from "../register/own_voter.ts";
 import { leasesAlone, peerServes } from "../register/pair_quorum.ts";
@@ -19,13 +19,13 @@ import {
   type ClusterState,
   emit,
   knownCluster,
-  knownGroup,
   note,
   sendingTime,
 } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 import { HOLD, windowFor } from "../register/windows.ts";
+import { isSuperseded } from "./superseded.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
 export function leaseAsks(state: ClusterState): Record<string, number> {
@@ -142,25 +142,6 @@ function isDoubled(state: ClusterState, group: Group): boolean {
   return group.awaitingRead && mayEnd || peerServes(state, group);
 }
 
-/**
- * Takes what a peer of the own era serves. A later epoch by a newer record ends the own one, also under the `sole`
- * mark, after a forced promotion: the read that would tell may have to wait for slow voters. Epochs alone say
- * nothing, as a node that was just admitted still asks for that of its former era.
- */
-export function hearLaterEpochs(state: ClusterState, { asks, known }: Heartbeat): void {
-  if (state.config.cluster.quorum === "survivor") return;
-  for (const group of state.groups.values()) {
-    if (!isServing(group) || (asks[group.config.name] ?? 0) <= group.epoch) continue;
-    const own = knownGroup(state, group)?.version ?? 0;
-    if ((known[group.register]?.version ?? 0) > own) group.overtakenIn = group.epoch;
-  }
-}
-
-/** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
-function isSuperseded(state: ClusterState, group: Group): boolean {
-  return group.outdated || isPast(state) || group.overtakenIn === group.epoch;
-}
-
 /** Whether another node may serve, so that not even a volume under its `sole` mark goes on. */
 function isWithdrawn(state: ClusterState, group: Group, until: number): boolean {
   // What is being stopped by force stays as it was.
@@ -242,7 +223,8 @@ function sayLease(state: ClusterState, group: Group, until: number, kept: number
   group.leaseUntil = until;
   group.keptUntil = kept;
   const { config: { name }, epoch, withdrawn } = group;
-  emit(state, { type: "lease", group: name, epoch, until, kept, withdrawn });
+  const forVolumes = withdrawn ? WITHDRAWN : until;
+  emit(state, { type: "lease", group: name, epoch, until, kept, forVolumes });
 }
 
 /** Milliseconds since the newest granted heartbeat, by voter; -1: none. */

@@ -160,8 +160,8 @@ export type ClusterEffect =
     readonly until: number;
     /** Until then it holds whatever a later run of this node does. */
     readonly kept: number;
-    /** Another node may serve: volumes freeze even under their `sole` mark. */
-    readonly withdrawn: boolean;
+    /** As `until`, or `WITHDRAWN` where another node may serve: no `sole` mark counts then. */
+    readonly forVolumes: number;
   }
   /** Lease lost: addresses go at once, processes stay, I/O freezes by itself. */
   | { readonly type: "suspend"; readonly group: string }
@@ -177,3 +177,6 @@ export type ClusterEffect =
   | { readonly type: "shutdownDone" }
   /** One decision or observation, with what was known. One line in the log, one entry in the journal. */
   | { readonly type: "note"; readonly note: Note };
+
+/** In the place of a lease's end: there is none, and the `sole` mark does not stand in for it. */
+export const WITHDRAWN = -1;

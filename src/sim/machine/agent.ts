@@ -13,7 +13,6 @@ import type {
 } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
 import type { Config } from "../../config/types.ts";
-import { WITHDRAWN } from "../../volume/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
@@ -232,10 +231,7 @@ export class Agent {
         return this.#group(effect.group).stop(effect.epoch, effect.forced);
       case "lease":
         for (const volume of this.groups.get(effect.group)?.volumes ?? []) {
-          this.volumes.get(volume)?.lease(
-            effect.epoch,
-            effect.withdrawn ? WITHDRAWN : effect.until,
-          );
+          this.volumes.get(volume)?.lease(effect.epoch, effect.forVolumes);
         }
         return machine.guards.lease(effect.group, effect.until, effect.kept);
       case "suspend":

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { WITHDRAWN } from "../../../volume/types.ts";
+import { WITHDRAWN } from "../../../cluster/protocol/events.ts";
 
 const EPOCH = 0;
 const UNTIL = 1;
