@@ -4,7 +4,7 @@ import type { GroupRecord } from "../protocol/messages.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { markFailed } from "./failures.ts";
-import { dropLease } from "./lease.ts";
+import { dropLease, withdrawLease } from "./lease.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { sweepLeft } from "./adoption.ts";
 
@@ -39,6 +39,7 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
   const text = `${formatRun(record.owner)} owns ${name} in epoch ${record.epoch}: it ends here`;
   const known = { epoch: record.epoch, own: group.epoch, version: record.version };
   note(state, "warning", "deposed", text, known, { group: name });
+  withdrawLease(state, group);
   endByForce(state, group);
 }
 

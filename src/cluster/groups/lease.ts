@@ -237,6 +237,13 @@ function voteAges(state: ClusterState, group: Group): Record<string, number> {
   return ages;
 }
 
+/** Another node has the group: while it is being stopped here, no `sole` mark lets a write through. */
+export function withdrawLease(state: ClusterState, group: Group): void {
+  if (group.withdrawn || !isServing(group)) return;
+  group.withdrawn = true;
+  sayLease(state, group, 0, 0);
+}
+
 /** The lease ends with this life of the group. */
 export function dropLease(state: ClusterState, group: Group): void {
   clearVotes(group);

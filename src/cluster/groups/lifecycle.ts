@@ -17,7 +17,7 @@ import { disownCopies } from "./disown_copies.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
 import { clearFailure, markFailed } from "./failures.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
-import { addVote, clearVotes, holdsLease, updateLease } from "./lease.ts";
+import { addVote, clearVotes, holdsLease, isSole, updateLease } from "./lease.ts";
 import { holdFailure } from "./maintenance.ts";
 import { recallTake } from "./recall_take.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
@@ -337,9 +337,10 @@ export function runnerAnswered(
 export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
   if (outcome.result === "failed") {
     const from = outcome.refusedTakes;
-    if (from && sameRun(from, state.self) && group.frozenSince !== null) {
+    if (from && sameRun(from, state.self) && (group.frozenSince !== null || isSole(state, group))) {
       // A take from this run is half made and cannot be completed while the own voter holds it off;
-      // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway.
+      // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
+      // no votes, and then a person has forced that take.
       group.yieldUntil = state.now + 1.5 * state.timing.deadtime;
       const text = `A half-made take of ${group.config.name} is given way to, so that it ends`;
       note(state, "warning", "yield", text, { epoch: group.epoch }, { group: group.config.name });
