@@ -105,7 +105,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
   if (!hasQuorum(state) || missingInEra(state).length > 0) {
     // Whoever is silent gets the time to be heard: it may only just have been started.
     if (state.now - state.startedAt < 2 * state.timing.deadtime) return "waiting";
-    const led = ledPast(state, pending, name);
+    const led = ledPast(state, pending);
     if (led !== null) return led;
     if (!pending.eraBegun) beginEra(state, group, pending.lineage, soleGroups(state, group));
     pending.eraBegun = true;
@@ -121,20 +121,24 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
 
 /**
  * Where a node of a newer era is heard, somebody has been there before, and this node is admitted in
- * a moment. An era that has lost its own quorum never does that. Null: none is in the way.
+ * a moment, unless that era has lost its quorum or its leader is not heard. A further one would
+ * stop all that runs there. Null: none is in the way.
  */
-function ledPast(state: ClusterState, pending: PendingCommand, group: string): Progress | null {
-  const leaders = [...state.membership.peers.values()].filter((peer) =>
+function ledPast(state: ClusterState, pending: PendingCommand): Progress | null {
+  const ahead = [...state.membership.peers.values()].filter((peer) =>
     isAlive(peer) && (peer.heartbeat?.era ?? 0) > ownEra(state)
   );
   const isAwaited = ({ aliveSince }: Peer) =>
     state.now - Math.max(aliveSince, pending.at) < ADMITTED_WITHIN * state.timing.deadtime;
-  if (leaders.some(isAwaited)) return "waiting";
-  const owner = leaders.find(({ heartbeat }) => heartbeat?.asks[group] !== undefined);
-  if (owner === undefined) return null;
+  if (ahead.some(isAwaited)) return "waiting";
+  const [served] = ahead.flatMap(({ node, heartbeat }) => [
+    ...Object.keys(heartbeat!.asks).map((group) => ({ group, node })),
+    ...Object.entries(heartbeat!.grants).map(([group, grant]) => ({ group, node: grant.node })),
+  ]);
+  if (served === undefined) return null;
   return refuse(
-    `${owner.node} is heard and runs ${group} since a later forced promotion, but has not ` +
-      `admitted this node: bascule status there says why`,
+    `${served.node} runs ${served.group} since a later forced promotion, and has not admitted ` +
+      "this node: bascule status there says why",
   );
 }
 

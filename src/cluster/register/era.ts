@@ -86,7 +86,7 @@ export function nextDropped(state: ClusterState, record: ClusterRecord): {
   readonly node: string;
   readonly voterId: string;
 } | null {
-  for (const node of record.dropped ?? []) {
+  for (const node of awaitedIn(state, record)) {
     const peer = state.membership.peers.get(node);
     if (peer?.liveness !== "alive" || peer.heartbeat === null) continue;
     const since = Math.max(peer.aliveSince, state.quorumSince ?? state.now);
@@ -97,4 +97,17 @@ export function nextDropped(state: ClusterState, record: ClusterRecord): {
     }
   }
   return null;
+}
+
+/**
+ * Who is to join an era. A push adds no voter to a single one, nor any to a pair: so the node that
+ * was pushed in the place of a lost one comes in the way in which that would have.
+ */
+function awaitedIn({ pushed, membership }: ClusterState, record: ClusterRecord): string[] {
+  const { dropped, voters, config } = record;
+  if (dropped === undefined) return [];
+  const newcomers = voters.length > 1 || config !== pushed.hash ? [] : pushed.nodes
+    .map(({ name }) => name)
+    .filter((name) => membership.peers.get(name)?.heartbeat?.configHash === config);
+  return [...dropped, ...newcomers].filter((name) => !voters.some(({ node }) => node === name));
 }

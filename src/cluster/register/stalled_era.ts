@@ -4,18 +4,27 @@
  *
  * @module
  */
+import type { ClusterRecord } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { saidVoterId } from "./electorate.ts";
+import { isPast } from "./era.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { majorityOf } from "./quorum.ts";
+
+/** Whether a node of the configuration is still outside since an era began. */
+function isGrowing({ pushed }: ClusterState, record: ClusterRecord | null): boolean {
+  return record?.dropped !== undefined &&
+    pushed.nodes.some(({ name }) => !record.voters.some(({ node }) => node === name));
+}
 
 /** The voters for lack of whom the own era cannot grow to its full size. Empty: it can, or has. */
 export function missingInEra(state: ClusterState): string[] {
   const record = acceptedCluster(state.acceptor);
-  if (record === null) return [];
+  // Whoever is silent gets the time to be heard.
+  if (record === null || state.now - state.startedAt < 2 * state.timing.deadtime) return [];
   const known = knownCluster(state);
-  const isAdmitting = known?.dropped !== undefined && known.votersVersion < record.votersVersion;
-  if (record.dropped === undefined && !isAdmitting) return [];
+  const isAdmitting = isGrowing(state, known) && known!.votersVersion < record.votersVersion;
+  if (!isGrowing(state, record) && !isAdmitting) return [];
   const missing = record.voters.filter(({ node, voterId }) => saidVoterId(state, node) !== voterId);
   const isEnough = record.voters.length - missing.length >= majorityOf(record.voters.length);
   return isEnough ? [] : missing.map(({ node }) => node);
@@ -24,7 +33,7 @@ export function missingInEra(state: ClusterState): string[] {
 /** What an operator can do about it, in words. Null: nothing is wrong. */
 export function mendOfEra(state: ClusterState): string | null {
   const missing = missingInEra(state).join(", ");
-  if (missing === "") return null;
+  if (missing === "" || isPast(state)) return null;
   return `not all have joined since a forced promotion, and that needs the vote of ${missing}. If ` +
     'it is lost for good, say "bascule volume promote VOLUME --force" again, on the node whose ' +
     "data are to count";

@@ -1,0 +1,167 @@
+/** How an era gets its voters back, and the way on where it cannot. */
+import assert from "node:assert/strict";
+import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { settled, startAndPromote } from "./promoted_world.ts";
+import type { World } from "./world.ts";
+
+/** `b` serves in an era of its own; all others are down. */
+function alone(shape: Shape = {}): World {
+  const world = settled(shape);
+  for (const node of world.nodes.keys()) world.crash(node);
+  startAndPromote(world, "web");
+  return world;
+}
+
+/** `b` serves in an era that `w` has joined. */
+function withWitness(shape: Shape = {}): World {
+  const world = alone(shape);
+  world.start("w");
+  world.until("w votes", () => voters(world, "b") === 2, 5 * DEADTIME);
+  world.run(DEADTIME);
+  return world;
+}
+
+Deno.test("an era admits nobody who fell silent just before it began", () => {
+  // Breaks when the take waits for the vote of a node that is gone.
+  const world = settled();
+  for (const node of ["a", "w"]) world.crash(node);
+  world.node("w").voterLog = [];
+  world.start("w");
+  world.run(4 * DEADTIME);
+  world.crash("w");
+  world.event("b", { type: "command", id: 1, command: { type: "promote", group: "web" } });
+  world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
+  world.run(3 * DEADTIME);
+  assert.ok(world.view("b").quorum.have);
+});
+
+/** `b` serves in an era of two voters, of which `w` has lost its state; `a` is back, and outside. */
+function eraWithoutMajority(): World {
+  const world = withWitness();
+  world.crash("w");
+  world.node("w").voterLog = [];
+  for (const node of ["a", "w"]) world.start(node);
+  world.run(8 * DEADTIME);
+  assert.ok(!world.view("b").quorum.have);
+  return world;
+}
+
+function voters(world: World, node: string): number {
+  return world.view(node).records.cluster?.voters.length ?? 0;
+}
+
+function promoted(world: World, node: string, group = "web"): string | null {
+  const { commands } = world.node(node);
+  world.event(node, { type: "command", id: 2, command: { type: "promote", group } });
+  world.until("it is answered", () => commands.has(2), 12 * DEADTIME);
+  return commands.get(2)!;
+}
+
+Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
+  const world = eraWithoutMajority();
+  assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*--force" again/);
+  assert.match(promoted(world, "a") ?? "", /^b runs web since a later forced/);
+  assert.equal(promoted(world, "b"), null);
+  world.until("all vote", () => voters(world, "b") === 3, 10 * DEADTIME);
+  assert.equal(world.owner(), "b");
+});
+
+Deno.test("a promotion does not wait for ever for an era that admits nobody", () => {
+  const world = eraWithoutMajority();
+  world.crash("b");
+  world.node("b").newDisk();
+  world.start("b");
+  world.run(4 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  assert.equal(promoted(world, "a"), null);
+  world.until("all vote", () => voters(world, "a") === 3, 10 * DEADTIME);
+  world.run(DEADTIME);
+  assert.equal(world.owner(), "a");
+});
+
+for (const quorum of ["majority", "fencing", "survivor"] as const) {
+  Deno.test(`${quorum}: a promotion goes on without a node that was lost in its admission`, () => {
+    const pair = quorum === "majority" ? {} : { nodes: ["a", "b"], witnesses: [] };
+    let isLost = false;
+    const world: World = settled({ quorum, ...pair }, (frame, _, to) => {
+      if (!isLost || to !== "a" || frame.body.type !== "ACCEPT") return frame;
+      world.crash("a");
+      return null;
+    });
+    for (const node of world.nodes.keys()) world.crash(node);
+    startAndPromote(world, "web");
+    isLost = true;
+    world.start("a");
+    world.run(6 * DEADTIME);
+    assert.match(world.view("b").quorum.problem ?? "", /needs the vote of a\./);
+    assert.equal(promoted(world, "b"), null);
+    assert.equal(world.view("b").quorum.problem, undefined);
+    assert.equal(world.owner(), "b");
+  });
+}
+
+Deno.test("a promotion of another group does not stop what a newer era serves", () => {
+  const world = withWitness({ groups: ["other"] });
+  for (const node of ["w", "b"]) world.crash(node);
+  for (const node of ["a", "b"]) world.start(node);
+  world.run(6 * DEADTIME);
+  assert.match(promoted(world, "a", "other") ?? "", /^b runs web since/);
+  assert.deepEqual(world.serving(), ["b"]);
+});
+
+Deno.test("a node that hears only the witness of a newer era does not overthrow that", () => {
+  const world = withWitness();
+  world.cut("a", ["b"]);
+  world.start("a");
+  world.run(4 * DEADTIME);
+  assert.match(promoted(world, "a") ?? "", /^b runs web since/);
+  assert.deepEqual(world.serving(), ["b"]);
+});
+
+Deno.test("a voter that has just started does not call the others lost", () => {
+  const world = withWitness();
+  world.crash("w");
+  world.start("w");
+  world.watch = () => assert.equal(world.view("w").quorum.problem, undefined);
+  world.run(3 * DEADTIME);
+});
+
+Deno.test("an era whose lost node was replaced is as any cluster", () => {
+  const world = withWitness();
+  const config = makeConfig({ hash: "d", nodes: ["d", "b", "w"], prefer: ["b"] });
+  world.copy(config, ["b", "w"]);
+  world.addNode("d", config);
+  world.start("d");
+  world.event("b", { type: "command", id: 3, command: { type: "push", hash: "d" } });
+  world.until("d votes", () => voters(world, "b") === 3, 10 * DEADTIME);
+  world.crash("d");
+  world.run(14 * DEADTIME);
+  world.crash("w");
+  world.run(3 * DEADTIME);
+  assert.equal(world.view("b").quorum.problem, undefined);
+  assert.equal(promoted(world, "b"), "web runs here already");
+});
+
+for (const quorum of ["majority", "fencing", "survivor"] as const) {
+  Deno.test(`${quorum}: new nodes in the place of all lost ones join an era of one voter`, () => {
+    const witnesses = (name: string) => quorum === "majority" ? [name] : [];
+    const world = alone({
+      quorum,
+      nodes: ["a", "b", ...witnesses("w")],
+      witnesses: witnesses("w"),
+    });
+    const nodes = ["d", "b", ...witnesses("x")];
+    const config = makeConfig({ quorum, hash: "d", nodes, witnesses: witnesses("x") });
+    world.crash("b");
+    world.node("b").file = config;
+    for (const node of nodes) if (node !== "b") world.addNode(node, config);
+    for (const node of nodes) world.start(node);
+    world.run(4 * DEADTIME);
+    world.event("b", { type: "command", id: 3, command: { type: "push", hash: "d" } });
+    world.until("all vote", () => voters(world, "b") === nodes.length, 10 * DEADTIME);
+    world.run(10 * DEADTIME);
+    assert.equal(voters(world, "d"), nodes.length);
+    world.crash("b");
+    world.until("d serves", () => world.owner() === "d", 10 * DEADTIME);
+  });
+}
