@@ -338,14 +338,15 @@ export const RESTORED_DISK: DirectedWorld = {
 };
 
 /**
- * An owner that was cut off hears the witness again, whose answer to its read is slow. It does not hear its
- * successor: that alone would end its lease.
+ * An owner that was cut off hears the witness again, whose answer to its read is slow. Neither of
+ * them hears its successor: a word of that, or a grant to it, would end the lease by itself.
  */
 export const ONLY_THE_WITNESS_RETURNS: DirectedWorld = {
   options: {},
   faults: [
     { at: 40_000, fault: "cut", routes: ["n1-n2", "*-*/r"], for: 60_000 },
     { at: 40_000, fault: "cut", routes: ["n1-w1"], for: 15_000 },
+    { at: 49_000, fault: "cut", routes: ["n2-w1"], for: 30_000 },
     { at: 54_000, fault: "slowVotes", node: "w1", latency: [500, 900], for: 10_000 },
   ],
 };
