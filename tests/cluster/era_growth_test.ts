@@ -60,7 +60,7 @@ function promoted(world: World, node: string, group = "web"): string | null {
 Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
   const world = eraWithoutMajority();
   assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*--force" again/);
-  assert.match(promoted(world, "a") ?? "", /^b runs web since a later forced/);
+  assert.match(promoted(world, "a") ?? "", /^b has web since a later forced/);
   assert.equal(promoted(world, "b"), null);
   world.until("all vote", () => voters(world, "b") === 3, 10 * DEADTIME);
   assert.equal(world.owner(), "b");
@@ -105,7 +105,7 @@ Deno.test("a promotion of another group does not stop what a newer era serves", 
   for (const node of ["w", "b"]) world.crash(node);
   for (const node of ["a", "b"]) world.start(node);
   world.run(6 * DEADTIME);
-  assert.match(promoted(world, "a", "other") ?? "", /^b runs web since/);
+  assert.match(promoted(world, "a", "other") ?? "", /^b has web since/);
   assert.deepEqual(world.serving(), ["b"]);
 });
 
@@ -114,7 +114,7 @@ Deno.test("a node that hears only the witness of a newer era does not overthrow 
   world.cut("a", ["b"]);
   world.start("a");
   world.run(4 * DEADTIME);
-  assert.match(promoted(world, "a") ?? "", /^b runs web since/);
+  assert.match(promoted(world, "a") ?? "", /^b has web since/);
   assert.deepEqual(world.serving(), ["b"]);
 });
 
@@ -126,7 +126,8 @@ Deno.test("a voter that has just started does not call the others lost", () => {
   world.run(3 * DEADTIME);
 });
 
-Deno.test("an era whose lost node was replaced is as any cluster", () => {
+/** `d` has taken the place of `a`, which the era had left behind. */
+function replaced(): World {
   const world = withWitness();
   const config = makeConfig({ hash: "d", nodes: ["d", "b", "w"], prefer: ["b"] });
   world.copy(config, ["b", "w"]);
@@ -134,6 +135,29 @@ Deno.test("an era whose lost node was replaced is as any cluster", () => {
   world.start("d");
   world.event("b", { type: "command", id: 3, command: { type: "push", hash: "d" } });
   world.until("d votes", () => voters(world, "b") === 3, 10 * DEADTIME);
+  return world;
+}
+
+Deno.test("the name of a node that an era left behind can take the place of a dead voter", () => {
+  const world = replaced();
+  world.run(2 * DEADTIME);
+  world.crash("w");
+  const nodes = ["d", "b", "a"];
+  const config = makeConfig({ hash: "a", nodes, witnesses: ["a"], prefer: ["b"] });
+  world.copy(config, ["b", "d"]);
+  Object.assign(world.node("a"), { file: config, voterLog: [] }).disks.clear();
+  world.start("a");
+  world.event("b", { type: "command", id: 4, command: { type: "push", hash: "a" } });
+  world.run(15 * DEADTIME);
+  assert.deepEqual(world.view("b").records.cluster!.voters.map(({ node }) => node), [
+    "b",
+    "d",
+    "a",
+  ]);
+});
+
+Deno.test("an era whose lost node was replaced is as any cluster", () => {
+  const world = replaced();
   world.crash("d");
   world.run(14 * DEADTIME);
   world.crash("w");

@@ -137,8 +137,9 @@ function ledPast(state: ClusterState, pending: PendingCommand): Progress | null 
   ]);
   if (served === undefined) return null;
   return refuse(
-    `${served.node} runs ${served.group} since a later forced promotion, and has not admitted ` +
-      "this node: bascule status there says why",
+    `${served.node} has ${served.group} since a later forced promotion, and has not admitted ` +
+      "this node: bascule status there says why. If nothing is served there any more, stop that " +
+      "agent and ask again",
   );
 }
 

@@ -94,8 +94,9 @@ export function nextVoters(
   const extra = record.voters.find(({ node }) => !wanted.includes(node));
   const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));
   const ready = absent.map((name) => state.membership.peers.get(name)).find((peer) =>
-    // Whom an era left behind joins by the rule of eras.
-    peer !== undefined && !record.dropped?.includes(peer.node) && isReady(state, record, peer)
+    // Whom an era left behind joins by the rule of eras, which replaces nobody.
+    peer !== undefined && (extra !== undefined || !record.dropped?.includes(peer.node)) &&
+    isReady(state, record, peer)
   );
   const added: Voter | null = ready
     ? { node: ready.node, voterId: ready.heartbeat!.voterId }
