@@ -160,6 +160,8 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     number: 45,
     name: "voters-version-unchecked",
     seeds: 400,
+    mode: "majority",
+    focus: ["configure", "voterLoss", "isolate", "oneWay"],
     patches: [{
       file: ACCEPTOR,
       before: `  if (register !== "cluster") return votersVersion === own && isListed(state);`,
