@@ -10,6 +10,7 @@ const PATIENCE = 20_000;
 /** Loads the module, unless the kernel has it. Rejects with the mend. */
 export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
+  const signal = AbortSignal.timeout(PATIENCE);
   let why: string;
   try {
     const { text } = await runCommand({
@@ -17,12 +18,20 @@ export async function loadNbdModule(): Promise<void> {
       title: "modprobe nbd",
       environment: {},
       onLine: () => {},
-    }, AbortSignal.timeout(PATIENCE));
+    }, signal);
     why = text;
   } catch (error) {
     why = error instanceof Error ? error.message : String(error);
   }
-  if (!isLoaded()) throw new Error(`this kernel has no NBD devices (${why}); ${MEND}`);
+  if (isLoaded()) return;
+  throw new Error(
+    signal.aborted
+      ? `modprobe nbd did not finish within ${
+        PATIENCE / 1000
+      } s; have the module loaded at boot, ` +
+        "by a line nbd in /etc/modules-load.d/nbd.conf"
+      : `this kernel has no NBD devices (${why}); ${MEND}`,
+  );
 }
 
 /** Why this machine could not have NBD devices, with the mend; null: it can. Loads nothing. */
