@@ -337,3 +337,14 @@ Deno.test("an owner that is not heard is not said to have stopped: cut off, it m
   world.heal();
   world.until("b knows", () => world.view("b").groups[0]?.state === "running", 3 * DEADTIME);
 });
+
+Deno.test("where votes are slow, a group runs for a while before it goes back", () => {
+  const world = settled({ failback: "now" });
+  world.node("w").voteDisk.latency = [DEADTIME / 2, DEADTIME / 2];
+  world.crash("a");
+  world.until("b serves", () => world.owner() === "b", 8 * DEADTIME);
+  world.start("a");
+  const took = world.until("it leaves b", () => world.owner() !== "b", 10 * DEADTIME);
+  assert.ok(took > 4 * DEADTIME, `after ${took} ms`);
+  world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
+});

@@ -177,9 +177,20 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
     initdeadPassed: now - state.startedAt >= timing.initdead,
     // A take is two votes of a majority, one after the other.
     delayPerRank: 2 * timing.keepalive + 2 * Math.min(slowestVote(state), timing.deadtime),
+    rests: now - group.since < restAfterTake(state),
     settleTime: timing.deadtime,
     pingSettle: state.config.cluster.pingSettle,
   };
+}
+
+/**
+ * Where votes are slow a handover is a long outage, and the better node may lose its turn to this
+ * one, again and again. So the group runs for longer than a handover takes. Milliseconds.
+ */
+function restAfterTake(state: ClusterState): number {
+  const { keepalive, deadtime } = state.timing;
+  const slowest = slowestVote(state);
+  return slowest < keepalive ? 0 : Math.min(8 * slowest, 6 * deadtime);
 }
 
 /** Who decides alone waits for nobody to be heard in a moment. */

@@ -110,7 +110,7 @@ function connectivity(
   const known = { to: node, reaches, own: own.reaches, of: ping.length, betterForMs: betterFor };
   const text = `${node} reaches ${reaches} of ${ping.length} ping targets, ` +
     `${own.node} ${own.reaches}`;
-  if (betterFor < pingSettle) {
+  if (betterFor < pingSettle || input.rests) {
     return none("connectivity-soon", `${text}: the group goes there if that lasts`, known);
   }
   return release(
@@ -122,7 +122,8 @@ function connectivity(
 }
 
 /** Whether the group goes back to a preferred node now; null: it is not to go there. */
-function failback({ group, nodes, settleTime }: OwnershipInput, best: string): Decision | null {
+function failback(input: OwnershipInput, best: string): Decision | null {
+  const { group, nodes, settleTime, rests } = input;
   if (group.failback === "never" || !group.prefer.includes(best)) return null;
   const { aliveFor, calmFor, sameConfig } = nodes.find(({ node }) => node === best)!;
   if (!sameConfig) {
@@ -130,6 +131,10 @@ function failback({ group, nodes, settleTime }: OwnershipInput, best: string): D
     return none("failback-config", `${best} is preferred here but runs another configuration`, {
       to: best,
     });
+  }
+  if (rests) {
+    const text = `${best} is preferred, but the group has just come here and votes are slow`;
+    return none("failback-soon", text, { to: best });
   }
   if (group.failback === "now") {
     return aliveFor >= settleTime

@@ -76,6 +76,8 @@ export interface Standing {
   readonly initdeadPassed: boolean;
   /** Extra delay per place in the order, milliseconds. */
   readonly delayPerRank: number;
+  /** It was taken too short a while ago to be given away for a better place. */
+  readonly rests?: boolean;
   /** How long a node must have been alive before the group goes back to it, milliseconds. */
   readonly settleTime: number;
   /** How long it must have reached more ping targets before the group goes there, milliseconds. */
