@@ -271,8 +271,8 @@ function handleFrame(state: ClusterState, link: number, frame: Frame): void {
   if (peer === null) return;
   const { body } = frame;
   if (body.type === "HEARTBEAT") return handleHeartbeat(state, peer, frame.seq, body);
-  const isVote = body.type === "PROMISE" || body.type === "ACCEPTED";
-  if (!isVote || !peer.forgetful) handleMessage(state, frame.node, body);
+  // A voter that forgot has no vote, and gets none: it would count its own beside that.
+  if (!peer.forgetful) handleMessage(state, frame.node, body);
 }
 
 function handleMessage(state: ClusterState, from: string, message: Message): void {
