@@ -159,7 +159,11 @@ export function isUntroubled(world: Judged): boolean {
   // A Primary may not know yet that its connection is gone, and has not met what is there now.
   const isApart = ({ state: { peers } }: DataPlane) =>
     peers.some(({ connection }) => connection !== "Connected");
-  return complaint(world) === null && !planesOf(world).some(isApart) && network.whole &&
+  // One that is not open yet has not said whether it lost writes with its power.
+  const isOpen = ({ agent }: Machine) =>
+    [...agent!.volumes.values()].every(({ plane }) => plane !== null);
+  return complaint(world) === null && machines.every(isOpen) && !planesOf(world).some(isApart) &&
+    network.whole &&
     machines.every(({ disks, main, worker, fuse, voteDisk }) =>
       fuse < 0 && voteDisk.latency === null && main.heldUntil <= now && worker.heldUntil <= now &&
       [...disks.values()].every(({ failing, hangs, latency }) =>
