@@ -348,3 +348,16 @@ Deno.test("where votes are slow, a group runs for a while before it goes back", 
   assert.ok(took > 4 * DEADTIME, `after ${took} ms`);
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
 });
+
+Deno.test("where votes are slow, a group runs for a while before it goes to who reaches more", () => {
+  const world = settled({ ping: [GATE] });
+  world.node("w").voteDisk.latency = [DEADTIME / 2, DEADTIME / 2];
+  world.crash("a");
+  world.until("b serves", () => world.owner() === "b", 8 * DEADTIME);
+  world.start("a");
+  reach(world, "a", true);
+  reach(world, "b", false);
+  const took = world.until("it leaves b", () => world.owner() !== "b", 10 * DEADTIME);
+  assert.ok(took > 5.5 * DEADTIME, `after ${took} ms`);
+  world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
+});
