@@ -1,5 +1,6 @@
 /** A node that was away during a push, and one that comes by it. */
 import assert from "node:assert/strict";
+import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import type { Config } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
@@ -164,4 +165,19 @@ Deno.test("who missed a harmless push is in time for the next one", () => {
   push(world, NEW, ["a", "b", "w"], false);
   world.run(DEADTIME);
   takesOver(world);
+});
+
+Deno.test("who voted for the first record and left before it read that has missed the next push", () => {
+  // Breaks when a file that was there before any push is taken for a newer one.
+  const world = new World({ config: OLD });
+  world.startAll();
+  const b = world.node("b").state!;
+  world.until("a knows the record", () => knownCluster(world.node("a").state!) !== null, DEADTIME);
+  world.cut("b", ["a", "w"]);
+  world.run(20 * DEADTIME);
+  assert.equal(knownCluster(b), null);
+  push(world, NEW, ["a", "w"]);
+  world.heal();
+  world.run(6 * DEADTIME);
+  assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
 });

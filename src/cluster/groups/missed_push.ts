@@ -9,7 +9,8 @@
 import { createHash } from "node:crypto";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { ConfigHints } from "../protocol/config_hints.ts";
-import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
+import type { Accept } from "../protocol/messages.ts";
+import { type ClusterState, isClusterRecord, knownCluster, note } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 
 /** What was pushed last, where it runs here or waits in the file. */
@@ -17,6 +18,11 @@ export function pushedConfig(state: ClusterState): Config | null {
   const hash = knownCluster(state)?.config;
   if (state.pushed.hash === hash) return state.pushed;
   return state.file !== null && state.file.config.hash === hash ? state.file.config : null;
+}
+
+/** A voter is asked before it knows the record, and may be gone by then: its file is older than any push. */
+export function seeUnpushed(state: ClusterState, { proposal: { value } }: Accept): void {
+  if (isClusterRecord(value) && value.config === undefined) state.lastPush.seen ??= "";
 }
 
 /** Finds out whether a push was missed, and which groups it has changed. */
