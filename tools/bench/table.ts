@@ -24,10 +24,10 @@ export function suiteTable(cells: readonly Cell[], ours: string): string[] {
   const rows = names.flatMap((name) => {
     const row = cells.filter(({ workload }) => workload === name);
     const own = row.find(({ contender }) => contender === ours);
-    const others = row.filter((cell) => cell !== own && cell.rival).map((cell) => of(cell, rate));
+    const others = row.filter((cell) => cell !== own && cell.rival);
     const ratio = own === undefined || others.length === 0
       ? null
-      : of(own, rate) / Math.max(...others);
+      : Math.min(...others.map((other) => ratioByRound(own, other)));
     if (ratio !== null) ratios.push(ratio);
     return row.map((cell, index) => line(cell, index === 0 ? name : "", cell === own && ratio));
   });
@@ -49,6 +49,11 @@ export function suiteTable(cells: readonly Cell[], ours: string): string[] {
     lines.push(`geometric mean ${geometricMean(ratios).toFixed(2)}, least ${least}`);
   }
   return lines;
+}
+
+/** A host may be ten times as slow for minutes: two medians could be of different times, one round is not. */
+function ratioByRound(own: Cell, other: Cell): number {
+  return median(own.rounds.map((round, index) => rate(round) / rate(other.rounds[index]!)));
 }
 
 function rate({ iops }: Round): number {
