@@ -53,3 +53,31 @@ Deno.test("nor does one that names the only voter of an era, though its start st
     restoreAfterMove(world, ["b", "w"], [0, 300, 1200][seed % 3]);
   }
 });
+
+Deno.test("a restored voter counts under its new id, also if its program states no votes", () => {
+  // Breaks when the node comes back with the released program, and is never trusted again.
+  let isReleased = false;
+  const world = new World({
+    config: makeConfig({ volume: false }),
+    wire: (frame, from) => {
+      if (!isReleased || from !== "w" || frame.body.type !== "HEARTBEAT") return frame;
+      const { votes: _votes, ...body } = frame.body;
+      return { ...frame, body };
+    },
+  });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  const w = world.node("w");
+  const backup = [...w.voterLog];
+  world.event("a", { type: "command", id: 2, command: { type: "move", group: "web" } });
+  world.run(4 * DEADTIME);
+  world.crash("w");
+  Object.assign(w, { voterLog: backup, restored: true });
+  world.start("w");
+  world.until("w has forgotten", () => !w.restored, 3 * DEADTIME);
+  isReleased = true;
+  world.start("w");
+  world.run(8 * DEADTIME);
+  world.crash("b");
+  world.until("a serves", () => world.owner() === "a", 6 * DEADTIME);
+});

@@ -37,9 +37,13 @@ export function statedVotes(state: ClusterState): Pick<Heartbeat, "votes" | "for
 export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
   const { voterId, votes, forgot = {}, era = 0 } = heartbeat;
   judgeOwn(state, peer.node, forgot[state.self.node]);
-  if (votes === undefined) return;
-  const run = peer.incarnation;
   const before = state.seenVotes.get(peer.node);
+  if (votes === undefined) {
+    // The released program states none; but a new id has forgotten nothing.
+    if (before?.voterId !== voterId) peer.forgetful = false;
+    return;
+  }
+  const run = peer.incarnation;
   // What it has promised since says nothing: the next ballot of anybody takes it far ahead.
   const isBehind = before !== undefined && before.voterId === voterId && before.run < run &&
     isFurther(before, votes.begun, era);
