@@ -189,3 +189,13 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
     world.until("d serves", () => world.owner() === "d", 10 * DEADTIME);
   });
 }
+
+Deno.test("a promotion just after a restart in an era without majority is not turned away", () => {
+  // Breaks when the operator is told that all is well, before the lost voter is missed.
+  const world = withWitness();
+  for (const node of ["w", "b"]) world.crash(node);
+  world.start("b");
+  world.until("b serves", () => world.owner() === "b", 1.9 * DEADTIME);
+  assert.equal(promoted(world, "b"), null);
+  assert.ok(world.view("b").quorum.have);
+});

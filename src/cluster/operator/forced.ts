@@ -13,7 +13,7 @@ import { sameRun } from "../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import { hasQuorum } from "../register/quorum.ts";
-import { missingInEra } from "../register/stalled_era.ts";
+import { hasJustStarted, isEraInDoubt, missingInEra } from "../register/stalled_era.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
@@ -85,6 +85,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
       ? { register: group.register, change: takeChange(state, group, record) }
       : "waiting";
   }
+  if (isEraInDoubt(state)) return "waiting";
   const unfit = whyUnfit(state, group);
   if (unfit !== null) return refuse(unfit);
   const cluster = knownCluster(state);
@@ -103,8 +104,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     return "waiting";
   }
   if (!hasQuorum(state) || missingInEra(state).length > 0) {
-    // Whoever is silent gets the time to be heard: it may only just have been started.
-    if (state.now - state.startedAt < 2 * state.timing.deadtime) return "waiting";
+    if (hasJustStarted(state)) return "waiting";
     const led = ledPast(state, pending);
     if (led !== null) return led;
     if (!pending.eraBegun) beginEra(state, group, pending.lineage, soleGroups(state, group));

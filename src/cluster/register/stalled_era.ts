@@ -19,9 +19,22 @@ function isGrowing({ pushed }: ClusterState, record: ClusterRecord | null): bool
 
 /** The voters for lack of whom the own era cannot grow to its full size. Empty: it can, or has. */
 export function missingInEra(state: ClusterState): string[] {
+  return hasJustStarted(state) ? [] : unheardInEra(state);
+}
+
+/** Whether it is too early to tell if the own era can grow. */
+export function isEraInDoubt(state: ClusterState): boolean {
+  return hasJustStarted(state) && unheardInEra(state).length > 0;
+}
+
+/** Whoever is silent gets the time to be heard: it may only just have been started, too. */
+export function hasJustStarted({ now, startedAt, timing }: ClusterState): boolean {
+  return now - startedAt < 2 * timing.deadtime;
+}
+
+function unheardInEra(state: ClusterState): string[] {
   const record = acceptedCluster(state.acceptor);
-  // Whoever is silent gets the time to be heard.
-  if (record === null || state.now - state.startedAt < 2 * state.timing.deadtime) return [];
+  if (record === null) return [];
   const known = knownCluster(state);
   const isAdmitting = isGrowing(state, known) && known!.votersVersion < record.votersVersion;
   if (!isGrowing(state, record) && !isAdmitting) return [];
