@@ -30,7 +30,7 @@ import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease.ts";
 import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
-import { driveMissedPush, seeUnpushed } from "./groups/missed_push.ts";
+import { driveMissedPush, seeFirstRecord } from "./groups/missed_push.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
@@ -280,7 +280,7 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
     case "PREPARE":
       return handlePrepare(state, from, message);
     case "ACCEPT":
-      seeUnpushed(state, message);
+      seeFirstRecord(state, message);
       return handleAccept(state, from, message);
     case "PROMISE":
       return handlePromise(state, from, message);

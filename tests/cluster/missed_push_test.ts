@@ -1,5 +1,6 @@
 /** A node that was away during a push, and one that comes by it. */
 import assert from "node:assert/strict";
+import { seeFirstRecord } from "../../src/cluster/groups/missed_push.ts";
 import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import type { Config } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
@@ -180,4 +181,19 @@ Deno.test("who voted for the first record and left before it read that has misse
   world.heal();
   world.run(6 * DEADTIME);
   assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
+});
+
+Deno.test("a late frame of before the first push does not make a newer file old", () => {
+  // Breaks when the group stays down for a push that its node has not missed.
+  const world = settled();
+  const { acceptor } = world.node("b").state!;
+  const late = { type: "ACCEPT", register: "cluster", votersVersion: 0 } as const;
+  const first = acceptor.accepted.get("cluster")!;
+  push(world, at("192.0.2.52"), ["a", "b", "w"], false);
+  world.crash("b");
+  world.copy(NEW, ["b"]);
+  world.start("b");
+  seeFirstRecord(world.node("b").state!, { ...late, ...first });
+  world.run(6 * DEADTIME);
+  takesOver(world);
 });

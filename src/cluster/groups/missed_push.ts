@@ -20,9 +20,13 @@ export function pushedConfig(state: ClusterState): Config | null {
   return state.file !== null && state.file.config.hash === hash ? state.file.config : null;
 }
 
-/** A voter is asked before it knows the record, and may be gone by then: its file is older than any push. */
-export function seeUnpushed(state: ClusterState, { proposal: { value } }: Accept): void {
-  if (isClusterRecord(value) && value.config === undefined) state.lastPush.seen ??= "";
+/**
+ * Who votes for the first record may be gone before it has read that: its file is older than any push. A voter
+ * that holds a record already gets a late frame, which says nothing of its file.
+ */
+export function seeFirstRecord(state: ClusterState, { proposal: { value } }: Accept): void {
+  const isFirst = isClusterRecord(value) && value.version === 1;
+  if (isFirst && !state.acceptor.accepted.has("cluster")) state.lastPush.seen ??= "";
 }
 
 /** Finds out whether a push was missed, and which groups it has changed. */
