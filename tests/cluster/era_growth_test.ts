@@ -199,3 +199,15 @@ Deno.test("a promotion just after a restart in an era without majority is not tu
   assert.equal(promoted(world, "b"), null);
   assert.ok(world.view("b").quorum.have);
 });
+
+Deno.test("a group that another one's promotion is about to stop is not said to run already", () => {
+  const world = withWitness({ groups: ["other"] });
+  for (const node of ["w", "b"]) world.crash(node);
+  world.start("b");
+  world.until("b serves", () => world.owner() === "b", 1.9 * DEADTIME);
+  world.event("b", { type: "command", id: 3, command: { type: "promote", group: "other" } });
+  world.run(DEADTIME / 5);
+  assert.equal(promoted(world, "b"), null);
+  world.run(5 * DEADTIME);
+  assert.deepEqual([world.owner(), world.owner("other")], ["b", "b"]);
+});

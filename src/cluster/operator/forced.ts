@@ -160,7 +160,10 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
       group.config.candidates.join(", ")
     }`;
   }
-  const runs = isServing(group) && group.frozenSince === null &&
+  // An era that has just begun for another group has voided what this one was started on.
+  const record = knownGroup(state, group);
+  const isVoid = record === null && !state.acceptor.accepted.has(group.register);
+  const runs = isServing(group) && group.frozenSince === null && !isVoid &&
     (group.part === null || group.bare);
   if (runs && missingInEra(state).length === 0) return `${name} runs here already`;
   const own = ownReplicas(state);
@@ -175,7 +178,6 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
         `promotion makes it whole; promote another replica, or restore a backup into a new one`;
     }
   }
-  const record = knownGroup(state, group);
   const owner = record?.owner;
   if (owner && owner.node !== state.self.node) {
     const peer = state.membership.peers.get(owner.node);
