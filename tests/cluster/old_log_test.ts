@@ -54,14 +54,16 @@ Deno.test("nor does one that names the only voter of an era, though its start st
   }
 });
 
-Deno.test("a restored voter counts under its new id, also if its program states no votes", () => {
-  // Breaks when the node comes back with the released program, and is never trusted again.
+/** `b` serves, and `w` is started from a backup. From `downgrade` on its heartbeats are the released program's. */
+function restoredWitness({ isTold = true } = {}) {
   let isReleased = false;
   const world = new World({
     config: makeConfig({ volume: false }),
-    wire: (frame, from) => {
-      if (!isReleased || from !== "w" || frame.body.type !== "HEARTBEAT") return frame;
-      const { votes: _votes, ...body } = frame.body;
+    wire: (frame, from, to) => {
+      if (frame.body.type !== "HEARTBEAT") return frame;
+      const body = { ...frame.body };
+      if (isReleased && from === "w") delete body.votes;
+      if (!isTold && to === "w") delete body.forgot;
       return { ...frame, body };
     },
   });
@@ -74,10 +76,26 @@ Deno.test("a restored voter counts under its new id, also if its program states 
   world.crash("w");
   Object.assign(w, { voterLog: backup, restored: true });
   world.start("w");
-  world.until("w has forgotten", () => !w.restored, 3 * DEADTIME);
-  isReleased = true;
+  return { world, downgrade: () => isReleased = true };
+}
+
+Deno.test("a restored voter counts under its new id, also if its program states no votes", () => {
+  // Breaks when the node comes back with the released program, and is never trusted again.
+  const { world, downgrade } = restoredWitness();
+  world.until("w has forgotten", () => !world.node("w").restored, 3 * DEADTIME);
+  downgrade();
   world.start("w");
   world.run(8 * DEADTIME);
   world.crash("b");
   world.until("a serves", () => world.owner() === "a", 6 * DEADTIME);
+});
+
+Deno.test("under its old id it is mistrusted, whatever its program", () => {
+  const { world, downgrade } = restoredWitness({ isTold: false });
+  const w = world.node("a").state!.membership.peers.get("w")!;
+  world.until("a mistrusts w", () => w.forgetful, 3 * DEADTIME);
+  downgrade();
+  world.run(3 * DEADTIME);
+  assert.ok(world.node("w").restored);
+  assert.ok(w.forgetful);
 });
