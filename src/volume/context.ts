@@ -17,7 +17,7 @@ import { Pace } from "./pace.ts";
 import { Parting } from "./parting.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
-import type { VolumeInit, VolumeIo } from "./types.ts";
+import type { VolumeInit, VolumeIo, VolumeOrder } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** errno of a request to a volume that is not, or no longer, Primary here. */
@@ -95,8 +95,8 @@ export class VolumeContext {
   detachFailed = false;
   /** Epoch that this run serves as Primary. */
   epoch = 0;
-  /** Newest epoch that a record gave to this run. */
-  ownedEpoch = 0;
+  /** The newest record that names this run as the owner. */
+  ownRecord: Extract<VolumeOrder, { type: "record" }> | null = null;
   /** The epoch served is an earlier run's, under the `sole` mark: no GROW of this run can be chosen. */
   resumed = false;
   /** Version of the newest record that was told. */

@@ -1,5 +1,6 @@
 /** All mutations, in order of their numbers. */
 
+import { DISK_MUTATIONS } from "./disk_mutations.ts";
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
 import type { Mutation } from "./mutation.ts";
@@ -22,4 +23,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OUTAGE_MUTATIONS,
   ...RESTART_MUTATIONS,
   ...ORDER_MUTATIONS,
+  ...DISK_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -6,6 +6,15 @@ import type { VolumeOrder } from "../types.ts";
 /** The order to become Primary. */
 export type Promote = Extract<VolumeOrder, { type: "promote" }>;
 
+/**
+ * The order under the newest record of its epoch. A group starts its resources one after the other,
+ * so the record may have changed since the take that the order quotes.
+ */
+export function underNewestRecord({ ownRecord }: VolumeContext, order: Promote): Promote {
+  if (ownRecord?.epoch !== order.epoch || ownRecord.version <= order.version) return order;
+  return { ...order, version: ownRecord.version, record: ownRecord.record };
+}
+
 /** Why this replica may not be Primary of that epoch; null if it may. */
 export function unfitFor(context: VolumeContext, order: Promote): string | null {
   const { superblock, replicaId, init } = context;

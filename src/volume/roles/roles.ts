@@ -9,7 +9,7 @@ import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
 import { adopt } from "../history/generations.ts";
 import { learned, sameList } from "../history/learned.ts";
-import { lineageAfter, type Promote, unfitFor } from "../history/promotion.ts";
+import { lineageAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { FlushPath } from "../requests/flush.ts";
@@ -82,7 +82,7 @@ export class Roles {
     context.tasks.add((done) => {
       switch (order.type) {
         case "promote":
-          this.#promote(order, done);
+          this.#promote(underNewestRecord(context, order), done);
           return;
         case "demote":
           this.#demote(order.forced, done);
@@ -210,7 +210,7 @@ export class Roles {
     const { superblock, init, replicaId } = context;
     const { record, epoch } = order;
     const alone = record.upToDate.length === 1;
-    const resumed = epoch === superblock.value.epoch && epoch !== context.ownedEpoch;
+    const resumed = epoch === superblock.value.epoch && epoch !== context.ownRecord?.epoch;
     superblock.update({
       epoch,
       lineage: lineageAfter(context, order),
@@ -331,7 +331,7 @@ export class Roles {
       return;
     }
     context.knownEpoch = Math.max(context.knownEpoch, order.epoch);
-    if (order.mine) context.ownedEpoch = order.epoch;
+    if (order.mine) context.ownRecord = order;
     if (context.role === "Primary") {
       if (order.mine && order.epoch === context.epoch) return this.#bear(order, done);
       if (order.mine && order.epoch > context.epoch && this.#servesAlone) {
