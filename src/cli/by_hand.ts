@@ -17,7 +17,8 @@ import { nodeName, volumeName } from "./names.ts";
 import { type GlobalOptions, localNode, openConfig } from "./options.ts";
 import { askLine, printLine } from "./output.ts";
 
-const yesOption = optional(option("--yes", { description: message`Do not ask.` }));
+/** The option `--yes` of a command that asks for confirmation. */
+export const yesOption = optional(option("--yes", { description: message`Do not ask.` }));
 
 /** The command `confirm-off`. */
 export const confirmOffCommand = defineCommand(
@@ -100,11 +101,12 @@ function groupOf(config: Config, volume: string): GroupConfig {
   if (group !== undefined) return group;
   const known = config.volumes.some(({ name }) => name === volume);
   const names = config.volumes.map(({ name }) => name).join(", ");
+  const none = 'none is named. To continue without a majority, run "bascule quorum force"';
   throw new CommandError(
     known
       ? `volume ${volume}: no group has it; add "volume:${volume}" to the resources of a group`
       : `${config.file}: there is no volume ${volume}; ${
-        names === "" ? "none is named" : `name one of ${names}`
+        names === "" ? none : `name one of ${names}`
       }`,
     EXIT.usage,
   );

@@ -29,6 +29,7 @@ import {
   unmoveCommand,
   unstandbyCommand,
 } from "./operator.ts";
+import { quorumForceCommand } from "./quorum_force.ts";
 import { reportCommand } from "./report.ts";
 import { restartCommand } from "./restart.ts";
 import { runCommand } from "./run.ts";
@@ -65,6 +66,9 @@ export const commands: readonly Command[] = [
   drillCommand,
   cleanupCommand,
   confirmOffCommand,
+  commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [
+    quorumForceCommand,
+  ]),
   maintenanceCommand,
   commandFamily("config", message`Manage what the nodes of a cluster share.`, [
     configKeyCommand,

@@ -15,7 +15,7 @@ export const DECISION_RULES = {
   ),
   "no-quorum": now(
     "No majority of the voters is heard, so nothing is taken or moved.",
-    "`bascule status` says who is missing and why; bring one of them back.",
+    "`bascule status` lists the missing nodes. Restore one of them, or run `bascule quorum force` if they are permanently lost.",
   ),
   "quorum-new": news("A majority is heard just now; others may be heard in a moment."),
   "unread": news("What was decided about the group has not been read yet."),

@@ -128,8 +128,8 @@ export const VOTER_RULES = {
     "Add a witness on a third machine.",
   ),
   "era": now(
-    "A person forced a promotion without a majority: what the others decided before counts no more.",
-    "Bring the others back; they join by themselves.",
+    "An operator forced the quorum, or a promotion without a quorum. Earlier decisions of the cluster no longer apply.",
+    "Restore or replace the other nodes. They rejoin automatically.",
   ),
   "protocol-raised": news(
     "All nodes run a newer program: its version of the protocol is in force.",

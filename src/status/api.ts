@@ -283,6 +283,7 @@ export function checkCommand(value: unknown): AgentCommand {
     "maintenance",
     "push",
     "confirmOff",
+    "forceQuorum",
     "promote",
     "volume",
     "restart",
@@ -322,6 +323,8 @@ export function checkCommand(value: unknown): AgentCommand {
       return object({ type: oneOf("cleanup"), group: name }, "refuse")(value, "command");
     case "confirmOff":
       return object({ type: oneOf("confirmOff"), node: name }, "refuse")(value, "command");
+    case "forceQuorum":
+      return object({ type: oneOf("forceQuorum") }, "refuse")(value, "command");
     case "promote":
       return object({ type: oneOf("promote"), group: name }, "refuse")(value, "command");
   }

@@ -114,13 +114,21 @@ function watchdogWarnings({ node, nodes, watchdog }: StatusDocument): Warning[] 
   return found;
 }
 
-function quorumWarnings({ quorum }: StatusDocument): Warning[] {
+function quorumWarnings({ quorum, node, nodes, volumes }: StatusDocument): Warning[] {
   const { have, joint, solo, fence, problem } = quorum;
   const found: Warning[] = problem === undefined ? [] : [error(problem)];
   if (joint === false && !have) {
+    const peer = nodes.find(({ name }) => name !== node)?.name ?? "NODE";
+    const command = volumes.length > 0 ? "volume promote" : `confirm-off ${peer}`;
     found.push(error(
       "this node WAITS FOR ITS PEER: it has not read the records together with it since its start, and\n" +
-        "  the peer may have gone on alone; start it, or if it is lost for good: bascule volume promote",
+        `  the peer may have gone on alone; start it, or if it is lost for good: bascule ${command}`,
+    ));
+  }
+  if (quorum.mode === "majority" && !have && problem === undefined) {
+    found.push(warning(
+      "restore the missing nodes; if they are permanently lost and powered off, run on " +
+        `${node}: bascule quorum force`,
     ));
   }
   if (solo !== undefined) found.push(warning(`${solo} decides alone until its peer votes again`));

@@ -59,7 +59,7 @@ function promoted(world: World, node: string, group = "web"): string | null {
 
 Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
   const world = eraWithoutMajority();
-  assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*--force" again/);
+  assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*quorum force" on b/);
   assert.match(promoted(world, "a") ?? "", /^b has web since a later forced/);
   assert.equal(promoted(world, "b"), null);
   world.until("all vote", () => voters(world, "b") === 3, 10 * DEADTIME);

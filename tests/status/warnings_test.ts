@@ -46,6 +46,8 @@ Deno.test("the worst is said first, and a node's death once", () => {
     }),
     [
       "error NO QUORUM: 1 of 3 votes, serveur-a takes nothing over",
+      "warning restore the missing nodes; if they are permanently lost and powered off, run on " +
+      "serveur-a: bascule quorum force",
       "warning serveur-b is offline",
       "warning data: only serveur-a has every write, serveur-b has not",
     ],

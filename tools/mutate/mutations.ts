@@ -11,6 +11,7 @@ import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
+import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 
 /** Those of all files beside this one. */
 export const MUTATIONS: readonly Mutation[] = [
@@ -24,4 +25,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...ORDER_MUTATIONS,
   ...DISK_MUTATIONS,
+  ...VOTER_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

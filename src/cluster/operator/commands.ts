@@ -17,7 +17,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
-import { confirmOff, promote } from "./forced.ts";
+import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { isCurrent } from "./progress.ts";
 import { stopOrStart } from "./stop.ts";
@@ -64,7 +64,6 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     wants: null,
     waitsFor: null,
     lineage: null,
-    eraBegun: false,
   });
 }
 
@@ -112,7 +111,8 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
     ? `no majority of voters answers (${votes} of ${expected}, ${needed} needed)` +
       (pending.proposed
         ? `; what was asked may still come into force when more nodes are up`
-        : `, so nothing was done; ask again when more nodes are up`)
+        : `, so nothing was done; ask again when more nodes are up`) +
+      `. If the other nodes are permanently lost, run "bascule quorum force" on ${state.self.node}`
     : `${pending.command.type} is recorded or under way but was not finished in time; ` +
       `see "bascule status"`;
   emit(state, { type: "commandDone", id: pending.id, error });
@@ -127,7 +127,8 @@ function isInVain(state: ClusterState, pending: PendingCommand): boolean {
   }
   pending.noQuorumSince ??= state.now;
   const waited = state.now - pending.noQuorumSince;
-  return pending.command.type !== "promote" &&
+  const { type } = pending.command;
+  return type !== "promote" && type !== "forceQuorum" &&
     waited >= Math.max(QUORUM_PATIENCE, 2 * state.timing.deadtime);
 }
 
@@ -153,6 +154,8 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
       return hold(state, pending);
     case "confirmOff":
       return confirmOff(state, command.node);
+    case "forceQuorum":
+      return forceQuorum(state, pending);
     case "promote":
       return withGroup(state, command.group, (group) => promote(state, pending, group));
   }

@@ -1,19 +1,17 @@
 /**
- * What only a person may decide: that a machine is off, and that the data of one replica are to be
- * the ones that count, whatever others may hold.
+ * What only a person may decide: that a machine is off, that the cluster continues without its
+ * majority, and that the data of one replica are to be the ones that count.
  *
  * @module
  */
 import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
-import { isSole } from "../groups/lease.ts";
 import { endByForce } from "../groups/ending.ts";
 import { takeChange } from "../groups/record_changes.ts";
-import { sameRun } from "../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import { hasQuorum } from "../register/quorum.ts";
-import { hasJustStarted, isEraInDoubt, missingInEra } from "../register/stalled_era.ts";
+import { canDecide, hasJustStarted, isEraIncomplete } from "../register/silent_voters.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
@@ -35,8 +33,8 @@ export function confirmOff(state: ClusterState, node: string): Progress {
   }
   if (quorum === "majority") {
     return refuse(
-      `with quorum = "majority" nobody has to be off: a majority goes on by itself, and without one ` +
-        `"bascule volume promote" is the way on`,
+      `confirm-off applies only to two-node clusters, and this cluster has quorum = "majority". If ` +
+        `the majority is permanently lost, run "bascule quorum force" on ${state.self.node}`,
     );
   }
   if (isAlive(peer)) return refuse(`${node} is heard, so it is not off`);
@@ -66,6 +64,21 @@ export function confirmOff(state: ClusterState, node: string): Progress {
   return { done: true };
 }
 
+/** Begins an era without promoting any replica. Refused while the voters can decide. */
+export function forceQuorum(state: ClusterState, pending: PendingCommand): Progress {
+  if (pending.recorded) return canDecide(state) ? { done: true } : "waiting";
+  if (canDecide(state)) {
+    // Voters that failed a moment ago still count as heard: only a new read proves the quorum.
+    if (!isCurrent(state, "cluster", pending)) return "waiting";
+    return refuse(`${state.self.node} has a quorum, so nothing was changed; see "bascule status"`);
+  }
+  const obstacle = obstacleToEra(state, pending);
+  if (obstacle !== null) return obstacle;
+  beginEra(state, null);
+  pending.recorded = true;
+  return "waiting";
+}
+
 /**
  * A promotion that a person forces. With a quorum the record says so, in the voters' own order of
  * things; without one a new era begins. In both cases the data get a lineage of their own: a
@@ -85,9 +98,11 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
       ? { register: group.register, change: takeChange(state, group, record) }
       : "waiting";
   }
-  if (isEraInDoubt(state)) return "waiting";
   const unfit = whyUnfit(state, group);
   if (unfit !== null) return refuse(unfit);
+  const needsEra = !canDecide(state);
+  const obstacle = needsEra ? obstacleToEra(state, pending) : null;
+  if (obstacle !== null) return obstacle;
   const cluster = knownCluster(state);
   const { node: self } = state.self;
   if (hasQuorum(state) && cluster?.standby.includes(self)) {
@@ -103,12 +118,9 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     endByForce(state, group);
     return "waiting";
   }
-  if (!hasQuorum(state) || missingInEra(state).length > 0) {
-    if (hasJustStarted(state)) return "waiting";
-    const led = ledPast(state, pending);
-    if (led !== null) return led;
-    if (!pending.eraBegun) beginEra(state, group, pending.lineage, soleGroups(state, group));
-    pending.eraBegun = true;
+  if (needsEra) {
+    if (!pending.recorded) beginEra(state, { group, lineage: pending.lineage });
+    pending.recorded = true;
     return "waiting";
   }
   if (!isCurrent(state, group.register, pending)) return "waiting";
@@ -120,11 +132,12 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
 }
 
 /**
- * Where a node of a newer era is heard, somebody has been there before, and this node is admitted in
- * a moment, unless that era has lost its quorum or its leader is not heard. A further one would
- * stop all that runs there. Null: none is in the way.
+ * Why a node that cannot decide must not begin an era now; null: it may. After its own start it
+ * gives the others time to be heard. If it hears a newer era, it is about to be admitted, unless that
+ * era has lost its quorum, and a further era would stop everything that is served in that one.
  */
-function ledPast(state: ClusterState, pending: PendingCommand): Progress | null {
+function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress | null {
+  if (hasJustStarted(state)) return "waiting";
   const ahead = [...state.membership.peers.values()].filter((peer) =>
     isAlive(peer) && (peer.heartbeat?.era ?? 0) > ownEra(state)
   );
@@ -137,19 +150,10 @@ function ledPast(state: ClusterState, pending: PendingCommand): Progress | null 
   ]);
   if (served === undefined) return null;
   return refuse(
-    `${served.node} has ${served.group} since a later forced promotion, and has not admitted ` +
-      "this node: bascule status there says why. If nothing is served there any more, stop that " +
-      "agent and ask again",
+    `${served.node} has ${served.group} since a later forced quorum or promotion, and has not ` +
+      `admitted ${state.self.node}. Run "bascule status" on ${served.node} for the reason. If ` +
+      `${served.node} no longer serves anything, stop its agent and repeat this command`,
   );
-}
-
-/** Groups other than the promoted one that this run serves as the only one that could. */
-function soleGroups(state: ClusterState, promoted: Group): Group[] {
-  return [...state.groups.values()].filter((group) => {
-    const record = knownGroup(state, group);
-    return group !== promoted && isServing(group) && isSole(state, group) && !group.underMark &&
-      record?.epoch === group.epoch && sameRun(record.owner, state.self);
-  });
 }
 
 /** Why this node cannot be the one; null: it can. */
@@ -165,7 +169,8 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
   const isVoid = record === null && !state.acceptor.accepted.has(group.register);
   const runs = isServing(group) && group.frozenSince === null && !isVoid &&
     (group.part === null || group.bare);
-  if (runs && missingInEra(state).length === 0) return `${name} runs here already`;
+  // An era that has lost its quorum before it was complete may be begun again by the same command.
+  if (runs && (canDecide(state) || !isEraIncomplete(state))) return `${name} runs here already`;
   const own = ownReplicas(state);
   for (const volume of group.volumes) {
     const replica = own[volume.name];

@@ -1,5 +1,6 @@
 /**
- * How an era begins, see `register/era.ts`: a person forces a promotion, and no quorum answers.
+ * How an era begins, see `register/era.ts`: a person forces the quorum or a promotion, and no
+ * quorum answers.
  *
  * No era is ever made twice: its remainder names the node, and what else it is of that node's voter and
  * run. A node that lost its state may know nothing of an era that it made before.
@@ -7,11 +8,16 @@
  * The promoted group's record is made durable with the era. It names an earlier run of this node as the
  * owner, so that whichever run is next takes the group, also where the agent ends in between.
  *
+ * A forced quorum promotes no replica. The lost voters may have removed any replica from its in-sync set,
+ * so every set is empty in the new era, except that of a group which this node serves as the sole member.
+ *
  * @module
  */
 import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
+import { isSole } from "../groups/lease.ts";
 import { highestEpoch } from "../groups/record_changes.ts";
+import { sameRun } from "../protocol/ballot.ts";
 import type {
   Ballot,
   ClusterRecord,
@@ -23,11 +29,14 @@ import type {
 import { ERA_VERSIONS, forgetEra, heardEra, ownEra } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
-import type { Group } from "../state/group_state.ts";
+import { type Group, isServing } from "../state/group_state.ts";
 import { MAX_NODES } from "../../config/types.ts";
 
 /** So many eras lie between one and the next that a node makes which knows of it. */
 const STRIDE = 2 ** 16;
+
+/** Stands in the record of a volume whose generation is unknown. No replica is a member there. */
+const NO_GENERATION = "0".repeat(16);
 
 /** An era above all that is known here, and one that no run of any node ever makes again. */
 function nextEra({ self, acceptor, config }: ClusterState, known: number): number {
@@ -38,19 +47,22 @@ function nextEra({ self, acceptor, config }: ClusterState, known: number): numbe
   return (Math.floor(known / STRIDE) + 1) * STRIDE + rest;
 }
 
+/** The group that a person promotes, with the lineage of its data from now on. */
+export interface Promotion {
+  readonly group: Group;
+  readonly lineage: string;
+}
+
+/** A group's first record in an era, without its version. */
+type Opening = Omit<GroupRecord, "version">;
+
 /**
- * Begins an era with the own voter as the only one, in which the group is to run here. The cluster's
- * record is made durable last: either it is there, and the era has begun, or nothing has happened.
+ * Begins an era with the own voter as the only one. The cluster's record is made durable last: either
+ * it is there, and the era has begun, or nothing has happened.
  *
- * @param lineage of the promoted data from now on
- * @param kept groups that go on here in their epoch: nobody else could have taken them
+ * @param promotion null: only the quorum is forced
  */
-export function beginEra(
-  state: ClusterState,
-  promoted: Group,
-  lineage: string,
-  kept: readonly Group[],
-): void {
+export function beginEra(state: ClusterState, promotion: Promotion | null): void {
   const { acceptor, self, config, registers } = state;
   const before = knownCluster(state) ?? acceptedCluster(acceptor);
   const highest = Math.floor((before?.version ?? 0) / ERA_VERSIONS);
@@ -60,8 +72,8 @@ export function beginEra(
   const value: ClusterRecord = {
     maintenance: false,
     ...rest,
-    // Here the group is to run.
-    standby: before?.standby.filter((node) => node !== self.node) ?? [],
+    // A promoted group is to run on this node.
+    standby: before?.standby.filter((node) => promotion === null || node !== self.node) ?? [],
     version,
     voters: [{ node: self.node, voterId: acceptor.voterId }],
     votersVersion: 1 + Math.max(
@@ -78,13 +90,9 @@ export function beginEra(
     ...[...registers.values()].map(({ maxN }) => maxN),
   );
   const ballot: Ballot = { n, ...self };
-  const records = kept.flatMap((group) => {
-    const record = knownGroup(state, group);
-    return record ? [{ group, value: { ...record, version } }] : [];
-  });
-  records.push({
-    group: promoted,
-    value: { ...promotedRecord(state, promoted, lineage), version },
+  const records = [...state.groups.values()].flatMap((group) => {
+    const opening = openingRecord(state, group, promotion);
+    return opening === null ? [] : [{ group, value: { ...opening, version } }];
   });
   forgetEra(state);
   const accept = (register: RegisterName, proposal: Proposal) => {
@@ -96,20 +104,52 @@ export function beginEra(
   };
   for (const each of records) {
     accept(each.group.register, { value: each.value });
-    each.group.outdated = false;
+    if (sameRun(each.value.owner, self)) each.group.outdated = false;
   }
   accept("cluster", { value });
-  const text = "A person forced a promotion without a quorum: a new era begins with this node " +
-    "alone, and the others join it when they are heard";
+  const text = `An operator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
+    `${self.node} begins a new era as the only voter, and the other nodes join when they are reachable`;
   note(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
 }
 
-/** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
-function promotedRecord(
+/** Null: the register begins empty, and the group starts by the rule for a first record. */
+function openingRecord(
   state: ClusterState,
   group: Group,
-  lineage: string,
-): Omit<GroupRecord, "version"> {
+  promotion: Promotion | null,
+): Opening | null {
+  if (group === promotion?.group) return promotedRecord(state, group, promotion.lineage);
+  const known = knownGroup(state, group);
+  const isServedAlone = isServing(group) && isSole(state, group) && !group.underMark &&
+    known?.epoch === group.epoch && sameRun(known.owner, state.self);
+  // No other node can have taken it, so it continues in its epoch.
+  if (isServedAlone) return known;
+  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value as
+    | GroupRecord
+    | undefined;
+  const last = known !== null && known.version >= (accepted?.version ?? 0) ? known : accepted;
+  const awaitsPromotion = Object.values(last?.volumes ?? {})
+    .some(({ upToDate }) => upToDate.length === 0);
+  return promotion === null || awaitsPromotion ? unpromotedRecord(state, group, last) : null;
+}
+
+/** A group without volumes may start at once. No replica of any other group counts as up to date. */
+function unpromotedRecord(state: ClusterState, group: Group, last?: GroupRecord): Opening {
+  const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
+  const volumes: Record<string, VolumeRecord> = {};
+  for (const { name } of group.volumes) {
+    volumes[name] = { generation: last?.volumes[name]?.generation ?? NO_GENERATION, upToDate: [] };
+  }
+  const { node } = state.self;
+  // The last owner does not wait for `initdead` after its start, as it would for a released group.
+  const startsHere = group.volumes.length === 0 && group.config.candidates.includes(node) &&
+    !before.stopped;
+  const owner = startsHere ? { node, incarnation: 0 } : null;
+  return { ...before, epoch: highestEpoch(state, group, last ?? null) + 1, owner, volumes };
+}
+
+/** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
+function promotedRecord(state: ClusterState, group: Group, lineage: string): Opening {
   const known = knownGroup(state, group);
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = known ?? {};
   const replicas = ownReplicas(state);

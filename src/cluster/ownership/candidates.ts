@@ -100,7 +100,12 @@ export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): s
 }
 
 /** Where a node that is heard has data, but perhaps not all, and the one that has them all is not heard. */
-function wayWithout({ group, nodes, volumes }: OwnershipInput): string {
+function wayWithout({ group, nodes, volumes, record }: OwnershipInput): string {
+  const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
+  if (unknown !== undefined) {
+    return `. The quorum was forced, so no replica is known to have every write: run ` +
+      `"bascule volume promote ${unknown.name} --force" on the node with the newest data`;
+  }
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
   const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node);
   const left = candidates.find((facts) =>

@@ -16,5 +16,7 @@ export type OperatorCommand =
   | { readonly type: "hold" }
   /** A person states that this node is off. */
   | { readonly type: "confirmOff"; readonly node: string }
+  /** Without a quorum: a new era begins with the node that is asked as its only voter. */
+  | { readonly type: "forceQuorum" }
   /** The group's data become those of the replica on the node that is asked, whatever is lost by it. */
   | { readonly type: "promote"; readonly group: string };

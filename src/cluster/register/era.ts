@@ -1,5 +1,5 @@
 /**
- * Eras: what a promotion that was forced without a quorum does to the registers.
+ * Eras: what a forced quorum, or a promotion without a quorum, does to the registers.
  *
  * A person decides that those who cannot be reached count no longer. The node begins a new era on its
  * own voter alone: the voters are this node, and every register is empty and begins anew. Messages of

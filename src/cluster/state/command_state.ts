@@ -13,7 +13,10 @@ export interface PendingCommand {
   readonly deadline: number;
   /** For `move`: where to, once that is settled. For `unmove`: where the group was moved to. */
   target: string | null;
-  /** For `move`, `push` and `standby`: its record was seen. What differs from then on was asked for later. */
+  /**
+   * For `move`, `push` and `standby`: its record was seen. What differs from then on was asked for later.
+   * For `promote` and `forceQuorum`: it has written the records of a new era.
+   */
   recorded: boolean;
   /** For `standby`: groups that the node had when it was recorded. */
   emptied: readonly Group[] | null;
@@ -31,8 +34,6 @@ export interface PendingCommand {
   waitsFor: string | null;
   /** For `promote`: the lineage that its record must have. */
   lineage: string | null;
-  /** For `promote`: it has begun an era. */
-  eraBegun: boolean;
 }
 
 /** What a command needs next. */

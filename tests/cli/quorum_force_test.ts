@@ -1,0 +1,41 @@
+/** What an operator is told about `bascule quorum force`. */
+import assert from "node:assert/strict";
+import { forcedQuorumRisk } from "../../src/cli/quorum_force.ts";
+import { checkCommand } from "../../src/status/api.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
+import { warningsOf } from "../../src/status/warnings.ts";
+import { makeConfig } from "../cluster/configs.ts";
+import { DOCUMENT } from "../status/fixtures.ts";
+
+const ALONE: StatusDocument = {
+  ...DOCUMENT,
+  quorum: { ...DOCUMENT.quorum, have: false, votes: 1 },
+  nodes: DOCUMENT.nodes.map((node) =>
+    node.name === DOCUMENT.node ? node : { ...node, state: "offline" }
+  ),
+  groups: DOCUMENT.groups.map((group) => ({ ...group, state: "frozen" })),
+};
+
+function warnings(document: StatusDocument): string {
+  return warningsOf(document).map(({ text }) => text).join("\n");
+}
+
+Deno.test("the prompt names the unreachable nodes, the risk and the effect on each group", () => {
+  const text = forcedQuorumRisk(ALONE, makeConfig({ groups: ["app"] }).groups).join("\n");
+  assert.match(text, /^serveur-a has 1 of 3 votes\. Unreachable nodes: serveur-b/);
+  assert.match(text, /group web: stays stopped.*"bascule volume promote data --force"/);
+  assert.match(text, /group app: starts on a remaining node/);
+  assert.match(text, /WARNING: [^]* run twice/);
+});
+
+Deno.test("status names the command that works without a quorum", () => {
+  assert.match(warnings(ALONE), /run on serveur-a: bascule quorum force/);
+  assert.doesNotMatch(warnings(DOCUMENT), /quorum force/);
+  const quorum = { ...ALONE.quorum, mode: "fencing", joint: false };
+  assert.match(warnings({ ...ALONE, quorum, volumes: [] }), /bascule confirm-off serveur-b/);
+});
+
+Deno.test("the API accepts forceQuorum, and no further keys with it", () => {
+  assert.deepEqual(checkCommand({ type: "forceQuorum" }), { type: "forceQuorum" });
+  assert.throws(() => checkCommand({ type: "forceQuorum", group: "web" }), /group/);
+});

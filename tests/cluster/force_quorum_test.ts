@@ -1,0 +1,157 @@
+/** `bascule quorum force`: a new era in which no replica is promoted. */
+import assert from "node:assert/strict";
+import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
+import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { leaveAlone, settled } from "./promoted_world.ts";
+import { World } from "./world.ts";
+
+const FORCE = { type: "forceQuorum" } as const;
+
+function ask(world: World, node: string, command: OperatorCommand): string | null {
+  const { commands } = world.node(node);
+  const id = commands.size + 100;
+  world.event(node, { type: "command", id, command });
+  world.until(`${command.type} is answered`, () => commands.has(id), 30 * DEADTIME);
+  return commands.get(id)!;
+}
+
+function withoutVolume(shape: Shape = {}): World {
+  const world = new World({ config: makeConfig({ ...shape, volume: false }) });
+  for (const node of world.nodes.values()) node.speaks = SPOKEN;
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(DEADTIME);
+  world.mayLose();
+  return world;
+}
+
+function lose(world: World, ...nodes: string[]): void {
+  for (const node of nodes) world.crash(node);
+  world.run(2 * DEADTIME);
+}
+
+function votes(world: World, node: string): number {
+  return world.view(node).quorum.votes;
+}
+
+for (const [left, lost] of [["a", "b"], ["b", "a"]] as const) {
+  Deno.test(`a forced quorum on ${left} starts a group without volumes, and the others rejoin`, () => {
+    const world = withoutVolume();
+    lose(world, lost, "w");
+    assert.match(ask(world, left, { type: "move", group: "web" })!, /"bascule quorum force" on/);
+    assert.match(ask(world, left, { type: "confirmOff", node: lost })!, /"bascule quorum force"/);
+    assert.equal(ask(world, left, FORCE), null);
+    world.until("it serves", () => world.owner() === left, DEADTIME);
+    for (const node of [lost, "w"]) world.start(node);
+    world.until("all vote", () => votes(world, left) === 3, 8 * DEADTIME);
+    world.run(2 * DEADTIME);
+    assert.equal(world.owner(), left);
+    world.crash(left);
+    world.until("the group fails over", () => world.owner() === lost, 8 * DEADTIME);
+  });
+}
+
+Deno.test("a forced quorum just after a restart does not wait for initdead", () => {
+  const world = withoutVolume();
+  lose(world, "a", "b", "w");
+  world.start("b");
+  assert.equal(ask(world, "b", FORCE), null);
+  world.until("b serves", () => world.owner() === "b", DEADTIME);
+});
+
+Deno.test("a quorum that is forced on a witness lets the remaining server run the group", () => {
+  const world = withoutVolume({ nodes: ["a", "b", "c", "v", "w"], witnesses: ["v", "w"] });
+  lose(world, "a", "c", "v");
+  assert.equal(ask(world, "w", FORCE), null);
+  world.until("b serves", () => world.owner() === "b", 12 * DEADTIME);
+});
+
+Deno.test("the quorum is not forced while it works, but just after it was lost", () => {
+  const world = withoutVolume();
+  assert.match(ask(world, "b", FORCE)!, /^b has a quorum, so nothing was changed/);
+  assert.equal(world.view("b").records.cluster!.era, undefined);
+  for (const node of ["a", "w"]) world.crash(node);
+  assert.equal(ask(world, "b", FORCE), null);
+});
+
+Deno.test("a forced quorum keeps a stopped group stopped", () => {
+  const world = withoutVolume();
+  assert.equal(ask(world, "a", { type: "stop", group: "web" }), null);
+  lose(world, "a", "w");
+  assert.equal(ask(world, "b", FORCE), null);
+  world.run(12 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  assert.equal(ask(world, "b", { type: "start", group: "web" }), null);
+  assert.equal(world.owner(), "b");
+});
+
+Deno.test("a majority that was only cut off stops when it hears the forced era", () => {
+  const world = withoutVolume();
+  world.mayDouble = true;
+  world.cut("b", ["a", "w"]);
+  world.run(2 * DEADTIME);
+  assert.equal(ask(world, "b", FORCE), null);
+  world.run(DEADTIME);
+  assert.deepEqual(world.serving(), ["a", "b"]);
+  world.heal();
+  world.until("only b serves", () => world.serving().join() === "b", 2 * DEADTIME);
+  world.until("all vote", () => votes(world, "b") === 3, 8 * DEADTIME);
+});
+
+Deno.test("a forced quorum never serves a replica that may have missed writes", () => {
+  // Breaks when the rule for a first record prefers the stale replica to a new, blank one.
+  const world = settled({ groups: ["app"] });
+  leaveAlone(world);
+  lose(world, "a", "w");
+  world.start("b");
+  assert.equal(ask(world, "b", FORCE), null);
+  world.node("a").newDisk();
+  for (const node of ["a", "w"]) world.start(node);
+  world.run(15 * DEADTIME);
+  assert.deepEqual([world.serving(), world.owner("app"), votes(world, "b")], [[], "b", 3]);
+  assert.match(world.view("b").groups[0]!.why.why.text, /"bascule volume promote data --force"/);
+  assert.equal(ask(world, "b", { type: "promote", group: "web" }), null);
+  assert.equal(world.owner(), "b");
+});
+
+Deno.test("a group still awaits its promotion after another group was promoted", () => {
+  const world = settled({ groups: ["app"] });
+  lose(world, "a", "w");
+  assert.equal(ask(world, "b", FORCE), null);
+  world.start("w");
+  world.until("w votes", () => votes(world, "b") === 2, 5 * DEADTIME);
+  lose(world, "w");
+  assert.equal(ask(world, "b", { type: "promote", group: "app" }), null);
+  world.start("a");
+  world.run(15 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  assert.equal(ask(world, "a", { type: "promote", group: "web" }), null);
+  assert.equal(world.owner(), "a");
+});
+
+Deno.test("a forced quorum does not interrupt the only up-to-date replica", () => {
+  const world = settled();
+  leaveAlone(world);
+  lose(world, "w");
+  world.watch = () => assert.equal(world.owner(), "a");
+  assert.equal(ask(world, "a", FORCE), null);
+  world.run(2 * DEADTIME);
+  world.watch = null;
+  for (const node of ["b", "w"]) world.start(node);
+  const members = () => world.view("a").records.groups["web"]?.volumes["data"]?.upToDate.length;
+  world.until("b is in sync", () => members() === 2 && votes(world, "a") === 3, 20 * DEADTIME);
+  assert.equal(world.view("a").groups[0]!.epoch, 1);
+});
+
+Deno.test("an era of two voters that loses one is forced again", () => {
+  const world = withoutVolume();
+  lose(world, "a", "w");
+  assert.equal(ask(world, "b", FORCE), null);
+  world.start("w");
+  world.until("w votes", () => votes(world, "b") === 2, 5 * DEADTIME);
+  lose(world, "w");
+  assert.match(world.view("b").quorum.problem!, /the vote of w\..*"bascule quorum force" on b/);
+  assert.equal(ask(world, "b", FORCE), null);
+  world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
+});
