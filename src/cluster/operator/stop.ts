@@ -4,6 +4,7 @@ import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { canCome, isUp } from "../groups/start_order.ts";
 import { says } from "../groups/whereabouts.ts";
+import { factsOf } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
@@ -73,7 +74,9 @@ function awaitStop(
 
 function awaitStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
   const { config: { name }, decision: { why } } = group;
-  if (isUp(state, group)) return { done: true };
+  // An owner whose start has failed keeps its lease while it stops, so it appears to run the group.
+  const owner = factsOf(gatherFacts(state, group), runsAt(state, group) ?? "");
+  if (isUp(state, group) && !owner?.failed) return { done: true };
   pending.waitsFor = `${name} to run`;
   return isHopeless(state, pending, group)
     ? refuse(`${name} may start, and does not run. ${why.text}`)
