@@ -187,11 +187,8 @@ export class Agent {
     const { quorum, bootAlone } = config.cluster;
     if (quorum === "survivor") agent.#note("warning", "survivor-mode", SURVIVOR_RISK);
     if (bootAlone) agent.#note("warning", "boot-alone", BOOT_ALONE_RISK);
-    agent.#note(
-      "info",
-      "agent-started",
-      `agent of ${node.name} started, cluster ${config.cluster.name}`,
-    );
+    const started = `agent of ${node.name} started, cluster ${config.cluster.name}`;
+    agent.#note("info", "agent-started", started);
     return agent;
   }
 
@@ -297,6 +294,8 @@ export class Agent {
     return {
       keepHold: (length) => hold.keep(length),
       sweep: (group, reason) => this.#groups.giveUp(group, reason),
+      search: (group) => void this.#groups.search(group),
+      deferStarts: (group, on) => this.#groups.deferStarts(group, on),
       persist: (records) => this.#store.append(...records),
       failed: (error) => this.#fail(error),
       remember: (seen) => this.#seenVotes.keep(seen),

@@ -31,6 +31,10 @@ export interface ClusterPorts {
   keepHold(length: number): void;
   /** Ends what an earlier run left of a group; answered by `swept`. */
   sweep(group: string, reason: string): void;
+  /** Stops stray copies of a group's resources; answered by `searched`. */
+  search(group: string): void;
+  /** While this is on, no resource of the group is started or restarted. */
+  deferStarts(group: string, on: boolean): void;
   /** Moves the voter's state away, and throws: the next run has another id. */
   forget(reason: string): void;
   /** To one node or to all (`*`), over every link. */
@@ -167,6 +171,10 @@ export class ClusterShell {
         return ports.keepHold(effect.length);
       case "sweep":
         return ports.sweep(effect.group, effect.reason);
+      case "search":
+        return ports.search(effect.group);
+      case "deferStarts":
+        return ports.deferStarts(effect.group, effect.on);
       case "forget":
         return ports.forget(effect.reason);
       case "send":

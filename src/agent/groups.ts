@@ -10,16 +10,14 @@ import type { Config, GroupConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { GroupRunner } from "../resource/group_runner.ts";
 import type { Health, VolumeControl, VolumeDevice } from "../resource/kind.ts";
-import { GroupGuard } from "../resource/guard/group_guard.ts";
-import { guardProgram } from "../resource/guard/guard_process.ts";
-import { runsPrograms } from "../resource/guard/guarded_start.ts";
-import type { GuardNote } from "../resource/guard/report.ts";
+import type { GroupGuard } from "../resource/guard/group_guard.ts";
 import { instanceOf } from "../resource/marked.ts";
 import type { ResourceStatus } from "../resource/runner_types.ts";
 import { ServedAddresses } from "./served_addresses.ts";
 import { keepsVolumes } from "../config/resource_changes.ts";
 import type { GroupContext } from "../resource/group_ports.ts";
 import { RunningResources } from "../resource/running_resources.ts";
+import { guardOf } from "./guard_of_group.ts";
 import { Leftovers } from "./leftovers.ts";
 
 /** What groups need of the agent. */
@@ -182,6 +180,17 @@ export class Groups {
     this.#expect(group).leftovers.giveUp(reason);
   }
 
+  /** Stops stray copies of a group's resources; answered by a `searched` event. */
+  async search(group: string): Promise<void> {
+    await this.#managed.get(group)?.leftovers.search();
+    this.#ports.event({ type: "searched", group });
+  }
+
+  /** While this is on, no resource of the group is started or restarted. */
+  deferStarts(group: string, on: boolean): void {
+    this.#managed.get(group)?.runner.deferStarts(on);
+  }
+
   /** Stop in reverse; answered by a `stopped` event. */
   stop(group: string, epoch: number, forced: boolean): void {
     this.#expect(group).runner.stop({ epoch, forced });
@@ -247,6 +256,11 @@ export class Groups {
     return this.#managed.get(group)?.runner.resources() ?? null;
   }
 
+  /** Stray copies of a group's resources that could not be stopped, each with the reason. */
+  strays(group: string): readonly string[] {
+    return this.#managed.get(group)?.leftovers.strays ?? [];
+  }
+
   /** Ends timers. Resources stay as they are. */
   close(): void {
     for (const { leftovers } of this.#managed.values()) leftovers.close();
@@ -258,24 +272,14 @@ export class Groups {
     if (this.#managed.size === 0 && !this.#held) void this.#ports.sweepDevices([]);
   }
 
-  #guardOf({ name: group, resources }: GroupConfig, runtimeDir: string): GroupGuard | undefined {
-    const note = (said: GuardNote) => this.#ports.note({ ...said, group, node: this.#node });
-    const program = guardProgram();
-    if (program !== null) {
-      return new GroupGuard({ group, program, runtimeDir, deadtime: this.#deadtime, note });
-    }
-    if (resources.some(runsPrograms)) {
-      const text =
-        `${group} has no guard, and would outlive this agent, which runs without the launcher`;
-      note({ level: "info", rule: "guard-absent", text, known: {} });
-    }
-    return undefined;
-  }
-
   /** What is left runs by the resources that it was started with, until it is adopted or swept. */
   #manage(config: GroupConfig, died: boolean): Managed {
     const { name: group } = config;
-    const guard = this.#guardOf(config, this.#runtimeDir);
+    const guard = guardOf(config, {
+      runtimeDir: this.#runtimeDir,
+      deadtime: this.#deadtime,
+      note: (said) => this.#ports.note({ ...said, group, node: this.#node }),
+    });
     const list = new RunningResources(this.#runtimeDir, group);
     const configured = () => ({
       resources: (this.#managed.get(group)?.config ?? config).resources,
@@ -293,7 +297,7 @@ export class Groups {
     if (this.#held) runner.hold(true);
     const others = () => [...this.#managed.keys()].filter((name) => name !== group);
     const leftovers = new Leftovers({
-      ...{ group, runner, guard, inheritance, died },
+      ...{ group, node: this.#node, runner, guard, inheritance, died },
       instance: this.#instance,
       isHeld: () => this.#held,
       sweepDevices: () =>

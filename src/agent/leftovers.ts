@@ -1,4 +1,7 @@
-/** What an earlier run of the agent, or the boot, left of one group: it is adopted, or swept. */
+/**
+ * What an earlier run of the agent, the boot or an operator left running of one group: it is adopted,
+ * or swept.
+ */
 import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
 import { boottimeMs } from "../os/clock.ts";
@@ -6,13 +9,13 @@ import type { GroupRunner } from "../resource/group_runner.ts";
 import { CRASH_LOOP } from "../resource/guard/crash_loop.ts";
 import type { GroupGuard } from "../resource/guard/group_guard.ts";
 import type { Inheritance } from "../resource/guard/left_cells.ts";
-
-/** Pause before what could not be stopped is looked at again, in milliseconds; doubles each time. */
-const RETRY = { first: 60_000, most: 3_600_000 } as const;
+import { StopRetry } from "../resource/stop_retry.ts";
+import type { Swept } from "../resource/sweep.ts";
 
 /** The group, and what is needed of the agent. */
 export interface LeftoversInit {
   readonly group: string;
+  readonly node: string;
   readonly runner: GroupRunner;
   readonly guard: GroupGuard | undefined;
   /** Null: nothing can be adopted. */
@@ -40,10 +43,12 @@ export class Leftovers {
   #unswept = false;
   /** Nobody has looked yet. */
   #unseen: boolean;
-  /** Something could not be stopped. */
-  #stays = false;
+  /** Resources that the last sweep could not stop, each with the reason. */
+  #strays: readonly string[] = [];
+  /** The newest sweep, while it is in progress. */
+  #sweeping: Promise<unknown> | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #retryPause: number = RETRY.first;
+  readonly #retry = new StopRetry();
 
   constructor(init: LeftoversInit) {
     this.#init = init;
@@ -54,6 +59,15 @@ export class Leftovers {
   /** The epoch of what waits for its adoption; null: nothing does. */
   get epoch(): number | null {
     return this.#inheritance?.epoch ?? null;
+  }
+
+  /** Resources that could not be stopped, each with the reason; none while the group runs on this node. */
+  get strays(): readonly string[] {
+    return this.#init.runner.isIdle ? this.#strays : [];
+  }
+
+  get #stays(): boolean {
+    return this.#strays.length > 0;
   }
 
   /** Whether something may run that no runner knows of. */
@@ -113,8 +127,27 @@ export class Leftovers {
     if (this.#stays && !isHeld() && runner.isIdle) await this.#sweep();
   }
 
-  /** Ends the timer. */
+  /**
+   * Stops and reports stray copies, unless the group runs on this node or waits for its adoption. A
+   * sweep that is in progress counts as the search.
+   */
+  async search(): Promise<void> {
+    const { group, node, runner, note } = this.#init;
+    if (this.#sweeping !== null) return void await this.#sweeping;
+    if (this.#inheritance !== null || !runner.isIdle) return;
+    const { removed, failed } = await this.#stopAll();
+    const found = `Stray copy of ${group} on ${node}, where the cluster has not started it`;
+    for (const text of removed) note("warning", "stray-stopped", `${found}: ${text}`);
+    for (const text of failed) {
+      const action = `Stop it on ${node}, then run "bascule cleanup ${group}"`;
+      note("error", "stray-stays", `${found}, cannot be stopped: ${text}. ${action}`);
+    }
+    this.#sweepLater();
+  }
+
+  /** Ends the timers. */
   close(): void {
+    this.#retry.cancel();
     clearTimeout(this.#timer);
   }
 
@@ -129,20 +162,24 @@ export class Leftovers {
   }
 
   async #sweep(devices?: Promise<void>, begins?: Promise<boolean>): Promise<void> {
-    const { runner, instance, note } = this.#init;
-    const { removed, failed } = await runner.sweep(instance, devices, begins);
-    this.#stays = failed.length > 0;
+    const { note } = this.#init;
+    const { removed, failed } = await this.#stopAll(devices, begins);
     for (const text of removed) note("info", "leftover-swept", text);
     for (const text of failed) note("error", "leftover-stays", text);
   }
 
+  async #stopAll(devices?: Promise<void>, begins?: Promise<boolean>): Promise<Swept> {
+    const { runner, instance } = this.#init;
+    const sweeping = this.#sweeping = runner.sweep(instance, devices, begins);
+    const swept = await sweeping;
+    if (this.#sweeping === sweeping) this.#sweeping = null;
+    this.#strays = swept.failed;
+    return swept;
+  }
+
   #sweepLater(): void {
-    clearTimeout(this.#timer);
-    if (!this.#stays) return void (this.#retryPause = RETRY.first);
-    this.#timer = setTimeout(
-      () => this.sweepAgain().then(() => this.#sweepLater()),
-      this.#retryPause,
-    );
-    this.#retryPause = Math.min(2 * this.#retryPause, RETRY.most);
+    this.#retry.cancel();
+    if (!this.#stays) return this.#retry.reset();
+    this.#retry.schedule(() => this.sweepAgain().then(() => this.#sweepLater()));
   }
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { ClusterState } from "../cluster/cluster.ts";
+import { searchingNodes } from "../cluster/groups/search.ts";
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
@@ -35,7 +36,7 @@ export function statusDocument(
   volumes:
     & Pick<Volumes, "report" | "failure">
     & Partial<Pick<Volumes, "stats" | "engine" | "device">>,
-  groups: Pick<Groups, "resources">,
+  groups: GroupFacts,
   own: Pick<Links, "bound" | "isNarrow">,
   file: FileState = UNCHANGED,
 ): StatusDocument {
@@ -64,7 +65,10 @@ export function statusDocument(
         ...(own.isNarrow(name, index) && { narrow: true }),
       })),
     })),
-    groups: seen.groups.map((group) => groupStatus(group, config, groups)),
+    groups: seen.groups.map((group) => {
+      const searching = searchingNodes(state, state.groups.get(group.name)!);
+      return { ...groupStatus(group, config, groups), ...(searching.length > 0 && { searching }) };
+    }),
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const device = volumes.device?.(name)?.path;
@@ -92,14 +96,17 @@ export function statusDocument(
   };
 }
 
+type GroupFacts = Pick<Groups, "resources"> & Partial<Pick<Groups, "strays">>;
+
 function groupStatus(
   group: GroupView,
   config: Config,
-  groups: Pick<Groups, "resources">,
+  groups: GroupFacts,
 ): GroupStatus {
   const { name, owner, state, epoch, movedTo, failed, failures, candidates } = group;
   const { action, to, why } = group.why;
   const here = groups.resources(name);
+  const strays = groups.strays?.(name) ?? [];
   const { resources: configured, ping } = config.groups.find((each) => each.name === name) ??
     { resources: [], ping: [] };
   return {
@@ -112,6 +119,7 @@ function groupStatus(
     reason: why.text,
     failed,
     failures,
+    ...(strays.length > 0 && { strays }),
     ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
     ...(Object.keys(group.unready).length > 0 && { unready: group.unready }),
     why: { action, ...(to !== undefined && { to }), ...why },

@@ -80,7 +80,7 @@ export const startCommand = defineCommand(
 /** The command `cleanup`. */
 export const cleanupCommand = defineCommand(
   "cleanup",
-  message`Forget that a group failed, once what made it fail is mended.`,
+  message`Forget that a group failed, after the cause is fixed. Nodes that do not run the group stop any stray copies of its resources.`,
   object({ group: groupArgument }),
   runCleanup,
 );

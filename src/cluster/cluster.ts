@@ -31,6 +31,7 @@ import { updateLease } from "./groups/lease.ts";
 import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
 import { driveMissedPush, seeFirstRecord } from "./groups/missed_push.ts";
+import { driveSearch, handleSearched } from "./groups/search.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
@@ -246,6 +247,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleHoldKept(state, event.durable);
     case "swept":
       return handleSwept(state, event.group);
+    case "searched":
+      return handleSearched(state, event.group);
     case "crashLoop":
       return handleCrashLoop(state, event.group, event.deaths);
     case "shutdown":
@@ -362,6 +365,7 @@ function drive(state: ClusterState): void {
   }
   for (const group of state.groups.values()) {
     driveRead(state, state.registers.get(group.register)!);
+    driveSearch(state, group);
     driveGroup(state, group);
   }
   driveLeaving(state);

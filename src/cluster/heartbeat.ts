@@ -2,6 +2,7 @@
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { statedSearches } from "./groups/search.ts";
 import { hearLaterEpochs } from "./groups/superseded.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
@@ -55,6 +56,7 @@ export function sendHeartbeat(state: ClusterState): void {
     replicas: ownReplicas(state),
     ...statedGroups(state),
     failed: statedFailures(state),
+    ...statedSearches(state),
     reach: state.reach,
     ...statedVotes(state),
     ...(state.voteTime < state.timing.keepalive / 4 ? {} : { voteTime: Math.ceil(state.voteTime) }),

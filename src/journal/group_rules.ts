@@ -186,4 +186,16 @@ export const RESOURCE_RULES = {
     "Something that an earlier run of the agent left cannot be stopped.",
     "End it by hand; the group may run here then.",
   ),
+  "stray-stopped": soon(
+    "At the end of maintenance or at a cleanup, a resource was running on a node where the cluster had not started it. The agent stopped it.",
+    "Find out who started it, and check whether it changed any data.",
+  ),
+  "stray-stays": now(
+    "A resource is running on a node where the cluster has not started it, and the agent cannot stop it. It may run twice.",
+    "Stop it manually, then run `bascule cleanup GROUP`.",
+  ),
+  "search-overdue": now(
+    "A node did not finish its search for stray copies in time. The group starts anyway, and may run twice.",
+    "Check the group's services on that node.",
+  ),
 } satisfies Record<string, Explanation>;

@@ -18,11 +18,7 @@ import { firstChanged } from "../config/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
 import { readOn } from "./output/outlet.ts";
 import { perform } from "./perform.ts";
-
-/** Pause before what withstood a forced stop is stopped again, in milliseconds; doubles each time. */
-const RETRY_FIRST = 60_000;
-/** Longest such pause. */
-const RETRY_MOST = 3_600_000;
+import { StopRetry } from "./stop_retry.ts";
 
 /** States in which a resource was started, and nothing is under way. */
 const UP = ["running", "suspended", "failed"];
@@ -58,12 +54,13 @@ export class GroupRunner {
   #sweeping: Promise<boolean> | null = null;
   /** The cluster is in maintenance. */
   #held = false;
+  /** Other nodes are searching for stray copies of the group. */
+  #deferred = false;
   /** It was started, and not stopped since. */
   #wanted = false;
   /** The stop under way is this runner's own: nobody waits for its end. */
   #retrying = false;
-  #retryTimer: ReturnType<typeof setTimeout> | undefined;
-  #retryPause = RETRY_FIRST;
+  readonly #retry = new StopRetry();
 
   /**
    * @param create makes the resources; tests put in their own
@@ -154,7 +151,7 @@ export class GroupRunner {
     this.#feed({ type: "hold", on: true });
     this.#sweeping = sweeps.then((swept) => {
       this.#sweeping = null;
-      this.#feed({ type: "hold", on: this.#held });
+      this.#feedHold();
       return swept.every(({ failed }) => failed.length === 0);
     });
     return allSwept(await sweeps);
@@ -166,7 +163,7 @@ export class GroupRunner {
     this.#stopEpoch = options.epoch;
     this.#wanted = false;
     this.#retrying = false;
-    this.#retryPause = RETRY_FIRST;
+    this.#retry.reset();
     // What is left waits for devices that nobody has connected yet.
     const isCutOff = this.#adopts &&
       this.resources().some(({ kind, state }) => kind === "volume" && state !== "running");
@@ -180,7 +177,7 @@ export class GroupRunner {
    * ever more seldom.
    */
   retryStop(): void {
-    clearTimeout(this.#retryTimer);
+    this.#retry.cancel();
     if (this.#wanted || !this.#runner.states().includes("unclean")) return;
     if (this.#held) return this.#retryLater();
     this.#retrying = true;
@@ -201,7 +198,13 @@ export class GroupRunner {
   hold(on: boolean): void {
     this.#held = on;
     this.#context.guard?.hold(on);
-    this.#feed({ type: "hold", on: on || this.#sweeping !== null });
+    this.#feedHold();
+  }
+
+  /** While this is on, no resource is started or restarted. Stops and monitors continue. */
+  deferStarts(on: boolean): void {
+    this.#deferred = on;
+    this.#feedHold();
   }
 
   /** State of the resources, in order. */
@@ -231,7 +234,7 @@ export class GroupRunner {
     this.#closed = true;
     this.#lacks.forget();
     clearTimeout(this.#timer);
-    clearTimeout(this.#retryTimer);
+    this.#retry.cancel();
     for (const { controller } of this.#running.values()) controller.abort("the agent ends");
   }
 
@@ -259,6 +262,10 @@ export class GroupRunner {
     const isUp = this.#runner.states().every((state) => UP.includes(state));
     const isSteady = this.#wanted && (isUp || (this.#adopts && this.#next === null));
     this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
+  }
+
+  #feedHold(): void {
+    this.#feed({ type: "hold", on: this.#held || this.#deferred || this.#sweeping !== null });
   }
 
   #setTimer(): void {
@@ -296,6 +303,8 @@ export class GroupRunner {
         return this.#callbacks.failed(this.#awaitMend(effect.reason));
       case "note": {
         const { level, rule, text } = effect;
+        // Outside maintenance the hold is short, and the restart after it reports the failure.
+        if (rule === "failed-held" && !this.#held) return;
         return this.#note(level, rule, text, effect.resource);
       }
     }
@@ -338,9 +347,7 @@ export class GroupRunner {
   }
 
   #retryLater(): void {
-    clearTimeout(this.#retryTimer);
-    this.#retryTimer = setTimeout(() => this.retryStop(), this.#retryPause);
-    this.#retryPause = Math.min(2 * this.#retryPause, RETRY_MOST);
+    this.#retry.schedule(() => this.retryStop());
   }
 
   #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {

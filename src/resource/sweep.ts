@@ -117,7 +117,7 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
       await stop(false).catch(() => stop(true));
       removed.push(
         state === "running"
-          ? `stopped ${id}, which ran already, left by an earlier run or started at boot`
+          ? `stopped ${id}, which ran already: started by hand, at boot or by an earlier agent`
           : `stopped ${id}, since something of it might have run: ${reason}`,
       );
     } catch (error) {

@@ -298,7 +298,10 @@ export function checkCommand(value: unknown): AgentCommand {
         "command",
       );
     case "maintenance":
-      return object({ type: oneOf("maintenance"), on: flag }, "refuse")(value, "command");
+      return object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse")(
+        value,
+        "command",
+      );
     case "push":
       return object({ type: oneOf("push"), hash: name }, "refuse")(value, "command");
     case "volume":

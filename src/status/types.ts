@@ -186,6 +186,10 @@ export interface GroupStatus {
   readonly failures?: Readonly<Record<string, GroupFailure>>;
   /** Nodes that do not take it, since they missed a push that changed it; absent: none. */
   readonly oldFile?: readonly string[];
+  /** Nodes whose search for stray copies delays starts of the group on this node; absent: none. */
+  readonly searching?: readonly string[];
+  /** Stray copies on this node that could not be stopped, each with the reason; absent: none. */
+  readonly strays?: readonly string[];
   /** By node: what it lacks to start the group, though it would try; absent: none lacks anything. */
   readonly unready?: Readonly<Record<string, string>>;
   /** The newest decision about it: what is done, which rule applied, what was known. */

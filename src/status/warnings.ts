@@ -49,6 +49,8 @@ export function clusterWarnings(document: StatusDocument): Warning[] {
     ...(document.stateDirectory === undefined ? [] : [error(document.stateDirectory)]),
     ...watchdogWarnings(document),
     ...voteWarnings(document),
+    ...maintenanceWarnings(document),
+    ...document.groups.flatMap((group) => strayWarnings(group, document.node)),
     ...configWarnings(document),
     ...fileWarnings(document),
   ];
@@ -144,8 +146,37 @@ function quorumWarnings({ quorum, node, nodes, volumes }: StatusDocument): Warni
   return found;
 }
 
-function configWarnings({ maintenance, config, nodes, groups }: StatusDocument): Warning[] {
-  const found = maintenance ? [warning("MAINTENANCE: nothing is started, stopped or moved")] : [];
+function maintenanceWarnings({ maintenance, groups, quorum, node }: StatusDocument): Warning[] {
+  if (!maintenance) return [];
+  // A node decides alone only after its peer was fenced or has stopped cleanly.
+  const unknown = groups.filter(({ state, owner }) =>
+    state === "unknown" && owner !== null && quorum.solo !== node
+  );
+  return [
+    warning("MAINTENANCE: nothing is started, stopped or moved"),
+    ...unknown.map(({ name, owner }) =>
+      warning(
+        `${owner} is unreachable and may still be running ${name}, so "bascule maintenance off" is refused.\n` +
+          `  Start the agent on ${owner}. If ${name} is certainly not running on ${owner}, add --force`,
+      )
+    ),
+  ];
+}
+
+function strayWarnings({ name, searching, strays = [] }: GroupStatus, node: string): Warning[] {
+  const found = strays.map((stray) =>
+    error(
+      `A STRAY COPY of ${name} may be running on ${node}, and cannot be stopped: ${stray}\n` +
+        `  Stop it manually, then run "bascule cleanup ${name}"`,
+    )
+  );
+  if (searching === undefined) return found;
+  const text = `starts of ${name} wait for the search for stray copies on ${searching.join(", ")}`;
+  return [...found, { level: "note", text }];
+}
+
+function configWarnings({ config, nodes, groups }: StatusDocument): Warning[] {
+  const found: Warning[] = [];
   if (config === undefined) return found;
   const { running, pushed, file, problem, restart, refused, leaving, waitsFor, voters } = config;
   if (problem !== null) found.push(warning(`the configuration file is not good: ${problem}`));

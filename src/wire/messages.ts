@@ -158,6 +158,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   phase: oneOf("starting", "running", "stopping"),
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),
+  searching: optional(list(name)),
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),
   cutOff: optional(flag),

@@ -75,6 +75,43 @@ Deno.test("what an earlier run left counts as running until it is stopped, at th
   await Deno.remove(dir, { recursive: true });
 });
 
+Deno.test("a search ends although a stray copy cannot be stopped, and reports the copy", async () => {
+  // Breaks when such a copy keeps the group down on other nodes, or goes unnoticed.
+  const dir = await Deno.makeTempDir();
+  const base = configOf(edited());
+  const script = (what: string) => ["/bin/sh", "-c", what];
+  const resource: CommandResource = {
+    kind: "command",
+    id: "command:web",
+    ...TIMES,
+    start: script("exit 0"),
+    stop: script("exit 1"),
+    status: script(`test -e ${dir}/runs || exit 3`),
+  };
+  const said: string[] = [];
+  const groups = new Groups(
+    {
+      ...base,
+      paths: { state: dir, runtime: dir },
+      groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
+    },
+    "a",
+    { ...NOTHING, note: ({ rule }) => said.push(rule), event: ({ type }) => said.push(type) },
+  );
+  try {
+    await Deno.writeTextFile(`${dir}/runs`, "");
+    await groups.search("web");
+    assert.deepEqual(said.slice(-2), ["stray-stays", "searched"]);
+    assert.match(groups.strays("web").join(), /^command:web: /);
+    await Deno.remove(`${dir}/runs`);
+    await groups.search("web");
+    assert.deepEqual(groups.strays("web"), []);
+  } finally {
+    groups.close();
+    await Deno.remove(dir, { recursive: true });
+  }
+});
+
 Deno.test({
   name: "processes of a killed agent are ended, those of an agent in a container are not",
   ignore: Deno.uid() !== 0,

@@ -88,8 +88,13 @@ withApi("maintenance and config push reach the agent", async ({ dir, commands })
   const config = `${dir}/bascule.toml`;
   await Deno.writeTextFile(config, SAMPLE);
   const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-  assert.match((await tell("maintenance", "on"))[1], /maintenance is on: nothing is started/);
+  assert.match(
+    (await tell("maintenance", "on"))[1],
+    /is on: nothing is started[^]*Fencing continues/,
+  );
   assert.match((await tell("maintenance", "off"))[1], /maintenance is off/);
+  assert.equal((await tell("maintenance", "off", "--force"))[0], 0);
+  assert.equal((await tell("maintenance", "on", "--force"))[0], 2);
   assert.equal((await tell("maintenance", "status"))[1], "maintenance is off\n");
   const [code, out, err] = await tell("config", "push");
   assert.deepEqual([code, err], [0, ""]);
@@ -98,11 +103,12 @@ withApi("maintenance and config push reach the agent", async ({ dir, commands })
   assert.deepEqual(commands, [
     { type: "maintenance", on: true },
     { type: "maintenance", on: false },
+    { type: "maintenance", on: false, force: true },
     { type: "push", hash },
   ]);
   await Deno.writeTextFile(config, SAMPLE.replace("[cluster]", "[clutter]"));
   assert.equal((await tell("config", "push"))[0], 2);
-  assert.equal(commands.length, 3);
+  assert.equal(commands.length, 4);
 });
 
 Deno.test("push says what differs, what is in force, and whom to restart", () => {

@@ -20,8 +20,8 @@ function reach(world: World, name: string, answers: boolean): void {
   world.event(name, { type: "reach", targets: { [GATE]: answers } });
 }
 
-function maintenance(world: World, on: boolean, id: number): void {
-  world.event("w", { type: "command", id, command: { type: "maintenance", on } });
+function maintenance(world: World, on: boolean, id: number, force = false): void {
+  world.event("w", { type: "command", id, command: { type: "maintenance", on, force } });
   world.until("it is recorded", () => world.node("w").commands.has(id), 2 * DEADTIME);
   assert.equal(world.node("w").commands.get(id), null);
   world.run(DEADTIME);
@@ -43,7 +43,7 @@ Deno.test("in maintenance a dead owner is not replaced; when it ends the other t
   assert.equal(world.owner(), null);
   assert.equal(world.view("b").maintenance, true);
   assert.equal(why(world, "b"), "maintenance");
-  maintenance(world, false, 2);
+  maintenance(world, false, 2, true);
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 

@@ -67,7 +67,7 @@ e2eTest(
       await alpha.powerCut();
       await pass(3 * DEADTIME);
       assert.deepEqual(await appPids(cluster, beta), []);
-      await say(witness, "maintenance", "off");
+      await say(witness, "maintenance", "off", "--force");
       await cluster.waitForOwner(beta);
       assert.equal((await appPids(cluster, beta)).length, 1);
     }),

@@ -2,6 +2,7 @@
 
 import { DISK_MUTATIONS } from "./disk_mutations.ts";
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
+import { MAINTENANCE_MUTATIONS } from "./maintenance_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { ORDER_MUTATIONS } from "./order_mutations.ts";
@@ -26,4 +27,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ORDER_MUTATIONS,
   ...DISK_MUTATIONS,
   ...VOTER_MUTATIONS,
+  ...MAINTENANCE_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

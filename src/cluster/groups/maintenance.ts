@@ -5,6 +5,7 @@
  */
 import { type ClusterState, emit, knownCluster, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
+import { deferStarts } from "./search.ts";
 
 /** Follows the cluster's record, and gives the word on to those who run resources. */
 export function followMaintenance(state: ClusterState): void {
@@ -18,7 +19,11 @@ export function followMaintenance(state: ClusterState): void {
   note(state, "info", record.maintenance ? "maintenance" : "maintenance-over", text, {
     version: record.version,
   });
+  // Starts are deferred first: the runners restart what has failed as soon as maintenance ends.
+  const groups = record.maintenance ? [] : [...state.groups.values()];
+  const searched = groups.filter((group) => deferStarts(state, group));
   emit(state, { type: "maintenance", on: record.maintenance });
+  for (const { config } of searched) emit(state, { type: "search", group: config.name });
 }
 
 /** Keeps a failure of the group for the end of maintenance. */

@@ -19,6 +19,7 @@ import { isAlive } from "../state/peer_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
+import { objectionToEnd } from "./maintenance.ts";
 import { isCurrent } from "./progress.ts";
 import { stopOrStart } from "./stop.ts";
 
@@ -142,7 +143,7 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
     case "unmove":
       return withGroup(state, command.group, (group) => unmove(state, pending, group));
     case "maintenance":
-      return maintenance(state, pending, command.on);
+      return maintenance(state, pending, command);
     case "push":
       return push(state, pending, command.hash);
     case "cleanup":
@@ -212,11 +213,17 @@ function comesUp(state: ClusterState, group: Group): boolean {
     );
 }
 
-function maintenance(state: ClusterState, pending: PendingCommand, on: boolean): Progress {
+function maintenance(
+  state: ClusterState,
+  pending: PendingCommand,
+  { on, force }: Extract<OperatorCommand, { type: "maintenance" }>,
+): Progress {
   const record = knownCluster(state);
   if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.maintenance === on) return { done: true };
-  return clusterChange("maintenance", record, { maintenance: on });
+  // A change that was proposed may be chosen, so it cannot be reported as refused.
+  const objection = on || force || pending.proposed ? null : objectionToEnd(state, pending);
+  return objection ?? clusterChange("maintenance", record, { maintenance: on });
 }
 
 function push(state: ClusterState, pending: PendingCommand, hash: string): Progress {

@@ -99,6 +99,8 @@ export type ClusterEvent =
   | { readonly type: "holdKept"; readonly durable: boolean }
   /** Nothing is there any more of what an earlier run left of the group. */
   | { readonly type: "swept"; readonly group: string }
+  /** The answer to a `search` effect. */
+  | { readonly type: "searched"; readonly group: string }
   /** Earlier runs have died so often, one after the other, soon after they had the group running. */
   | { readonly type: "crashLoop"; readonly group: string; readonly deaths: number }
   /** SIGTERM: stop and release everything, announce the stop, then `shutdownDone`. */
@@ -123,6 +125,10 @@ export type ClusterEffect =
   | { readonly type: "keepHold"; readonly length: number }
   /** What an earlier run left of the group is not adopted: it is to go. Answered by `swept`. */
   | { readonly type: "sweep"; readonly group: string; readonly reason: string }
+  /** Stop resources of the group that run although this node has not started them. Answered by `searched`. */
+  | { readonly type: "search"; readonly group: string }
+  /** While this is on, no resource of the group is started or restarted. */
+  | { readonly type: "deferStarts"; readonly group: string; readonly on: boolean }
   /** The own voter's state is of the past: it is moved away, and this run ends. */
   | { readonly type: "forget"; readonly reason: string }
   /** To one node, or to all, over every link. */

@@ -4,6 +4,8 @@
 export interface GroupHints {
   /** Own groups that are on their way up: whoever asked for a move waits for its end. */
   readonly starting?: readonly string[];
+  /** Groups for whose stray copies the sender is searching its machine, see `groups/search.ts`. */
+  readonly searching?: readonly string[];
   /** Own groups with ties that stop, or wait for their turn to. */
   readonly leaving?: readonly string[];
   /** Own groups of which only volumes are started: for a resync, or since an operator stopped them. */

@@ -9,7 +9,8 @@ export type OperatorCommand =
   | { readonly type: "cleanup"; readonly group: string }
   /** Nothing of the group but its volumes runs anywhere, from a `stop` until a `start`. */
   | { readonly type: "stop" | "start"; readonly group: string }
-  | { readonly type: "maintenance"; readonly on: boolean }
+  /** `force`: end maintenance although the owner of a group is unreachable. */
+  | { readonly type: "maintenance"; readonly on: boolean; readonly force?: boolean }
   /** Put the configuration with this hash, which every heard node must have, into the record. */
   | { readonly type: "push"; readonly hash: string }
   /** The voters hold this node's groups for a restart in place. Once that is done, this run has to end. */

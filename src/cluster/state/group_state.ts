@@ -33,6 +33,16 @@ export interface SeenGrant {
   readonly at: number;
 }
 
+/** A search for stray copies of a group, see `groups/search.ts`. */
+export interface Search {
+  readonly since: number;
+  /** A node that knows these versions of the two records has begun its own search. */
+  readonly clusterVersion: number;
+  readonly groupVersion: number;
+  /** This node has searched its own machine. */
+  isDone: boolean;
+}
+
 /** State of one group. */
 export interface Group {
   config: GroupConfig;
@@ -96,6 +106,8 @@ export interface Group {
   failuresSince: number;
   /** It failed in maintenance: acted upon when that ends. */
   heldFailure: string | null;
+  /** The search that starts of its resources wait for; null: none. */
+  search: Search | null;
   /** By node: since when it has been without trouble, and since when it reaches more than the owner. */
   readonly calmSince: Map<string, number>;
   readonly betterSince: Map<string, number>;
@@ -169,6 +181,7 @@ export function createGroup(
     failures: 0,
     failuresSince: 0,
     heldFailure: null,
+    search: null,
     calmSince: new Map(),
     betterSince: new Map(),
     requests: [],

@@ -359,7 +359,7 @@ export class Injector {
     const those = machines.filter(({ name }) => names(settled, name));
     const first = those.find(({ agent }) => agent !== null && !agent.over);
     if (first === undefined) return;
-    this.#ask(first, { type: "maintenance", on: false });
+    this.#ask(first, { type: "maintenance", on: false, force: true });
     if (those.every(({ variant }) => variant === this.#settled)) {
       this.#ask(first, { type: "push", hash: settled.hash });
     }

@@ -208,6 +208,13 @@ export class Agent {
       case "sweep":
         world.say(machine.name, () => `--- what is left is swept: ${effect.reason}`);
         return machine.guards.sweep(this, effect.group);
+      case "search":
+        return machine.guards.whenSwept(
+          effect.group,
+          () => this.dispatch({ type: "searched", group: effect.group }),
+        );
+      case "deferStarts":
+        return this.groups.get(effect.group)?.deferStarts(effect.on);
       case "forget":
         return machine.forget();
       case "send":

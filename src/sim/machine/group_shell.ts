@@ -61,6 +61,8 @@ export class GroupShell {
   readonly #queue: RunnerEvent[] = [];
   #taking = false;
   #closed = false;
+  #held = false;
+  #deferred = false;
   #wake = 0;
   #startEpoch = 0;
   #stopEpoch = 0;
@@ -169,7 +171,14 @@ export class GroupShell {
 
   /** Maintenance begins or ends. */
   hold(on: boolean): void {
-    this.#feed({ type: "hold", on });
+    this.#held = on;
+    this.#feed({ type: "hold", on: on || this.#deferred });
+  }
+
+  /** Starts wait for the search for stray copies, or no longer do. */
+  deferStarts(on: boolean): void {
+    this.#deferred = on;
+    this.hold(this.#held);
   }
 
   /** The run is about to end: resources stay as they are, but for a lost lease. */

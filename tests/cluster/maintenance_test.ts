@@ -1,0 +1,188 @@
+/** The end of maintenance, and the search for stray copies at that moment and at a cleanup. */
+import assert from "node:assert/strict";
+import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
+import type { Wire } from "./devices.ts";
+import { World } from "./world.ts";
+
+const ON = { type: "maintenance", on: true } as const;
+const OFF = { type: "maintenance", on: false } as const;
+const CLEANUP = { type: "cleanup", group: "web" } as const;
+
+function settled(shape: Shape = {}, wire: Wire = (frame) => frame): World {
+  const world = new World({ config: makeConfig(shape), wire });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(4 * DEADTIME);
+  return world;
+}
+
+/** Returns the error of a command, or null. */
+function ask(world: World, node: string, command: OperatorCommand): string | null {
+  const { commands } = world.node(node);
+  const id = commands.size + 1;
+  world.event(node, { type: "command", id, command });
+  world.until("the command is answered", () => commands.has(id), 10 * DEADTIME);
+  return commands.get(id) ?? null;
+}
+
+function inMaintenance(world = settled()): World {
+  assert.equal(ask(world, "a", ON), null);
+  world.run(DEADTIME);
+  return world;
+}
+
+/** The group is released in maintenance, so a starts it when maintenance ends. */
+function downInMaintenance(world = settled()): World {
+  inMaintenance(world).event("a", { type: "shutdown" });
+  world.until("a has stopped", () => world.node("a").shutdownDone, 10 * DEADTIME);
+  world.start("a");
+  world.run(5 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  return world;
+}
+
+/** The searches of a node do not end until `finish` is called. */
+function slowSearch(world: World, node: string): { answers: ClusterEvent[]; finish(): void } {
+  const agent = world.node(node).agent!;
+  const dispatch = agent.dispatch.bind(agent);
+  const answers: ClusterEvent[] = [];
+  agent.dispatch = (event) =>
+    event.type === "searched" ? void answers.push(event) : dispatch(event);
+  return { answers, finish: () => world.node(node).onMain(() => answers.forEach(dispatch)) };
+}
+
+function staysDown(world: World, milliseconds: number): void {
+  world.watch = () => assert.deepEqual(world.serving(), []);
+  world.run(milliseconds);
+  world.watch = null;
+}
+
+const hasNoted = (world: World, node: string, rule: string) =>
+  world.node(node).notes.some((note) => note.rule === rule);
+
+for (const [when, pause] of [["long ago", 5 * DEADTIME], ["a moment ago", 5]] as const) {
+  Deno.test(`maintenance off needs force if the owner's agent died ${when}`, () => {
+    // Breaks when b starts a second copy beside the one that has outlived a's agent.
+    const world = inMaintenance(settled({ groups: ["mail"] }));
+    world.crash("a");
+    world.run(pause);
+    for (const node of ["b", "w"]) {
+      const error = ask(world, node, OFF) ?? "";
+      assert.match(error, /a is unreachable and may still be running web, mail\..*off --force/);
+    }
+    world.run(3 * DEADTIME);
+    assert.ok(world.view("b").maintenance);
+    assert.equal(ask(world, "b", { ...OFF, force: true }), null);
+    world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
+  });
+}
+
+Deno.test("an agent that has just started refuses maintenance off for an unreachable owner", () => {
+  const world = inMaintenance();
+  world.crash("a");
+  world.crash("b");
+  world.start("b");
+  assert.match(ask(world, "b", OFF) ?? "", /a is unreachable/);
+});
+
+Deno.test("maintenance off succeeds when the owner's agent is back", () => {
+  const world = inMaintenance();
+  world.crash("a");
+  assert.notEqual(ask(world, "b", OFF), null);
+  world.start("a");
+  world.run(2 * DEADTIME);
+  assert.equal(ask(world, "b", OFF), null);
+  world.until("the group runs", () => world.owner() !== null, 5 * DEADTIME);
+});
+
+Deno.test("an unreachable node that owns nothing delays neither maintenance off nor the start", () => {
+  const world = downInMaintenance(settled({ volume: false }));
+  world.crash("b");
+  world.run(2 * DEADTIME);
+  assert.equal(ask(world, "w", OFF), null);
+  world.until("a serves", () => world.owner() === "a", DEADTIME);
+});
+
+Deno.test("in a fencing pair, maintenance off needs no force when the owner is confirmed off", () => {
+  const world = inMaintenance(settled({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" }));
+  world.crash("a");
+  world.run(2 * DEADTIME);
+  assert.equal(ask(world, "b", { type: "confirmOff", node: "a" }), null);
+  assert.equal(ask(world, "b", OFF), null);
+  world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
+});
+
+for (const node of ["a", "b"]) {
+  Deno.test(`after maintenance, a starts the group only when ${node} has finished its search`, () => {
+    const world = downInMaintenance();
+    const search = slowSearch(world, node);
+    assert.equal(ask(world, "w", OFF), null);
+    staysDown(world, 5 * DEADTIME);
+    search.finish();
+    world.until("a serves", () => world.owner() === "a", KEEPALIVE);
+    assert.ok(!hasNoted(world, "a", "search-overdue"));
+  });
+}
+
+Deno.test("after a cleanup, a failed group starts only when the other node has searched", () => {
+  const world = settled();
+  assert.equal(ask(world, "w", { type: "standby", node: "b", on: true }), null);
+  world.event("a", { type: "failed", group: "web", reason: "it exited" });
+  world.run(3 * DEADTIME);
+  const search = slowSearch(world, "b");
+  assert.equal(ask(world, "a", CLEANUP), null);
+  staysDown(world, 5 * DEADTIME);
+  search.finish();
+  world.until("a serves", () => world.owner() === "a", KEEPALIVE);
+});
+
+Deno.test("a cleanup in maintenance, or before an agent's start, begins no search", () => {
+  // Breaks when a cleanup stops a service that the operator is testing.
+  const world = settled();
+  assert.equal(ask(world, "a", CLEANUP), null);
+  world.crash("b");
+  world.start("b");
+  const { answers } = slowSearch(world, "b");
+  world.run(3 * DEADTIME);
+  assert.equal(ask(inMaintenance(world), "a", CLEANUP), null);
+  world.run(DEADTIME);
+  assert.deepEqual(answers, []);
+});
+
+Deno.test("a search that never ends delays the start for a limited time, and is reported", () => {
+  const world = downInMaintenance();
+  slowSearch(world, "b");
+  assert.equal(ask(world, "a", OFF), null);
+  world.until("a serves", () => world.owner() === "a", 7 * DEADTIME);
+  assert.ok(hasNoted(world, "a", "search-overdue"));
+});
+
+Deno.test("a node that dies during its search delays the start by one deadtime", () => {
+  const world = downInMaintenance(settled({ volume: false }));
+  slowSearch(world, "b");
+  assert.equal(ask(world, "a", OFF), null);
+  staysDown(world, DEADTIME);
+  world.crash("b");
+  world.until("a serves", () => world.owner() === "a", DEADTIME + KEEPALIVE);
+});
+
+Deno.test("a node that has not read the end of maintenance is awaited for three deadtimes", () => {
+  const world = downInMaintenance(settled({ volume: false }));
+  world.cuts.add("a>b").add("w>b");
+  assert.equal(ask(world, "a", OFF), null);
+  staysDown(world, 2 * DEADTIME);
+  world.until("a serves", () => world.owner() === "a", 2 * DEADTIME);
+});
+
+Deno.test("an older agent, which states no search, does not delay the start", () => {
+  const world = downInMaintenance(settled({}, (frame, from) => {
+    if (from !== "b" || frame.body.type !== "HEARTBEAT") return frame;
+    const { searching: _, ...body } = frame.body;
+    return { ...frame, body };
+  }));
+  slowSearch(world, "b");
+  assert.equal(ask(world, "a", OFF), null);
+  world.until("a serves", () => world.owner() === "a", 2 * KEEPALIVE);
+});

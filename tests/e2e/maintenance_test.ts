@@ -1,0 +1,75 @@
+/** Real agents do not start a second copy of a service when maintenance ends. */
+import assert from "node:assert/strict";
+import type { Cluster } from "./cluster.ts";
+import { SCRIPT, services, withScript } from "./daemon.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+import { say } from "./restarts.ts";
+
+/** Logs starts and stops of all nodes in one file. A stop waits while the file `slow` exists. */
+const LOGGING_SCRIPT = SCRIPT.replace(
+  "case $1 in",
+  `cd "$BASCULE_RUNTIME_DIR"
+while [ $1 = stop ] && [ -e slow ]; do sleep 0.05; done
+[ $1 = status ] || echo "$1 $BASCULE_NODE" >>../../actions
+case $1 in`,
+);
+
+/** Runs the service's init script on a node, as an operator would. */
+async function byHand(cluster: Cluster, node: Node, action: "start" | "stop"): Promise<void> {
+  const [, script] = /script = "(.*?)"/.exec(Deno.readTextFileSync(cluster.configuration))!;
+  const environment = [`BASCULE_RUNTIME_DIR=${node.directory}/run`, `BASCULE_NODE=${node.name}`];
+  await must([...node.enter, "env", ...environment, script!, action]);
+}
+
+const straysOf = (node: Node) => node.journal().filter(({ rule }) => rule === "stray-stopped");
+
+async function endsWithStrayCopy(cluster: Cluster): Promise<void> {
+  const { alpha, beta, network } = cluster;
+  await say(alpha, "maintenance", "on");
+  await cluster.until("beta knows", async () => (await beta.status())?.maintenance === true);
+  await byHand(cluster, alpha, "stop");
+  await byHand(cluster, beta, "start");
+  await cluster.until(
+    "alpha has noticed the stop",
+    async () => (await alpha.group())!.resources.some(({ state }) => state === "failed"),
+  );
+  Deno.writeTextFileSync(`${network.directory}/actions`, "");
+  Deno.writeTextFileSync(`${beta.directory}/run/slow`, "");
+  await say(alpha, "maintenance", "off");
+  assert.match(await say(alpha, "status"), /wait for the search for stray copies on .*beta/);
+  assert.equal(await services(cluster, alpha), 0);
+  Deno.removeSync(`${beta.directory}/run/slow`);
+  await cluster.until("alpha restarts it", async () => await services(cluster, alpha) === 1);
+  assert.equal(await services(cluster, beta), 0);
+  assert.match(Deno.readTextFileSync(`${network.directory}/actions`), /^stop beta\n/);
+  await cluster.until("beta reports the copy", () => straysOf(beta).length === 1);
+}
+
+e2eTest(
+  "stray copies are stopped first, and maintenance does not end without the owner",
+  [],
+  () =>
+    withScript(LOGGING_SCRIPT, async (cluster) => {
+      const { alpha, beta } = cluster;
+      cluster.reconfigure([`kind = "lsb",`, `kind = "lsb", monitor_interval = "300ms",`]);
+      await cluster.start();
+      await endsWithStrayCopy(cluster);
+
+      await byHand(cluster, beta, "start");
+      await say(alpha, "cleanup", "web");
+      await cluster.until("beta reports the second copy", () => straysOf(beta).length === 2);
+      assert.deepEqual([await services(cluster, alpha), await services(cluster, beta)], [1, 0]);
+
+      await say(alpha, "maintenance", "on");
+      await alpha.kill();
+      const { code, stderr } = await beta.bascule("maintenance", "off");
+      assert.equal(code, 1);
+      assert.match(stderr, /alpha is unreachable and may still be running web/);
+      assert.match((await beta.bascule("status")).stdout, /alpha is unreachable[^]*--force/);
+      assert.deepEqual([await services(cluster, alpha), await services(cluster, beta)], [1, 0]);
+      await alpha.powerCut();
+      await say(beta, "maintenance", "off", "--force");
+      await cluster.waitForOwner(beta);
+    }),
+);

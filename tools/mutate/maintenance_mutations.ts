@@ -1,0 +1,45 @@
+/** Rules for the end of maintenance, and for the search for stray copies. */
+import type { Mutation } from "./mutation.ts";
+
+const SEARCH = "src/cluster/groups/search.ts";
+const END = "src/cluster/operator/maintenance.ts";
+
+/** No simulated operator starts a service manually, so a file of tests has to find each of these. */
+function tested(
+  number: number,
+  name: string,
+  file: string,
+  before: string,
+  after: string,
+): Mutation {
+  const test = "tests/cluster/maintenance_test.ts";
+  return { number, name, seeds: 1, test, patches: [{ file, before, after }] };
+}
+
+/** Numbered from 341. */
+export const MAINTENANCE_MUTATIONS: readonly Mutation[] = [
+  tested(341, "maintenance-ends-without-the-owner", END, "silent.size === 0", "silent.size >= 0"),
+  tested(
+    342,
+    "an-owner-that-just-died-counts-as-heard",
+    END,
+    "(peer.lastHeard ?? -Infinity) > at",
+    "isAlive(peer)",
+  ),
+  tested(343, "cleanup-does-not-search", SEARCH, "isCleanup && ", "isCleanup && false && "),
+  tested(
+    344,
+    "a-start-ignores-a-searching-node",
+    SEARCH,
+    "name)) return true;",
+    "name)) return false;",
+  ),
+  tested(
+    345,
+    "a-start-ignores-an-uninformed-node",
+    SEARCH,
+    "!hasRead && ",
+    "false && !hasRead && ",
+  ),
+  tested(346, "a-search-is-awaited-forever", SEARCH, "since < limit", "since < Infinity"),
+];
