@@ -28,7 +28,7 @@ import { FenceRunner } from "./fence_runner.ts";
 import { Groups, type GroupsPorts } from "./groups.ts";
 import { KeyRing } from "./links/key_ring.ts";
 import { Links } from "./links/links.ts";
-import { Pinger } from "./pinger.ts";
+import { NetworkWatch } from "./network_watch.ts";
 import { PushWatch } from "./push_watch.ts";
 import { Readiness } from "./readiness.ts";
 import { Reception } from "./reception.ts";
@@ -80,7 +80,7 @@ export class Agent {
   readonly #links: Links;
   readonly #volumes: Volumes;
   readonly #groups: Groups;
-  readonly #pinger: Pinger;
+  readonly #network: NetworkWatch;
   readonly #watchdog: WatchdogKeeper;
   readonly #file: ConfigFile;
   readonly #keys: KeyRing;
@@ -138,11 +138,11 @@ export class Agent {
         received: (link, ...came) => this.#received(link, this.#reception.open(...came)),
         state: (link, error) => this.#linkState(link, error),
       });
-      this.#pinger = new Pinger({
-        reach: (targets) => this.#dispatch({ type: "reach", targets }),
-        unable: (family, reason) => this.#pingUnable(family, reason),
+      this.#network = new NetworkWatch({
+        event: (event) => this.#dispatch(event),
+        note: (level, rule, text) => this.#note(level, rule, text),
       });
-      this.#pinger.follow(config);
+      this.#network.follow(config);
       this.#port = new StatusPort({
         status: () => this.status(),
         journal: init.journal,
@@ -343,7 +343,7 @@ export class Agent {
   #follow(config: Config): void {
     this.#links.follow(config.nodes);
     this.#keys.follow(config.nodes);
-    this.#pinger.follow(config);
+    this.#network.follow(config);
     this.#volumes.follow(config);
     this.#init.alerts.follow(config);
     this.#port.follow(config);
@@ -357,6 +357,7 @@ export class Agent {
     try {
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.look(this.#shell.state);
+      this.#network.look(this.#shell.state);
       const isLate = boottimeMs() - this.#began > RECORD_PATIENCE;
       const { registers } = this.#shell.state;
       if (isLate || registers.get("cluster")?.known != null) this.#known.resolve();
@@ -410,13 +411,6 @@ export class Agent {
     this.#dispatch({ type: "unfit", reason: null });
   }
 
-  #pingUnable(family: 4 | 6, reason: string): void {
-    const text =
-      `ping targets (IPv${family}) cannot be asked, they count for nothing: ${reason}; ` +
-      "run the agent as root, or let net.ipv4.ping_group_range admit its group";
-    this.#note("error", "ping-unable", text);
-  }
-
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
     const news = newsOf(this.#init.config.file, { found, problem });
     if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
@@ -453,7 +447,7 @@ export class Agent {
     clearTimeout(this.#wake);
     this.#watchdog.close();
     await this.#fences.close();
-    this.#pinger.close();
+    this.#network.close();
     this.#readiness?.close();
     void this.#stateWatch.close();
     this.#file.close();

@@ -39,6 +39,8 @@ export class Pinger {
   #targets: Target[] = [];
   #timer: ReturnType<typeof setInterval> | undefined;
   #interval = 0;
+  #usualInterval = 0;
+  #hurriedInterval = Infinity;
   #next = 1;
   #told = "{}";
 
@@ -54,17 +56,25 @@ export class Pinger {
       this.#targets.find((target) => target.host === host) ??
         { host, family: familyOf(host), unanswered: 0, answers: null }
     );
-    const { pingInterval } = config.cluster;
-    if (this.#timer === undefined || pingInterval !== this.#interval) {
-      clearInterval(this.#timer);
-      this.#interval = pingInterval;
-      this.#timer = setInterval(() => this.#round(), pingInterval);
-    }
-    if (this.#targets.length === 0) {
-      clearInterval(this.#timer);
-      this.#timer = undefined;
-    }
+    this.#usualInterval = config.cluster.pingInterval;
+    this.#schedule();
     this.#tell();
+  }
+
+  /** Reaches a verdict on every target within so many milliseconds; Infinity ends the hurry. */
+  hurry(within: number): void {
+    this.#hurriedInterval = within / (MISSES + 2);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    const interval = this.#targets.length === 0
+      ? 0
+      : Math.min(this.#usualInterval, this.#hurriedInterval);
+    if (interval === this.#interval) return;
+    clearInterval(this.#timer);
+    this.#interval = interval;
+    if (interval > 0) this.#timer = setInterval(() => this.#round(), interval);
   }
 
   /** Stops asking. */

@@ -228,6 +228,9 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       state.reach = event.targets;
       state.urgent = true;
       return;
+    case "carrier":
+      state.fencing.hasCarrier = event.present;
+      return;
     case "failedBefore":
       return failedBefore(state, event);
     case "voted":

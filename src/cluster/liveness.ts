@@ -92,6 +92,8 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
     heardBeside(state, peer);
   }
   if (frame.body.type === "HEARTBEAT" && frame.seq > peer.heartbeatSeq) {
+    const [before, now] = [peer.heartbeat, frame.body].map((each) => each?.heard[state.self.node]);
+    if (before?.seq !== now?.seq) peer.answeredAt = state.now;
     peer.heartbeat = frame.body;
     peer.heartbeatSeq = frame.seq;
   }
@@ -272,7 +274,7 @@ function tickLinks(state: ClusterState, peer: Peer): void {
 export function forgivePause(state: ClusterState): void {
   for (const peer of state.membership.peers.values()) {
     if (!isAlive(peer)) continue;
-    peer.lastHeard = state.now;
+    peer.lastHeard = peer.answeredAt = state.now;
     for (const link of peer.links) if (link.up) link.lastHeard = state.now;
   }
 }

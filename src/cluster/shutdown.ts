@@ -5,7 +5,7 @@ import type { Heartbeat } from "./protocol/messages.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
-import { handOver } from "./voters/fencing.ts";
+import { handOver } from "./voters/solo.ts";
 
 /** Announces the stop. The groups stop by themselves from now on, see `groups/lifecycle.ts`. */
 export function beginShutdown(state: ClusterState): void {

@@ -105,8 +105,8 @@ export const VOTER_RULES = {
   "solo-over": news("Both nodes of a pair vote again."),
   "reunion": news("The nodes of a pair had decided apart; one record goes on."),
   "fence": soon(
-    "The other node is silent and is switched off before anything is taken over.",
-    "See why it fell silent, then start it.",
+    "The other node does not answer, and is fenced so that this node can continue alone.",
+    "Find out why the node stopped answering, then start it.",
   ),
   "fence-confirmed": soon(
     "The other node is off for certain: by its power switch, or because a person said so.",

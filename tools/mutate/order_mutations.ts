@@ -27,7 +27,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     world: tiedBy("batch:neverWith:web"),
     patches: [{
       file: "src/cluster/groups/places.ts",
-      before: " || ableNodes(state, input).length === 0",
+      before: " || ableNodes(input).length === 0",
       after: "",
     }],
   },

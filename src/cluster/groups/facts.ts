@@ -12,7 +12,7 @@ import { hasQuorum } from "../register/quorum.ts";
 import { slowestVote } from "../register/retry.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isServing } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, reachOf } from "./calm.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
 
@@ -245,9 +245,16 @@ function nodeFacts(
     betterFor: heldFor(group.betterSince, node, state.now),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
+    cutOff: alive && isCutOff(state, peer),
     ...(isJoining(state, node) && { joining: true }),
     replicas: peer.heartbeat?.replicas ?? {},
   };
+}
+
+/** A node that has just appeared has no quorum yet, and gets deadtime to find one. */
+function isCutOff({ now, timing }: ClusterState, peer: Peer): boolean {
+  return !answers(peer, timing) ||
+    peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
 }
 
 /** Whether the list of voters lacks a node of the configuration. */

@@ -37,7 +37,7 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   const { record } = input;
   const claim = { name, partners, rivals, isFixed: false, wanted: record?.wanted };
   if (record?.stopped || isUnread(state, group)) return { ...claim, nodes: [] };
-  const able = ableNodes(state, input);
+  const able = ableNodes(input);
   const at = occupiedBy(state, group);
   if (at === undefined) return { ...claim, nodes: able };
   const facts = factsOf(input, at);
@@ -74,7 +74,7 @@ export function tieAgainst(
 /** The facts, with what other groups have against each node. */
 export function withTies(state: ClusterState, group: Group, input: OwnershipInput): OwnershipInput {
   // One that no node can take has no place yet, and may need a resync to any of them.
-  if (!isPlaced(state, group) || ableNodes(state, input).length === 0) return input;
+  if (!isPlaced(state, group) || ableNodes(input).length === 0) return input;
   const places = placesAround(state, group);
   const nodes = input.nodes.map((facts) => {
     const tie = tieAgainst(group, facts.node, (name) => places.get(name));

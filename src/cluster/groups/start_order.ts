@@ -24,7 +24,7 @@ export function isUp(state: ClusterState, group: Group): boolean {
 export function canCome(state: ClusterState, group: Group): boolean {
   if (isUnread(state, group) || holderOf(state, group) !== null) return true;
   const input = withTies(state, group, gatherFacts(state, group));
-  return ableNodes(state, input).length > 0 ||
+  return ableNodes(input).length > 0 ||
     input.record !== null &&
       resyncsFirst(input, input.record, group.config.candidates).length > 0 ||
     input.nodes.some(({ node, alive, replicas }) =>

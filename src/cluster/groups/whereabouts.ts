@@ -1,5 +1,5 @@
 /** Where a group is and where it could be, as other groups and commands have to know it. */
-import { rankCandidates } from "../ownership/candidates.ts";
+import { rankReceivers } from "../ownership/candidates.ts";
 import { firstTake } from "../ownership/first_take.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import type { GroupHints } from "../protocol/group_hints.ts";
@@ -21,7 +21,7 @@ export function statedGroups(state: ClusterState): GroupHints {
     const names = groups.filter(holds).map(({ config }) => config.name);
     return names.length === 0 ? [] : [[key, names]];
   });
-  const cutOff = state.quorumSince === null && groups.some(({ ties }) => ties.isTied);
+  const cutOff = state.quorumSince === null;
   return { ...Object.fromEntries(lists), ...(cutOff && { cutOff }) };
 }
 
@@ -61,10 +61,9 @@ export function isHeardByOthers(state: ClusterState, group: Group, node: string)
 }
 
 /** Nodes that could take a group if there were no other groups, the most wanted first. */
-export function ableNodes(state: ClusterState, input: OwnershipInput): string[] {
-  const able = rankCandidates(input).filter(({ node, against }) =>
-    against === null && !state.membership.peers.get(node)?.heartbeat?.cutOff
-  ).map(({ node }) => node);
+export function ableNodes(input: OwnershipInput): string[] {
+  const able = rankReceivers(input).filter(({ against }) => against === null)
+    .map(({ node }) => node);
   if (input.record !== null) return able;
   const patient = { ...input, booting: false, waitedFor: Infinity };
   return able.filter((node) =>

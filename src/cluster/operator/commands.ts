@@ -6,7 +6,13 @@ import { stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
-import { factsOf, JOINING, rankCandidates, type Ranked } from "../ownership/candidates.ts";
+import {
+  factsOf,
+  JOINING,
+  rankCandidates,
+  type Ranked,
+  rankReceivers,
+} from "../ownership/candidates.ts";
 import type { ClusterRecord, GroupRecord } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
@@ -17,6 +23,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
+import { expectsFence } from "../voters/fencing.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { objectionToEnd } from "./maintenance.ts";
@@ -113,16 +120,24 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
       (pending.proposed
         ? `; what was asked may still come into force when more nodes are up`
         : `, so nothing was done; ask again when more nodes are up`) +
-      `. If the other nodes are permanently lost, run "bascule quorum force" on ${state.self.node}`
+      wayToQuorum(state)
     : `${pending.command.type} is recorded or under way but was not finished in time; ` +
       `see "bascule status"`;
   emit(state, { type: "commandDone", id: pending.id, error });
   return true;
 }
 
+/** How an operator can supply the missing votes. */
+function wayToQuorum({ config, membership, pair, self }: ClusterState): string {
+  const [peer] = membership.peers.keys();
+  return config.cluster.quorum === "majority" || !pair.joint
+    ? `. If the other nodes are permanently lost, run "bascule quorum force" on ${self.node}`
+    : `. If ${peer} is powered off, run "bascule confirm-off ${peer}" on ${self.node} first`;
+}
+
 /** Whether it waits for a majority that will not come by itself; a fence may bring one, a person too. */
 function isInVain(state: ClusterState, pending: PendingCommand): boolean {
-  if (hasQuorum(state) || state.fencing.pending !== null) {
+  if (hasQuorum(state) || expectsFence(state)) {
     pending.noQuorumSince = null;
     return false;
   }
@@ -348,7 +363,7 @@ function move(
 
 /** Partners go along and rivals make room, but none of them is left without a node for a move. */
 function rankTargets(state: ClusterState, group: Group): Ranked[] {
-  return rankCandidates(gatherFacts(state, group)).map((ranked) => {
+  return rankReceivers(gatherFacts(state, group)).map((ranked) => {
     if (ranked.against !== null || !isPlaced(state, group)) return ranked;
     const places = placesAround(state, group, { wanted: ranked.node });
     const tie = tieAgainst(group, ranked.node, (name) => places.get(name));

@@ -34,6 +34,18 @@ export function rankCandidates(
   return byReach(input, ranked);
 }
 
+/**
+ * The candidates as targets of a planned move. A node that is cut off may try to take a group that
+ * has no owner, which costs the others only their turn, but no running group is stopped for it.
+ */
+export function rankReceivers(input: OwnershipInput): Ranked[] {
+  return rankCandidates(input).map((ranked) =>
+    ranked.against === null && factsOf(input, ranked.node)?.cutOff
+      ? { ...ranked, against: "does not receive all heartbeats (check its network and firewall)" }
+      : ranked
+  );
+}
+
 /** Puts those that reach fewer ping targets after those that reach more; otherwise the order stays. */
 export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranked[] {
   const score = ({ reaches }: Ranked) => reaches ?? input.group.ping.length;

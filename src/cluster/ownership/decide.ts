@@ -13,6 +13,7 @@ import {
   objection,
   rankCandidates,
   type Ranked,
+  rankReceivers,
 } from "./candidates.ts";
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
@@ -61,7 +62,7 @@ export function decideByStanding(input: Standing): Decision | null {
 function decideAsOwner(input: OwnershipInput): Decision {
   const { record, self } = input;
   const own = input.nodes.find((facts) => facts.node === self.node)!;
-  const ranked = rankCandidates(input);
+  const ranked = rankReceivers(input);
   const ownRank = ranked.findIndex(({ node }) => node === self.node);
   const others = ranked.filter(({ node, against }) => node !== self.node && against === null);
   const best = others[0]?.node;

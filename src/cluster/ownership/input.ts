@@ -32,6 +32,8 @@ export interface NodeFacts {
   readonly sameConfig: boolean;
   /** It missed a push that changed the group's addresses or volumes. */
   readonly oldFile: boolean;
+  /** A peer that is heard, but has no quorum or receives nothing from this node. */
+  readonly cutOff?: boolean;
   /** A peer that is not among the voters: it learns late of a release, or not at all. */
   readonly joining?: true;
   /** Which other group keeps this one off the node, as the end of a sentence about it. */

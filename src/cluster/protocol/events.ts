@@ -87,6 +87,8 @@ export type ClusterEvent =
   | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
   /** Which ping targets answer this node; those that were not measured yet are left out. */
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
+  /** Whether every network interface that a virtual IP address would use has a carrier. */
+  | { readonly type: "carrier"; readonly present: boolean }
   /**
    * The configuration file holds another, good configuration; null: the one that runs, or none that
    * is good. `live`: it can be run without a restart of the agent.

@@ -10,6 +10,6 @@ export interface GroupHints {
   readonly leaving?: readonly string[];
   /** Own groups of which only volumes are started: for a resync, or since an operator stopped them. */
   readonly volumesOnly?: readonly string[];
-  /** It hears no quorum, so no place is kept for it. Only said where groups have ties. */
+  /** The node has no quorum, so no group is released to it and no place is kept for it. */
   readonly cutOff?: boolean;
 }

@@ -17,7 +17,7 @@
 import type { ClusterRecord } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 
 /** So many times deadtime a peer that is back may take to copy the records and to grant. */
@@ -59,6 +59,14 @@ export function peerServes(state: ClusterState, group: Group): boolean {
     peer.heartbeat?.asks[group.config.name] !== undefined;
 }
 
+/**
+ * Whether a survivor's peer has received nothing for so long that it would have taken over by now,
+ * if it were going to. It is in standby, for example, and this node would wait for it for ever.
+ */
+function staysDeaf({ now, timing }: ClusterState, peer: Peer): boolean {
+  return !answers(peer, timing) && now - peer.answeredAt >= RETURN_PATIENCE * timing.deadtime;
+}
+
 /** Whether the own vote is a quorum now. */
 export function decidesAlone(state: ClusterState): boolean {
   const { config: { cluster: { quorum, bootAlone } }, acceptor, pair, timing } = state;
@@ -67,7 +75,7 @@ export function decidesAlone(state: ClusterState): boolean {
   const peer = record && isListed(state) ? otherVoter(state, record) : null;
   if (record === null || peer === null) return false;
   if (quorum === "fencing") return record.solo === state.self.node && state.hasListened;
-  if (isAlive(peer) && !lostItsState(state, record, peer)) return false;
+  if (isAlive(peer) && !lostItsState(state, record, peer) && !staysDeaf(state, peer)) return false;
   // After an own pause the peer gets the time to be heard that it gets after a start.
   if (state.now < acceptor.restartedUntil) return false;
   if (pair.joint && !isBehind(state)) return true;

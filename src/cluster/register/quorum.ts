@@ -4,7 +4,7 @@
  */
 import type { ClusterRecord, GroupRecord, Voter } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
-import { isAlive } from "../state/peer_state.ts";
+import { answers, isAlive } from "../state/peer_state.ts";
 import type { Electorate } from "../state/register_state.ts";
 import { isPast, ownEra } from "./era.ts";
 import { decidesAlone } from "./pair_quorum.ts";
@@ -97,6 +97,7 @@ function absence(state: ClusterState, node: string, voterId: string | undefined)
   if (peer === undefined) return "not in the configuration";
   if (!isAlive(peer)) return peer.liveness === "dead" ? "dead" : "not heard yet";
   if (peer.heartbeat === null) return "starting";
+  if (!answers(peer, state.timing)) return "receives no heartbeats from this node";
   if (peer.forgetful) return "has forgotten its votes";
   if ((peer.heartbeat.era ?? 0) !== ownEra(state)) return "in another era";
   return voterId === undefined || voterId === peer.heartbeat.voterId ? null : "lost its state";

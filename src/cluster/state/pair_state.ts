@@ -28,6 +28,8 @@ export interface Fencing {
   retryAt: number;
   /** The peer is certainly off and its vote not taken yet. */
   lent: boolean;
+  /** As the last `carrier` event reported. */
+  hasCarrier: boolean;
 }
 
 /** A fence that is not answered yet. */
@@ -41,5 +43,13 @@ export interface PendingFence {
 
 /** Nothing is fenced. */
 export function createFencing(): Fencing {
-  return { attempt: 0, pending: null, failures: 0, detail: "", retryAt: 0, lent: false };
+  return {
+    attempt: 0,
+    pending: null,
+    failures: 0,
+    detail: "",
+    retryAt: 0,
+    lent: false,
+    hasCarrier: true,
+  };
 }

@@ -34,6 +34,8 @@ export interface Peer {
   readonly seen: Float64Array;
   /** Newest fresh frame of a confirmed run. */
   lastHeard: number | null;
+  /** When a heartbeat of the peer last showed that it had received a newer frame of this node. */
+  answeredAt: number;
   liveness: Liveness;
   /** How often it was silent for so many steps between two frames, since the own start. */
   readonly silences: number[];
@@ -102,6 +104,14 @@ export function isAlive(peer: Peer): boolean {
   return peer.liveness === "alive" || peer.liveness === "late";
 }
 
+/**
+ * Whether frames pass in both directions. A peer whose heartbeats arrive, but which has received
+ * nothing from this node for deadtime, can neither vote for this node nor grant it a lease.
+ */
+export function answers(peer: Peer, { deadtime }: { readonly deadtime: number }): boolean {
+  return isAlive(peer) && peer.lastHeard! - peer.answeredAt < deadtime;
+}
+
 /** Peers as the configuration names them, none heard yet. */
 export function createMembership(
   nodes: readonly { readonly name: string; readonly links: readonly unknown[] }[],
@@ -139,6 +149,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
     highest: 0,
     seen: new Float64Array(WINDOW),
     lastHeard: null,
+    answeredAt: now,
     liveness: "unknown",
     silences: [],
     longestSilence: 0,

@@ -35,14 +35,15 @@ export function drivePair(state: ClusterState): void {
     if (!pair.joint) becomeJoint(state, peer);
     return;
   }
-  if (accepted.solo !== undefined || record.solo !== undefined) {
+  // A node that gives the peer's vote back has missed nothing, so it stays joint.
+  if (accepted.solo !== undefined || (record.solo ?? self.node) !== self.node) {
     pair.joint = false;
     pair.togetherSince = null;
     return;
   }
   const together = !alone && isAlive(peer) && peer.heartbeat !== null;
   if (quorum === "survivor" && together) readSince(state, peer.aliveSince);
-  if (pair.joint) return;
+  if (pair.joint || record.solo !== undefined) return;
   const cluster = state.registers.get("cluster")!;
   if (pair.togetherSince === null) {
     if (cluster.jointAt > -Infinity) pair.togetherSince = state.now;

@@ -1,0 +1,78 @@
+/**
+ * When a node of a pair fences a peer that does not answer.
+ *
+ * It fences when anything waits for the peer's vote. Both nodes of a partitioned pair may come to
+ * that conclusion, so they take turns that are `fence_delay` apart, and the node that can serve
+ * best has the first turn. A later turn only delays the fence, because the peer may be dead.
+ */
+import { gatherFacts } from "../groups/facts.ts";
+import { reachOf } from "../groups/calm.ts";
+import { holdsLease } from "../groups/lease.ts";
+import { decide } from "../ownership/decide.ts";
+import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import { type Group, isLeaving, isServing } from "../state/group_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+
+/**
+ * Turns that a node waits in addition. The ordinary turns of two nodes differ by one, so these
+ * outweigh them, and they never give both nodes the same turn.
+ */
+const HANDICAP = { servesWorse: 2, lacksData: 4 } as const;
+
+/** The time at which the peer is to be fenced, as things stand; Infinity: it is not to be. */
+export function fenceTime(state: ClusterState, peer: Peer): number {
+  const { config, pair, self, shutdown, timing } = state;
+  if (!pair.joint || shutdown || peer.lastHeard === null || answers(peer, timing)) return Infinity;
+  const groups = [...state.groups.values()];
+  const whole = groups.filter((group) => hasData(state, group));
+  const lacksData = whole.length < groups.length;
+  const unleased = groups.filter((group) => !holdsLease(state, group));
+  const held = unleased.filter((group) => group.phase !== "idle" && whole.includes(group));
+  const resumes = held.some((group) => isServing(group) && !isLeaving(group));
+  const serves = resumes || unleased.some((group) => wouldTake(state, group));
+  // A peer with the only good replica may be serving it, and no command is worth stopping that.
+  if (!serves && held.length === 0 && (lacksData || !hasWaitingCommand(state))) return Infinity;
+  const place = config.nodes.findIndex(({ name }) => name === self.node);
+  const peerOwns = groups.some((group) => knownGroup(state, group)?.owner?.node === peer.node);
+  const turn = held.length > 0 ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
+  // A peer that is heard takes this node for dead, and will act on that if it can serve.
+  const servesWorse = !serves || isAlive(peer) || hasLostNetwork(state, peer);
+  const handicap = (servesWorse ? HANDICAP.servesWorse : 0) + (lacksData ? HANDICAP.lacksData : 0);
+  const since = isAlive(peer) ? peer.answeredAt : peer.lastHeard;
+  return since + timing.deadtime + (turn + handicap) * config.cluster.fenceDelay;
+}
+
+/** Whether every replica that this node has of the group's volumes is readable and up to date. */
+function hasData(state: ClusterState, group: Group): boolean {
+  const volumes = knownGroup(state, group)?.volumes ?? {};
+  return Object.entries(volumes).every(([name, { upToDate }]) => {
+    const own = state.replicas.get(name);
+    return own === undefined || own.disk !== "Diskless" && upToDate.includes(own.replicaId);
+  });
+}
+
+/** Whether this node would start the group if the peer were off and its vote were this node's. */
+function wouldTake(state: ClusterState, group: Group): boolean {
+  if (isServing(group) && !isLeaving(group)) return false;
+  const facts = gatherFacts(state, group);
+  const nodes = facts.nodes.map((each) => ({ ...each, alive: each.node === state.self.node }));
+  const supposed = { ...facts, nodes, serving: false, quorum: true, quorumFor: Infinity };
+  return decide(supposed).action === "take";
+}
+
+/** A restart in place is given up without a quorum, and the forced commands need none. */
+function hasWaitingCommand({ commands }: ClusterState): boolean {
+  return commands.some(({ command: { type } }) => RECORDED.has(type));
+}
+
+const RECORDED: ReadonlySet<string> = new Set(
+  ["standby", "maintenance", "move", "unmove", "cleanup", "stop", "start", "push"],
+);
+
+/** Whether this node has no carrier, or reaches fewer ping targets than the peer last did. */
+function hasLostNetwork({ fencing, groups, reach }: ClusterState, { heartbeat }: Peer): boolean {
+  return !fencing.hasCarrier ||
+    [...groups.values()].some(({ config: { ping } }) =>
+      (reachOf(ping, reach) ?? Infinity) < (reachOf(ping, heartbeat?.reach ?? {}) ?? 0)
+    );
+}

@@ -1,0 +1,115 @@
+/**
+ * The node that decides alone in a pair that fences: how it becomes `solo`, how it returns the
+ * peer's vote, and how it leaves its own vote to the peer at a planned stop.
+ */
+import type { ClusterRecord } from "../protocol/messages.ts";
+import { isPast } from "../register/era.ts";
+import { otherVoter } from "../register/pair_quorum.ts";
+import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
+import { majorityIn } from "../register/quorum.ts";
+import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
+import { isServing } from "../state/group_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import type { Change, Electorate, Register } from "../state/register_state.ts";
+
+/** A change of `solo` in the cluster's record. */
+function soloChange(record: ClusterRecord, purpose: string, solo: string | undefined): Change {
+  const { solo: _before, ...rest } = record;
+  const value: ClusterRecord = {
+    ...rest,
+    version: record.version + 1,
+    ...(solo === undefined ? {} : { solo }),
+  };
+  const draft = () => ({ proposal: { value }, mints: [] });
+  return { purpose, baseVersion: record.version, draft };
+}
+
+function electorate(record: ClusterRecord, alone: string | null): Electorate {
+  const voters = record.voters.filter(({ node }) => alone === null || node === alone);
+  return { ...majorityIn(record), voters, needed: voters.length };
+}
+
+/**
+ * Writes `solo` by the own vote and the lent one. What the peer's voter holds beyond it was not
+ * chosen, as that takes this voter too; and this voter remembers whatever was.
+ */
+export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
+  const register = state.registers.get("cluster")!;
+  if (!isFree(state, register) || needsRead(register)) return;
+  const { node } = state.self;
+  const text = `This node decides alone from now on, until ${peer.node} votes again`;
+  note(state, "warning", "solo", text, { version: record.version + 1 }, { node });
+  startChange(state, register, electorate(record, node), soloChange(record, "solo", node));
+}
+
+/** The peer is back, holds every register and grants: both votes count again. */
+export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
+  const cluster = state.registers.get("cluster")!;
+  const { now, timing } = state;
+  const { heartbeat } = peer;
+  if (record.solo !== state.self.node || !isFree(state, cluster) || needsRead(cluster)) return;
+  if (!answers(peer, timing) || heartbeat === null || heartbeat.phase === "stopping") return;
+  if (now - peer.aliveSince < timing.deadtime / 2) return;
+  const listed = record.voters.find(({ node }) => node === peer.node);
+  if (listed?.voterId !== heartbeat.voterId) return;
+  if (!shareRegisters(state, record, peer)) return;
+  for (const group of state.groups.values()) {
+    // Without its grants the lease would be lost in the moment in which they are needed.
+    const grant = group.votes.get(peer.node) ?? -Infinity;
+    if (isServing(group) && now - grant > timing.lease / 2) return;
+  }
+  const text = `${peer.node} has copied every register: from now on both votes are needed again`;
+  note(state, "info", "solo-over", text, { version: record.version + 1 }, { node: peer.node });
+  startChange(state, cluster, electorate(record, null), soloChange(record, "solo-over", undefined));
+}
+
+/**
+ * Returns whether the peer's voter holds the newest record of every register. The peer reads only
+ * the registers of the groups in its own file, so this node reads the others with both votes.
+ */
+function shareRegisters(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
+  const { configHash, known } = peer.heartbeat!;
+  const missing = [...state.registers.values()].filter((each) => !isShared(each, peer));
+  for (const register of configHash === state.config.hash ? [] : missing) {
+    const isUnknown = register.name !== "cluster" && known[register.name] === undefined;
+    if (isUnknown && isFree(state, register)) startRead(state, register, electorate(record, null));
+  }
+  return missing.length === 0;
+}
+
+function isShared({ name, known, jointAt }: Register, peer: Peer): boolean {
+  if (known === null) return false;
+  return (peer.heartbeat!.known[name]?.version ?? 0) >= (known.record?.version ?? 0) ||
+    jointAt >= Math.max(known.at, peer.aliveSince);
+}
+
+/**
+ * A planned stop leaves the own vote to the peer, so that it goes on without a fence; a survivor stays
+ * until the peer has taken what was released. Whether that has been done, or cannot be.
+ */
+export function handOver(state: ClusterState): boolean {
+  const { config: { cluster: { quorum } }, self, shutdown, timing, now } = state;
+  if (quorum === "majority" || shutdown === null || isPast(state)) return true;
+  const record = knownCluster(state);
+  const peer = record && otherVoter(state, record);
+  if (record === null || peer === null || record.solo === peer.node) return true;
+  if (!isAlive(peer) || peer.heartbeat?.phase === "stopping") return true;
+  if (quorum === "survivor") {
+    // It needs this vote for its take as long as it hears this node.
+    const released = [...state.groups.values()].some((group) =>
+      knownGroup(state, group)?.owner === null
+    );
+    return !released || now - (shutdown.idleAt ?? now) >= timing.deadtime;
+  }
+  // The peer must first hold everything that was decided without it.
+  if (record.solo === self.node || peer.heartbeat?.phase !== "running") return false;
+  if (!shareRegisters(state, record, peer)) return false;
+  const register = state.registers.get("cluster")!;
+  if (isFree(state, register) && !needsRead(register)) {
+    const text = `This node stops and leaves its vote to ${peer.node}`;
+    note(state, "info", "hand-over", text, { version: record.version + 1 }, { node: peer.node });
+    const change = soloChange(record, "hand-over", peer.node);
+    startChange(state, register, electorate(record, null), change);
+  }
+  return false;
+}
