@@ -1,0 +1,94 @@
+/**
+ * Every set of one-way cuts between the nodes, never healed. Wherever a quorum or a fence still
+ * works, every group must run and stay in one place.
+ */
+import assert from "node:assert/strict";
+import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { Config } from "../../src/config/types.ts";
+import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { edited, execute, MODES, runsAndStays, started } from "./operator.ts";
+import type { World } from "./world.ts";
+
+/** Two groups without volumes; the second has these ties to the first. */
+function tied(shape: Shape, ties: object): Config {
+  const config = makeConfig({ ...shape, volume: false, groups: ["app"] });
+  return edited(config, config.hash, ({ name }) => name === "app" ? ties : {});
+}
+
+const LAYOUTS: Readonly<Record<string, (shape: Shape) => Config>> = {
+  "a volume": (shape) => makeConfig(shape),
+  "a volume and failback": (shape) => makeConfig({ ...shape, failback: "now" }),
+  "failback without a volume": (shape) => makeConfig({ ...shape, failback: "now", volume: false }),
+  "tied groups": (shape) => tied(shape, { togetherWith: ["web"], after: ["web"] }),
+  "tied groups and failback": (shape) =>
+    tied({ ...shape, failback: "now" }, { togetherWith: ["web"] }),
+};
+
+function setsOfCuts({ nodes }: Config): string[][] {
+  const routes = nodes.flatMap((from) =>
+    nodes.filter((to) => to !== from).map((to) => `${from.name}>${to.name}`)
+  );
+  return Array.from(
+    { length: 2 ** routes.length - 1 },
+    (_, index) => routes.filter((_, bit) => (index + 1) >> bit & 1),
+  );
+}
+
+/** A majority needs two nodes that hear each other. */
+function hasQuorum({ cluster }: Config, cuts: readonly string[]): boolean {
+  return cluster.quorum !== "majority" ||
+    ["ab", "aw", "bw"].some(([x, y]) => !cuts.includes(`${x}>${y}`) && !cuts.includes(`${y}>${x}`));
+}
+
+/** The sets of cuts under which a group is down or keeps moving. */
+function failingCuts(config: Config, prepare: (world: World) => void = () => {}): string[] {
+  const groups = config.groups.map(({ name }) => name);
+  return setsOfCuts(config).filter((cuts) => hasQuorum(config, cuts)).filter((cuts) => {
+    const world = started(config);
+    prepare(world);
+    if (config.cluster.quorum === "survivor") {
+      world.mayDouble = true;
+      world.mayLose();
+    }
+    for (const cut of cuts) world.cuts.add(cut);
+    world.run(3 * DEADTIME);
+    return !runsAndStays(world, groups, 15 * DEADTIME);
+  }).map(String);
+}
+
+for (const [mode, shape] of Object.entries(MODES)) {
+  for (const [name, layout] of Object.entries(LAYOUTS)) {
+    Deno.test(`${mode}: groups run and stay under every set of one-way cuts, with ${name}`, () => {
+      assert.deepEqual(failingCuts(layout(shape)), []);
+    });
+  }
+}
+
+const HOLDS: Readonly<Record<string, OperatorCommand>> = {
+  "its peer is in standby": { type: "standby", node: "b", on: true },
+  "the cluster is in maintenance": { type: "maintenance", on: true },
+};
+
+for (const mode of ["fencing", "survivor"] as const) {
+  for (const [name, command] of Object.entries(HOLDS)) {
+    Deno.test(`${mode}: the owner goes on under every set of one-way cuts while ${name}`, () => {
+      const prepare = (world: World) => assert.equal(execute(world, "b", command), null);
+      assert.deepEqual(failingCuts(makeConfig(MODES[mode]), prepare), []);
+    });
+  }
+}
+
+Deno.test("a node reports a quorum only if frames pass both ways to enough voters", () => {
+  const config = makeConfig({ volume: false });
+  for (const cuts of setsOfCuts(config)) {
+    const world = started(config);
+    for (const cut of cuts) world.cuts.add(cut);
+    world.run(2 * DEADTIME);
+    for (const node of world.nodes.keys()) {
+      const works = [...world.nodes.keys()].some((peer) =>
+        peer !== node && !cuts.includes(`${node}>${peer}`) && !cuts.includes(`${peer}>${node}`)
+      );
+      assert.equal(world.view(node).quorum.have, works, `${node} under ${cuts}`);
+    }
+  }
+});
