@@ -302,7 +302,7 @@ export class Agent {
       forget: (reason) => this.#store.forget(reason),
       send: (to, frame) => this.#links.send(to, this.#reception.sealer(frame)),
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
-      disown: (volume, node) => this.#volumes.order(volume, { type: "disown", node }),
+      order: (volume, order) => this.#volumes.order(volume, order),
       record: (group, record) => {
         const { node: owner, incarnation } = record.owner ?? { node: "", incarnation: 0 };
         const mine = owner === node.name && incarnation === this.#shell.state.self.incarnation;

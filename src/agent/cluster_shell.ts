@@ -7,7 +7,7 @@
  */
 import { type ClusterState, step } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
-import type { ClusterEvent } from "../cluster/protocol/events.ts";
+import type { ClusterEffect, ClusterEvent } from "../cluster/protocol/events.ts";
 import type {
   Frame,
   GroupRecord,
@@ -41,8 +41,8 @@ export interface ClusterPorts {
   send(to: string, frame: Frame): void;
   /** Makes a pending generation durable in the superblock; answered by a `minted` event. */
   mint(mint: Mint): void;
-  /** The disk of a volume's replica is a copy of this node's, or of nobody knows which. */
-  disown(volume: string, node: string): void;
+  /** Tells a replica that its disk is a copy of another node's, or that it may be overwritten. */
+  order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
   /** Tells a newly known-chosen record to the volumes and resources of its group. */
   record(group: string, record: GroupRecord): void;
   /** A take of a group was proposed: what takes time and changes nothing may begin. */
@@ -182,7 +182,8 @@ export class ClusterShell {
       case "mint":
         return ports.mint(effect);
       case "disown":
-        return ports.disown(effect.volume, effect.node);
+      case "giveWay":
+        return ports.order(effect.volume, effect);
       case "record":
         return ports.record(effect.group, effect.record);
       case "warmUp":

@@ -9,6 +9,7 @@ import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
 import { nextBetween } from "./protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
+import { statedClaims } from "./register/claims.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { noteParted } from "./register/reunion.ts";
@@ -55,6 +56,7 @@ export function sendHeartbeat(state: ClusterState): void {
     phase: state.phase,
     replicas: ownReplicas(state),
     ...statedGroups(state),
+    ...statedClaims(state),
     failed: statedFailures(state),
     ...statedSearches(state),
     reach: state.reach,

@@ -29,6 +29,8 @@ export class Parting {
   readonly #context: OwnReplica;
   /** An operator wants no connection. */
   disconnected = false;
+  /** The cluster allows this replica to be overwritten, until this node takes the group. */
+  givesWay = false;
   /** Why no session is wanted: other data, or a newer epoch. */
   reason: string | null = null;
   /** Both replicas have data of their own; null: not known to. */
@@ -68,6 +70,12 @@ export class Parting {
     this.split = null;
     this.broken = null;
     this.#told = "";
+  }
+
+  /** No volume of the group has writes of its own on this node, and the other node serves the group. */
+  giveWay(): void {
+    this.givesWay = true;
+    this.#context.changed = true;
   }
 
   /** A session ended, or none came about; it is tried again. */

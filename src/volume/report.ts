@@ -5,6 +5,7 @@ import type { DiskState } from "../cluster/protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { BLOCK_BYTES } from "./disk/layout.ts";
+import { wroteAlone } from "./history/own_writes.ts";
 import type { ActivityLog } from "./requests/activity_log.ts";
 import type { WritePath } from "./requests/write.ts";
 import type { Resizing } from "./size/resizing.ts";
@@ -54,6 +55,8 @@ export function volumeReport(
     blank: own.blank,
     ...(context.bound && { bound: true }),
     ...(own.mark !== undefined && { mark: own.mark }),
+    ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
+    ...(context.parting.givesWay && { givesWay: true }),
     role: context.role,
     sole: soleValid ? own.sole!.epoch : null,
     pending: own.pending,

@@ -282,6 +282,8 @@ export type VolumeOrder =
   | { readonly type: "mint"; readonly generation: string; readonly epoch?: number }
   /** The disk is a copy, see `belonging.ts`. `node`: whose replica it holds; empty: nothing tells. */
   | { readonly type: "disown"; readonly node: string }
+  /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
+  | { readonly type: "giveWay" }
   /** What an operator wants; answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
   /** The configuration gives the volume so many bytes now. */
@@ -307,6 +309,8 @@ export interface VolumeInit {
   readonly resync: ResyncSettings;
   readonly verify: VerifySettings;
   readonly afterSplitBrain: SplitBrainPolicy;
+  /** The quorum mode is `survivor`, see `history/own_writes.ts`. */
+  readonly survivor?: boolean;
   /** Milliseconds since 1970 at `now`: for people, never for decisions between replicas' data. */
   readonly wallClock: number;
   /** What a Primary does whose own disk fails. */

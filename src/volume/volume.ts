@@ -323,6 +323,7 @@ class VolumeMachine implements Volume {
     if (order.type === "operate") this.#operate(order.id, order.what);
     else if (order.type === "resize") this.#resizing.want(order.size);
     else if (order.type === "peer") this.#context.namePeer(order.node);
+    else if (order.type === "giveWay") this.#context.parting.giveWay();
     else if (order.type === "pace") this.#context.pace.ceiling = order.ceiling ?? Infinity;
     else this.#resizing.before(order, () => this.#roles.order(order));
     this.#tell();

@@ -83,6 +83,8 @@ export type ControlMessage =
     readonly primarySince?: number;
     /** A person said there that its data may be given up. */
     readonly discard?: boolean;
+    /** No volume of its group has acknowledged a write since `generations.bitmap`. */
+    readonly givesWay?: boolean;
     /** See the superblock's. */
     readonly mark?: number;
     readonly session: number;

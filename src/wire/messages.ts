@@ -129,6 +129,13 @@ const groupFailure = shapeOf<GroupFailure>()(object({
   released: optional(flag),
 }, "drop"));
 
+const claim = object({
+  epoch: count,
+  wrote: optional(flag),
+  pending: optional(flag),
+  served: optional(flag),
+}, "drop");
+
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -162,6 +169,8 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),
   cutOff: optional(flag),
+  claims: optional(map(name, claim)),
+  lostEpochs: optional(map(name, count)),
   failed: map(name, groupFailure),
   reach: map(name, flag),
   unfit: optional(text(0, TEXT_MAX)),

@@ -328,6 +328,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     lastWrite: optional(count),
     primarySince: optional(count),
     discard: optional(flag),
+    givesWay: optional(flag),
     mark: optional(count),
     session: count,
   }, "drop"),

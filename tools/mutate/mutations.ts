@@ -11,6 +11,7 @@ import { OWN_MUTATIONS } from "./own_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
+import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 
@@ -28,4 +29,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...DISK_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
+  ...REUNION_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

@@ -74,6 +74,7 @@ export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number):
     resync: init.resync,
     verify: init.verify,
     afterSplitBrain: init.afterSplitBrain,
+    survivor: init.survivor === true,
     wallClock: Date.now(),
     onIoError: init.onIoError,
     diskTimeout: init.diskTimeout,

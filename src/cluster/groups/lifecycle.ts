@@ -12,6 +12,7 @@ import { abandonGathering, goOn, isFree, needsRead, startChange } from "../regis
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
 import type { Change, Outcome, Register } from "../state/register_state.ts";
+import { canMoveOn, giveWay, needsLaterEpoch } from "./after_reunion.ts";
 import { watchNodes } from "./calm.ts";
 import { disownCopies } from "./disown_copies.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
@@ -35,6 +36,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   disownCopies(state, group);
   reviewLeft(state, group);
   followRecord(state, group);
+  giveWay(state, group);
   retryWithEarlier(state, group);
   clearFailure(state, group);
   warmUpAhead(state, group);
@@ -42,6 +44,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   endHold(state, group);
   watchNodes(state, group);
   updateLease(state, group);
+  if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
   if (state.shutdown) leave(state, group, "the agent shuts down");
   const register = state.registers.get(group.register)!;
@@ -51,6 +54,8 @@ export function driveGroup(state: ClusterState, group: Group): void {
   const decision = needsRead(register) ? null : decideNow(state, group);
   if (group.phase === "stopping") gatherForRelease(state, group, register);
   if (group.phase === "releasing") goOn(state, register);
+  // A reunion waits for claims, which change with heartbeats and with reports of the own replicas.
+  if (state.config.cluster.quorum === "survivor") goOn(state, register);
   if (decision === null || !isFree(state, register)) return;
   const change = nextChange(state, group, decision);
   const electorate = change && electorateFor(state, group.register);
@@ -160,7 +165,12 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
     return record === null ? null : releaseChange(group, record);
   }
   if (isServing(group) && !group.underMark) {
-    return record === null ? null : nextMemberChange(state, group, record);
+    if (record === null) return null;
+    if (!needsLaterEpoch(state, group)) return nextMemberChange(state, group, record);
+    if (state.shutdown || state.restart !== null) return null;
+    if (canMoveOn(group, record)) return takeChange(state, group, record);
+    if (holdsLease(state, group)) leave(state, group, "the other node has seen a later epoch");
+    return null;
   }
   const retake = group.underMark && (phase === "running" || phase === "starting");
   if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
@@ -186,7 +196,7 @@ function followRecord(state: ClusterState, group: Group): void {
   if (mine && record.epoch > group.epoch) {
     if (fresh) emit(state, { type: "record", group: group.config.name, record });
     if (group.phase === "idle") beginLife(state, group, record);
-    else if (group.underMark && group.phase !== "stopping" && !state.shutdown) {
+    else if ((group.phase === "starting" || group.phase === "running") && !state.shutdown) {
       moveOn(state, group, record);
     }
     return;

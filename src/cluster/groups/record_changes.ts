@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../protocol/messages.ts";
 import { emptyVersion } from "../register/era.ts";
+import { decidesAlone } from "../register/pair_quorum.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import type { Change, Draft } from "../state/register_state.ts";
@@ -51,6 +52,9 @@ function nextEpoch(state: ClusterState, after: number): number {
 /** The highest epoch that the record or any replica has seen, as far as it is known here. */
 export function highestEpoch(state: ClusterState, group: Group, base: GroupRecord | null): number {
   let highest = Math.max(group.epoch, base?.epoch ?? 0);
+  for (const { heartbeat } of state.membership.peers.values()) {
+    highest = Math.max(highest, heartbeat?.lostEpochs?.[group.config.name] ?? 0);
+  }
   for (const { name } of group.volumes) {
     highest = Math.max(highest, state.replicas.get(name)?.epoch ?? 0);
     for (const { heartbeat } of state.membership.peers.values()) {
@@ -184,10 +188,29 @@ export function shrinkChange(
     draft: () => {
       const generation = mints ? mintGeneration(state, group, base, volume) : before.generation;
       const volumes = { ...base.volumes, [volume]: { generation, upToDate } };
+      const minted = mints ? [{ volume, generation }] : [];
+      for (const name of mints ? partedWith(state, base, volume) : []) {
+        const next = mintGeneration(state, group, base, name);
+        volumes[name] = { generation: next, upToDate: [state.replicas.get(name)!.replicaId] };
+        minted.push({ volume: name, generation: next });
+      }
       const value: GroupRecord = { ...base, volumes, version: base.version + 1 };
-      return { proposal: { value }, mints: mints ? [{ volume, generation }] : [] };
+      return { proposal: { value }, mints: minted };
     },
   };
+}
+
+/**
+ * The other volumes whose in-sync sets shrink in the same change. A survivor that decides alone drops its peer
+ * from all of them, so that a reunion keeps or overwrites the volumes of a group together.
+ */
+function partedWith(state: ClusterState, base: GroupRecord, volume: string): string[] {
+  if (!decidesApart(state) || !decidesAlone(state)) return [];
+  return Object.entries(base.volumes).filter(([name, { upToDate }]) => {
+    const own = state.replicas.get(name);
+    return name !== volume && upToDate.length > 1 && own?.role === "Primary" &&
+      own.disk !== "Diskless" && upToDate.includes(own.replicaId);
+  }).map(([name]) => name);
 }
 
 /** GROW: the replica has joined, bears the generation, and counts for every write already. */

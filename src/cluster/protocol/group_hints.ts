@@ -1,5 +1,16 @@
 /** What a HEARTBEAT says about the groups of its sender, for those that wait for them. */
 
+/** `survivor`: what a node did in the epoch of the record that its voter holds, if that epoch is its own. */
+export interface Claim {
+  readonly epoch: number;
+  /** It acknowledged writes that the other node's replicas never received. */
+  readonly wrote?: boolean;
+  /** `wrote` may still change: a volume is neither frozen nor Secondary, or is not open yet. */
+  readonly pending?: boolean;
+  /** The group finished starting and has not been stopped. */
+  readonly served?: boolean;
+}
+
 /** Those keys of a HEARTBEAT. Empty lists are left out. */
 export interface GroupHints {
   /** Own groups that are on their way up: whoever asked for a move waits for its end. */
@@ -12,4 +23,8 @@ export interface GroupHints {
   readonly volumesOnly?: readonly string[];
   /** The node has no quorum, so no group is released to it and no place is kept for it. */
   readonly cutOff?: boolean;
+  /** `survivor`: by group, see `register/claims.ts`. Sent even if empty, since earlier releases send none. */
+  readonly claims?: Readonly<Record<string, Claim>>;
+  /** `survivor`: by group, an own epoch that a reunion has replaced with an earlier one. */
+  readonly lostEpochs?: Readonly<Record<string, number>>;
 }

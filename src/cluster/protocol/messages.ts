@@ -294,6 +294,12 @@ export interface ReplicaReport extends ReplicaHealth {
   readonly lineage?: string;
   /** A Primary without a disk serves through its peer's, or is about to. */
   readonly throughPeer?: boolean;
+  /** A Primary that answers no request for lack of a lease. */
+  readonly frozen?: boolean;
+  /** `survivor`: it may have acknowledged writes that the other replica never received. */
+  readonly wroteAlone?: boolean;
+  /** `survivor`: it was told that it may be overwritten. */
+  readonly givesWay?: boolean;
 }
 
 /** A decision that explains itself. */

@@ -18,6 +18,7 @@ import type { ClusterRecord } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { isContested } from "./claims.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 
 /** So many times deadtime a peer that is back may take to copy the records and to grant. */
@@ -51,12 +52,12 @@ export function isBehind(state: ClusterState): boolean {
   return false;
 }
 
-/** Whether a survivor hears that its peer serves the group, too: then not even a `sole` mark is enough. */
+/** Whether a survivor hears that its peer serves or contests the group: then not even a `sole` mark is enough. */
 export function peerServes(state: ClusterState, group: Group): boolean {
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   return peer !== null && isAlive(peer) &&
-    peer.heartbeat?.asks[group.config.name] !== undefined;
+    (peer.heartbeat?.asks[group.config.name] !== undefined || isContested(state, group, peer));
 }
 
 /**
@@ -96,7 +97,7 @@ export function leasesAlone(state: ClusterState, group: Group): boolean {
   if (peer === null) return false;
   if (isBehind(state)) return false;
   if (peer.liveness === "late" || peer.liveness === "dead") return true;
-  if (!isAlive(peer) || peer.heartbeat?.asks[group.config.name] !== undefined) return false;
+  if (!isAlive(peer) || peerServes(state, group)) return false;
   const grant = group.votes.get(peer.node) ?? -Infinity;
   return grant < peer.aliveSince &&
     state.now - peer.aliveSince < RETURN_PATIENCE * state.timing.deadtime;

@@ -375,7 +375,7 @@ function fail(
 /** Goes on with an operation that only gathered promises so far, if it may now. */
 export function goOn(state: ClusterState, register: Register): void {
   const { attempt } = register;
-  if (attempt?.phase === "prepare" && attempt.change?.mayAccept?.()) {
+  if (attempt?.phase === "prepare" && (attempt.change?.mayAccept?.() ?? true)) {
     evaluatePromises(state, register, attempt);
   }
 }

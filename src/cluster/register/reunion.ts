@@ -1,19 +1,46 @@
 /**
  * Quorum mode `survivor`: two nodes that decided alone hear each other again. Their records may have
- * parted; one of them goes on, whole, and the other is over. Nothing of the two is mixed, and the data
- * are none of this file's business: a replica that was written apart stays as it is until a person
- * discards it.
+ * diverged; one of them continues as a whole, and the other is dropped. `claims.ts` prefers the node that
+ * served the clients. A replica with writes of its own is kept until an operator discards it.
  *
  * @module
  */
 import { compareBallots, sameBallot } from "../protocol/ballot.ts";
-import type { Heartbeat, Proposal, RegisterName } from "../protocol/messages.ts";
+import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 import type { Found } from "../state/register_state.ts";
+import { takerOf, weighClaims } from "./claims.ts";
 
 type Side = NonNullable<Found>;
+
+/** Whether the promises show two records between which the nodes' claims cannot decide yet. */
+export function awaitsClaims(
+  state: ClusterState,
+  register: RegisterName,
+  counted: readonly Found[],
+): boolean {
+  return state.config.cluster.quorum === "survivor" &&
+    byClaims(state, register, counted) === "undecided";
+}
+
+/** The side of the earlier epoch, if it has the better claim; null: the order of the records decides. */
+function byClaims(
+  state: ClusterState,
+  register: RegisterName,
+  counted: readonly Found[],
+): Side | "undecided" | null {
+  const group = state.groups.get(register.slice("group:".length));
+  const [one, other] = counted;
+  if (register === "cluster" || !group || !one || !other) return null;
+  const recordOf = ({ proposal }: Side) => proposal.value as GroupRecord;
+  const [earlier, later] = recordOf(one).epoch < recordOf(other).epoch
+    ? [one, other]
+    : [other, one];
+  const verdict = weighClaims(state, group, recordOf(earlier), recordOf(later));
+  return verdict === "earlier" ? earlier : verdict === "later" ? null : verdict;
+}
 
 /**
  * What both shall hold, when their voters hold different things; null: they do not, or the mode is
@@ -27,11 +54,15 @@ export function reunite(
   if (state.config.cluster.quorum !== "survivor" || counted.length < 2) return null;
   const sides = counted.filter((found) => found !== null);
   if (sides.length === 0) return null;
-  const best = sides.reduce((one, other) => compareSides(state, one, other) >= 0 ? one : other);
+  const claimed = byClaims(state, register, counted);
+  const best = claimed !== null && claimed !== "undecided"
+    ? claimed
+    : sides.reduce((one, other) => compareSides(state, one, other) >= 0 ? one : other);
   if (counted.every((found) => sameBallot(found?.ballot, best.ballot))) return null;
   const { value } = best.proposal;
   const others = sides.filter((side) => side !== best).map(({ proposal }) => proposal.value);
   const newest = others.reduce((most, { version }) => Math.max(most, version), 0);
+  if (best === claimed) noteEarlier(state, register, value as GroupRecord);
   // A record that merely lags is behind in its version, and needs no new one; nor does the same one.
   if (newest < value.version || others.every((other) => isSame(other, value))) {
     return withoutTakes(best.proposal);
@@ -42,6 +73,14 @@ export function reunite(
     by: best.ballot.node,
   }, register === "cluster" ? {} : { group: register.slice("group:".length) });
   return { value: { ...value, version: newest + 1 } };
+}
+
+function noteEarlier(state: ClusterState, register: RegisterName, record: GroupRecord): void {
+  const group = register.slice("group:".length);
+  const node = takerOf(state, record);
+  const text = `Group ${group} stays on ${node}, because the other node acknowledged no write or ` +
+    "did not finish starting during the partition";
+  note(state, "info", "reunion", text, { epoch: record.epoch }, { group, node });
 }
 
 /** Whether two values are the same, in whatever order their keys are. */
@@ -72,8 +111,7 @@ function compareSides(state: ClusterState, one: Side, other: Side): number {
   const b = other.proposal.value;
   if (!isClusterRecord(a) && !isClusterRecord(b)) {
     if (a.epoch !== b.epoch) return a.epoch - b.epoch;
-    const { nodes } = state.config;
-    const owner = a.owner?.node ?? b.owner?.node ?? nodes[a.epoch % nodes.length]?.name;
+    const owner = takerOf(state, a.owner === null ? b : a);
     const byOwner = Number(one.ballot.node === owner) - Number(other.ballot.node === owner);
     if (byOwner !== 0) return byOwner;
   }

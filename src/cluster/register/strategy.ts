@@ -9,13 +9,16 @@ import { isOfOthers, majorityOf, voteOf } from "./quorum.ts";
 import { changesVoters, recipients, waitsForOwnVote } from "./recipients.ts";
 import type { Shown, Strategy } from "./register.ts";
 import { countedPromises } from "./retry.ts";
-import { reunite } from "./reunion.ts";
+import { awaitsClaims, reunite } from "./reunion.ts";
 import { countFormer, newestOf, votersAfter } from "./voter_swap.ts";
 
 /** For the operation that is under way in a register. */
 export function strategyFor(state: ClusterState, register: Register): Strategy {
   return {
-    counted: (attempt) => countedPromises(state, register, attempt),
+    counted: (attempt) => {
+      const counted = countedPromises(state, register, attempt);
+      return counted !== null && awaitsClaims(state, register.name, counted) ? null : counted;
+    },
     shown: (attempt, counted) => show(state, register, attempt, counted),
     // A record of other voters is chosen by them, too: that these voters hold it proves nothing.
     isProven: (attempt, { proposal }) =>

@@ -136,6 +136,10 @@ export interface Group {
   waiting: { readonly on: string; readonly since: number } | null;
   /** Of the last note about a decision, so that each is said once. */
   notedDecision: string;
+  /** The last epoch in which the group ran with a lease; 0: none. */
+  servedIn: number;
+  /** When an own replica was last told that it may be overwritten. */
+  gaveWayAt: number;
   /** Of the last note about a split brain, so that each is said once. */
   notedParted: string;
 }
@@ -201,6 +205,8 @@ export function createGroup(
     warmedUpAt: -Infinity,
     waiting: null,
     notedDecision: "",
+    servedIn: 0,
+    gaveWayAt: -Infinity,
     notedParted: "",
   };
 }

@@ -27,6 +27,10 @@ export class Survivors {
   readonly #since = new Map<string, number>();
   /** By volume: the highest epoch in which a replica became Primary, and where. */
   readonly #newest = new Map<string, { readonly epoch: number; readonly machine: string }>();
+  /** Volumes in which the machine of the highest epoch has acknowledged a write. */
+  readonly #written = new Set<string>();
+  /** By parted volume: the machine of the earlier epoch, and the generation under which it wrote. */
+  readonly #earlier = new Map<string, { readonly machine: string; readonly generation: string }>();
   /** Volumes that two served at a time: reads may be old. */
   readonly doubled = new Set<string>();
   /** A person forced a promotion: epochs are counted in each lineage by itself. */
@@ -56,6 +60,27 @@ export class Survivors {
   /** One machine does, or none. */
   single(group: string): void {
     this.#since.delete(group);
+    // An owner that wins a reunion moves on to a later epoch without a promotion.
+    for (const [volume, { machine }] of this.#earlier) {
+      const plane = this.#world.machine(machine).agent?.volumes.get(volume)?.plane;
+      if (plane?.serving) this.#raise(plane, plane.state.epoch);
+    }
+  }
+
+  /** Nothing has parted if the writer of the earlier epoch overtakes a machine that wrote nothing. */
+  #raise({ volume, disk, machine: { name } }: OpenReplica, epoch: number): void {
+    const before = this.#newest.get(volume);
+    if (before !== undefined && before.epoch >= epoch) return;
+    this.#newest.set(volume, { epoch, machine: name });
+    if (before?.machine === name) return;
+    const earlier = this.#earlier.get(volume);
+    this.#earlier.delete(volume);
+    const hadWritten = this.#written.delete(volume);
+    if (hadWritten || earlier?.machine !== name) return;
+    const { current, history } = generationsOf(disk);
+    if (![current, ...history].includes(earlier.generation)) return;
+    this.parted.delete(volume);
+    this.doubled.add(volume);
   }
 
   /** Whether two served a volume once: what was written and read then is no one history. */
@@ -89,9 +114,7 @@ export class Survivors {
           `${plane.machine.name}`,
       );
     }
-    if (before === undefined || before.epoch < epoch) {
-      this.#newest.set(plane.volume, { epoch, machine: plane.machine.name });
-    }
+    this.#raise(plane, epoch);
   }
 
   /** Whether another replica was Primary of an epoch that this one does not follow, if only for a moment. */
@@ -110,6 +133,7 @@ export class Survivors {
   acknowledged(plane: OpenReplica, epoch: number, block: number, value: number): void {
     const { volume, machine } = plane;
     const newest = this.#newest.get(volume);
+    if (newest?.machine === machine.name) this.#written.add(volume);
     if (newest === undefined || newest.epoch <= epoch || newest.machine === machine.name) return;
     const found = this.#world.machine(newest.machine).disks.get(volume)?.cache[block] ?? 0;
     if (found === value) return;
@@ -117,6 +141,10 @@ export class Survivors {
     const since = this.#world.history(volume).askedAt(found) === newest.machine;
     // Protocol A answers before its peer does: what a takeover finds in flight is lost, as it says.
     const inFlight = this.#world.options.protocol === "A" && membersFor(this.#world, plane) > 1;
+    if (!since && !inFlight && !this.parted.has(volume)) {
+      const generation = generationsOf(plane.disk).current;
+      this.#earlier.set(volume, { machine: machine.name, generation });
+    }
     (since || inFlight ? this.doubled : this.parted).add(volume);
   }
 

@@ -227,6 +227,7 @@ export class Agent {
         );
       case "mint":
       case "disown":
+      case "giveWay":
         return this.volumes.get(effect.volume)?.order(effect);
       case "record":
         return this.#record(effect.group, effect.record);

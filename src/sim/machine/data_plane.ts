@@ -62,8 +62,7 @@ export class DataPlane implements VolumeIo, Listener {
 
   /** Opens the volume, on its thread. */
   open(): void {
-    const { machine } = this;
-    const { world } = machine;
+    const { machine, machine: { world } } = this;
     const { config } = this.#shell;
     this.#volume = openVolume(this, {
       name: config.name,
@@ -76,6 +75,7 @@ export class DataPlane implements VolumeIo, Listener {
       resync: config.resync,
       verify: config.verify,
       afterSplitBrain: config.afterSplitBrain,
+      survivor: world.options.mode === "survivor",
       wallClock: machine.world.now,
       onIoError: config.onIoError,
       diskTimeout: config.diskTimeout ?? DEFAULT_DISK_TIMEOUT,

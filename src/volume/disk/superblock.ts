@@ -90,6 +90,8 @@ export interface Superblock {
   readonly vacated?: VacatedRegion | undefined;
   /** The node that the replica belongs to, see `belonging.ts`; absent: the next one that opens it. */
   readonly node?: string;
+  /** No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may have been. */
+  readonly unwrittenSince?: string | undefined;
 }
 
 /** A range of the data area, bytes. */
@@ -148,13 +150,16 @@ const shape = object({
   growing: optional(count),
   vacated: optional(object({ offset: count, bytes: count }, "refuse")),
 }, "refuse");
-const additionsShape = object({ node: optional(text(0, 255)) }, "drop");
+const additionsShape = object({
+  node: optional(text(0, 255)),
+  unwrittenSince: optional(id),
+}, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, ...first } = superblock;
+  const { node, unwrittenSince, ...first } = superblock;
   const content = new TextEncoder().encode(JSON.stringify(first));
-  const additions = new TextEncoder().encode(JSON.stringify({ node }));
+  const additions = new TextEncoder().encode(JSON.stringify({ node, unwrittenSince }));
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {
     throw new Error(`a superblock of ${bytes} bytes does not fit ${META_PAGE_BYTES}`);

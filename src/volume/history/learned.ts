@@ -1,14 +1,16 @@
 /** What a replica that is not Primary of a record's epoch writes down of it. */
 import type { VolumeRecord } from "../../cluster/protocol/messages.ts";
+import type { VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
-import { adopt } from "./generations.ts";
+import { adoption } from "./own_writes.ts";
 
 /** The change of the superblock by a known-chosen record; null: it holds all of it already. */
 export function learned(
-  own: Superblock,
+  context: VolumeContext,
   { epoch, mine }: { readonly epoch: number; readonly mine: boolean },
   { generation, upToDate }: VolumeRecord,
 ): Partial<Superblock> | null {
+  const own = context.superblock.value;
   const newer = epoch > own.epoch;
   // Before another is minted: the superblock has room for one, and the record would name nobody.
   const chosen = own.pending === generation && upToDate.includes(own.replicaId);
@@ -20,7 +22,7 @@ export function learned(
     // A pending generation that differs stays: its proposal may be under way, and one that was
     // not chosen equals no record, so nobody is misled by it.
     ...(newer ? { sole: null } : {}),
-    ...(chosen ? { pending: null, generations: adopt(own.generations, generation) } : {}),
+    ...(chosen ? { pending: null, ...adoption(context, generation) } : {}),
   };
 }
 

@@ -6,6 +6,7 @@
  */
 
 import { EINVAL, ESHUTDOWN, type VolumeContext } from "../context.ts";
+import { FirstWrite } from "../history/own_writes.ts";
 import { type BufferHandle, RequestKind } from "../types.ts";
 import { CLIENT_OPS, type Op, OpKind, OpState, type OpTable } from "./operations.ts";
 
@@ -33,6 +34,7 @@ export class Requests {
   /** Answers that wait for the thaw. */
   #held: number[] = [];
   #wasServing = false;
+  readonly #firstWrite: FirstWrite;
 
   /** `start` carries out an operation whose turn has come; `onDrained` is told when none is left. */
   constructor(
@@ -45,6 +47,7 @@ export class Requests {
     this.#table = table;
     this.#start = start;
     this.#onDrained = onDrained;
+    this.#firstWrite = new FirstWrite(context, () => this.review());
   }
 
   /** Nothing of a client is waiting or under way. */
@@ -113,7 +116,10 @@ export class Requests {
   /** An operation of a client is done: gives it back and answers. */
   finish(op: Op): void {
     this.#table.leave(op, this.#unblockedCallback);
-    if (op.writes) this.#context.wroteAt = this.#context.now;
+    if (op.writes) {
+      this.#context.wroteAt = this.#context.now;
+      this.#firstWrite.finished();
+    }
     const request = op.request;
     const answered = op.answered;
     if (request < 0) this.#context.io.release(op.buffer);
@@ -139,8 +145,9 @@ export class Requests {
 
   /** Success, as soon as the volume is not frozen. */
   answer(request: number): void {
-    if (this.#context.serving) this.#context.io.answer(request, 0);
-    else this.#held.push(request);
+    if (this.#context.serving && !this.#firstWrite.isUnrecorded) {
+      this.#context.io.answer(request, 0);
+    } else this.#held.push(request);
   }
 
   /** The lease, the mark or the time has changed: thaws or freezes. */
@@ -151,7 +158,8 @@ export class Requests {
       this.#context.changed = true;
     }
     if (!serving) return;
-    if (this.#held.length > 0) {
+    this.#firstWrite.record();
+    if (this.#held.length > 0 && !this.#firstWrite.isUnrecorded) {
       const held = this.#held;
       this.#held = [];
       for (const request of held) this.#context.io.answer(request, 0);
@@ -176,6 +184,7 @@ export class Requests {
     this.#held = [];
     this.#ready = [];
     this.#wasServing = false;
+    this.#firstWrite.abandon();
     for (const request of held) io.answer(request, ESHUTDOWN);
     for (const op of this.#table.ops) {
       if (op.state === OpState.Free || !op.ofClient || op.answered) continue;

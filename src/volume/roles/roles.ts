@@ -7,8 +7,8 @@ import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
 import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
-import { adopt } from "../history/generations.ts";
 import { learned, sameList } from "../history/learned.ts";
+import { adoption } from "../history/own_writes.ts";
 import { lineageAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
@@ -214,7 +214,7 @@ export class Roles {
     superblock.update({
       epoch,
       lineage: lineageAfter(context, order),
-      generations: adopt(superblock.value.generations, record.generation),
+      ...adoption(context, record.generation),
       pending: superblock.value.pending === record.generation ? null : superblock.value.pending,
       upToDate: record.upToDate,
       unclean: false,
@@ -332,6 +332,7 @@ export class Roles {
     }
     context.knownEpoch = Math.max(context.knownEpoch, order.epoch);
     if (order.mine) context.ownRecord = order;
+    if (order.mine) context.parting.givesWay = false;
     if (context.role === "Primary") {
       if (order.mine && order.epoch === context.epoch) return this.#bear(order, done);
       if (order.mine && order.epoch > context.epoch && this.#servesAlone) {
@@ -356,7 +357,7 @@ export class Roles {
     context.version = order.version;
     this.#parts.target.overtake(order.epoch);
     const { superblock } = context;
-    const change = learned(superblock.value, order, order.record);
+    const change = learned(context, order, order.record);
     if (change === null) return done();
     context.changed = true;
     superblock.update(change, done);
@@ -383,7 +384,7 @@ export class Roles {
     source.replaced();
     superblock.update({
       epoch,
-      generations: adopt(own.generations, record.generation),
+      ...adoption(context, record.generation),
       pending: own.pending === record.generation ? null : own.pending,
       upToDate: record.upToDate,
       sole: alone ? { epoch, bootId: init.bootId } : null,
@@ -412,15 +413,15 @@ export class Roles {
   #bear(order: RecordOrder, done: () => void): void {
     const context = this.#context;
     const { superblock, resumed } = context;
-    const generations = adopt(superblock.value.generations, order.record.generation);
+    const change = adoption(context, order.record.generation);
     context.resumed = false;
     const follow = (): void => {
       if (context.role === "Primary") this.#adoptOwn(order);
       if (resumed) this.#parts.source.recordChanged();
       done();
     };
-    if (generations === superblock.value.generations) follow();
-    else superblock.update({ generations }, follow);
+    if (change.generations === superblock.value.generations) follow();
+    else superblock.update(change, follow);
   }
 
   /** The newest known-chosen record of our own epoch: who must have a write from now on. */

@@ -205,6 +205,11 @@ export class Meeting {
     const { init, parting } = this.#context;
     if (welcome.discard === true) return "an operator said so there";
     if (verdict !== "split-brain") return null;
+    const { current, bitmap, history } = this.#context.superblock.value.generations;
+    const since = welcome.generations.bitmap;
+    if (welcome.givesWay && since !== "" && [current, bitmap, ...history].includes(since)) {
+      return "it acknowledged no write during the partition";
+    }
     const target = viewOf(welcome);
     const choice = afterSplitBrain(init.afterSplitBrain, parting.own, target);
     return choice.discard ? `${init.afterSplitBrain}, ${choice.reason}` : null;

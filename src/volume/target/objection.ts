@@ -1,6 +1,7 @@
 /** Whether a replica lets a Primary write to it: what HELLO says, against what stands here. */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
+import { hasDiverged, wroteAlone } from "../history/own_writes.ts";
 
 /** A Primary's first frame. */
 export type Hello = Extract<ControlMessage, { type: "HELLO" }>;
@@ -49,9 +50,19 @@ export function objectionTo(
   if (hello.epoch < takingEpoch) {
     return `its epoch ${hello.epoch} is about to end: the replica is being taken for ${takingEpoch}`;
   }
+  // A later epoch ends the role of this replica, but the reunion may still let the earlier one continue.
+  if (init.survivor && hello.epoch > newestEpoch && hasDiverged(own, hello.generations)) {
+    return `both replicas were Primary, and the cluster has not confirmed epoch ${hello.epoch} yet`;
+  }
   if (role === "Primary" && hello.epoch <= context.epoch) {
     return `we are Primary of epoch ${context.epoch}`;
   }
   // One that is smaller than the replica serves it as it is, and grows next: what is new is zero on both.
   return hello.size > context.layout.size ? smaller.outgrown(hello.size) : null;
+}
+
+/** What WELCOME reports about the permission to overwrite this replica. */
+export function consentOf(context: VolumeContext): { discard: boolean; givesWay?: boolean } {
+  const givesWay = context.parting.givesWay && !wroteAlone(context);
+  return { discard: context.superblock.value.discard === true, ...(givesWay && { givesWay }) };
 }

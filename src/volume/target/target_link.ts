@@ -14,7 +14,7 @@ import { sameList } from "../history/learned.ts";
 import { viewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
-import { type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
+import { consentOf, type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
 
@@ -360,7 +360,7 @@ export class TargetLink {
       blank: own.blank !== "no",
       lastWrite: context.lastWrite,
       primarySince: own.primarySince ?? 0,
-      discard: own.discard === true,
+      ...consentOf(context),
       ...(own.mark !== undefined && { mark: own.mark }),
       session,
     });

@@ -301,6 +301,7 @@ function workerInit(
     resync: volume.resync,
     verify: volume.verify,
     afterSplitBrain: volume.afterSplitBrain,
+    survivor: config.cluster.quorum === "survivor",
     encrypt: volume.encrypt === true,
     authenticate: volume.authenticate === true,
     onIoError: volume.onIoError,

@@ -43,6 +43,8 @@ export interface WorkerInit {
   readonly resync: ResyncSettings;
   readonly verify: VerifySettings;
   readonly afterSplitBrain: SplitBrainPolicy;
+  /** The quorum mode is `survivor`. */
+  readonly survivor?: boolean;
   readonly encrypt: boolean;
   readonly authenticate: boolean;
   readonly onIoError: "detach" | "hand-over";

@@ -1,0 +1,53 @@
+/** Rules by which two survivors choose the side that continues, and come back in sync. */
+
+import type { Mutation, Patch } from "./mutation.ts";
+
+const PATCHES: Readonly<Record<string, Patch>> = {
+  "the-later-epoch-always-wins": {
+    file: "src/cluster/register/claims.ts",
+    before: '!isOut && rank(first) > rank(second) ? "earlier" : "later"',
+    after: '"later"',
+  },
+  "a-reunion-does-not-wait-for-claims": {
+    file: "src/cluster/register/claims.ts",
+    before: "const waits = !isFinal(first) || !isOut && !isFinal(second);",
+    after: "const waits = false;",
+  },
+  "a-later-primary-ends-the-writer": {
+    file: "src/volume/target/objection.ts",
+    before: "init.survivor && hello.epoch > newestEpoch",
+    after: "false && hello.epoch > newestEpoch",
+  },
+  "the-winner-keeps-its-epoch": {
+    file: "src/cluster/groups/lifecycle.ts",
+    before: "if (!needsLaterEpoch(state, group))",
+    after: "if (true)",
+  },
+  "volumes-part-one-by-one": {
+    file: "src/cluster/groups/record_changes.ts",
+    before: "if (!decidesApart(state) || !decidesAlone(state)) return [];",
+    after: "if (true) return [];",
+  },
+  "volumes-give-way-one-by-one": {
+    file: "src/cluster/groups/after_reunion.ts",
+    before: "const isUnwritten = reports.every(",
+    after: "const isUnwritten = reports.some(",
+  },
+  "a-first-write-is-not-recorded": {
+    file: "src/volume/requests/client_queue.ts",
+    before: "this.#firstWrite.finished();",
+    after: "",
+  },
+};
+
+/** Drawn worlds do not ask which side continues, so the enumeration of reunions has to find these. */
+export const REUNION_MUTATIONS: readonly Mutation[] = Object.entries(PATCHES).map((
+  [name, patch],
+  index,
+) => ({
+  number: 701 + index,
+  name,
+  seeds: 1,
+  test: "tests/cluster/reunion_failures_test.ts",
+  patches: [patch],
+}));
