@@ -19,6 +19,7 @@ import { defineCommand } from "./command.ts";
 import { type Changed, type CopyOptions, copyToNodes } from "./copy/copy.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { nodeName } from "./names.ts";
+import { checkNewMounts } from "./new_mounts.ts";
 import { openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
 import { sshOptions } from "./ssh.ts";
@@ -37,7 +38,7 @@ export const configPushCommand = defineCommand(
     }),
     dryRun: option("--dry-run", {
       description:
-        message`With --copy: check on every node and say what differs; replace and push nothing.`,
+        message`Show what differs and what would happen, but replace and push nothing. With --copy, also check every node.`,
     }),
     without: multiple(option("--without", nodeName, {
       description: message`With --copy: leave out a node that is down.`,
@@ -55,8 +56,8 @@ export async function runConfigPush(
   options: CopyOptions & { readonly copy: boolean },
 ): Promise<number> {
   const { copy, dryRun, sudo, sshConfig, without, except } = options;
-  if (!copy && (dryRun || sudo || sshConfig || without.length + except.length > 0)) {
-    const text = "--dry-run, --without, --except, --ssh-config and --sudo are about a copy";
+  if (!copy && (sudo || sshConfig || without.length + except.length > 0)) {
+    const text = "--without, --except, --ssh-config and --sudo are about a copy";
     throw new CommandError(`config push: ${text}; add --copy`, EXIT.usage);
   }
   const config = openConfig(options);
@@ -77,12 +78,18 @@ export async function runConfigPush(
       before.restart.length === 0 ? "with the push:" : "when the agents have been restarted:",
     );
     for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
+    for (const line of checkNewMounts(config, before, status)) printLine(line);
   }
   if (copy) {
     checkPushable(before, config);
     const [lack] = await copyToNodes(config, options, changedAtOnce(before, status));
     if (dryRun) return EXIT.done;
     if (lack !== undefined) throw new CommandError(`${IN_VAIN}: ${lack}\n${COPIED}`);
+  }
+  if (dryRun) {
+    if (before.refused.length > 0) throw new CommandError("this file cannot be pushed; see above");
+    printLine("dry run: nothing is pushed");
+    return EXIT.done;
   }
   await askAgent(directory, "POST", "/v1/command", { type: "push", hash }).catch((error) => {
     throw copy && error instanceof CommandError

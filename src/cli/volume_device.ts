@@ -6,7 +6,7 @@
  */
 import { whenUnused } from "../agent/disk/device_users.ts";
 import { mountOf } from "../config/mounts.ts";
-import type { Config } from "../config/types.ts";
+import type { Config, MountResource } from "../config/types.ts";
 import { holdMount, type MountHold } from "../resource/mount_hold.ts";
 import { pause } from "../resource/process_group.ts";
 import type { GroupStatus, StatusDocument } from "../status/types.ts";
@@ -106,19 +106,21 @@ async function awaitDevice(
   name: string,
   hold: MountHold,
 ): Promise<{ device: string; group: GroupStatus }> {
-  const mount = mountOf(config.groups, name);
+  const configured = mountOf(config.groups, name);
   const began = performance.now();
   for (let cleanups = 0, told = "", idle = began;; await pause(INTERVAL)) {
     const { node, group, device, upToDate } = await placeOf(config, name);
     const runs = group.state === "running";
-    if (isStoppedByOperator(group)) {
-      if (group.owner !== node) throw new CommandError(whyTaken(name, group, undefined));
+    // The configuration file may already name a mount that has not been pushed.
+    const mount = group.resources.some(({ id }) => id === configured?.id) ? configured : undefined;
+    if (isStoppedByOperator(group) && group.owner !== null) {
+      if (group.owner !== node) throw new CommandError(whyTaken(name, { node, group }, mount));
       if (device !== undefined) return { device, group };
     }
     if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
     if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
     else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {
-      throw new CommandError(whyTaken(name, group, mount?.path));
+      throw new CommandError(whyTaken(name, { node, group }, mount));
     }
     const failure = group.failed?.[node];
     if (failure !== undefined) {
@@ -142,10 +144,25 @@ function whyFailed({ name }: GroupStatus, failure: string): string {
     `this again, and "bascule start ${name}"`;
 }
 
-function whyTaken(volume: string, { owner }: GroupStatus, path: string | undefined): string {
-  return path === undefined
-    ? `volume ${volume} is served by ${owner}; say this there`
-    : `volume ${volume} has a file system, which ${owner} has mounted on ${path}; nothing was done`;
+/** Why a volume of a running group cannot be had. Only its owner knows whether it is mounted. */
+export function whyTaken(
+  volume: string,
+  { node, group }: Pick<Place, "node" | "group">,
+  mount: MountResource | undefined,
+): string {
+  const { name, owner, resources } = group;
+  if (owner !== node) {
+    return `volume ${volume} is served by ${owner}, so nothing was done; run this command on ${owner}`;
+  }
+  if (mount === undefined) {
+    return `the running agent on ${node} provides no device for volume ${volume}, so nothing was done; ` +
+      `run "bascule config push", and restart the agents as it describes`;
+  }
+  const { state } = resources.find(({ id }) => id === mount.id) ?? {};
+  return state === "running"
+    ? `volume ${volume} has a file system, which ${node} has mounted on ${mount.path}; nothing was done`
+    : `${mount.id} is ${state} while ${name} runs on ${node}, so nothing was done; ` +
+      `run "bascule stop ${name}", this command, and "bascule start ${name}"`;
 }
 
 async function cleanUp({ paths }: Config, { name }: GroupStatus): Promise<void> {

@@ -90,7 +90,7 @@ async function runVolumeFormat(
     confirm(question, options.yes === true);
     await stillOurs();
     await runTool([...tools.make, device], tools.package);
-    printLine(`volume ${name}: ${type} made${mount ? `; its group mounts ${mount.path}` : ""}`);
+    printLine(`volume ${name}: ${type} made${mount ? `; its mount point is ${mount.path}` : ""}`);
   });
   return EXIT.done;
 }

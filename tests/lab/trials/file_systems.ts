@@ -63,7 +63,10 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
   async play(lab) {
     await waitForCount(lab);
     const format = async () => (await lab.b.run("bascule volume format data --yes")).stderr;
-    assert.match(await format(), /has a file system, which .* has mounted/);
+    assert.match(
+      await format(),
+      /has a file system, which .* has mounted|is served by .*nothing was done/,
+    );
     const damage = "debugfs -w -R 'unlink orphan' /run/bascule/data.dev";
     await (await lab.owner()).must(
       `mkdir /srv/orphan && until mount -o remount,ro /srv; do sleep 1; done && ${damage}`,

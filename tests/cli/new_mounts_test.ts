@@ -1,0 +1,108 @@
+/** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
+import assert from "node:assert/strict";
+import { whyTaken } from "../../src/cli/volume_device.ts";
+import { diffConfigs } from "../../src/config/diff.ts";
+import { mountOf } from "../../src/config/mounts.ts";
+import { type AgentCommand, serveApi } from "../../src/status/api.ts";
+import { Journal } from "../../src/status/journal.ts";
+import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
+import { configOf, SAMPLE } from "../config/sample.ts";
+import { must } from "../e2e/network.ts";
+import { deviceTest } from "../resource/loop_device.ts";
+import { DOCUMENT, PROGRAM, RUNNING, withDirectory } from "../status/fixtures.ts";
+import { bascule } from "./program.ts";
+
+/** The files of the documented procedure: without the volume, with the volume, and with its mount. */
+function files(disk: string) {
+  const volume = SAMPLE.replaceAll("/dev/sdc", disk)
+    .replace(/\[volumes\.logs\]\nsize = .*/, '[volumes.logs]\nsize = "64MiB"\ndevice = "auto"');
+  return {
+    before: volume.replace(/\[volumes\.logs\][^]*(?=\[groups)/, "").replace('"volume:logs",', ""),
+    volume,
+    mount: volume.replace('"volume:logs",', '"volume:logs", "mount:/srv",'),
+  };
+}
+
+function runningGroup(text: string): GroupStatus {
+  const resources = configOf(text).groups[0]!.resources
+    .map(({ id, kind }) => ({ id, kind, state: "running" as const }));
+  return { name: "web", owner: "a", state: "running", epoch: 1, resources };
+}
+
+type Tell = (...words: string[]) => ReturnType<typeof bascule>;
+
+/** The agent of node a runs the group with the configuration `runs`, and its file contains `file`. */
+async function withAgent(
+  dir: string,
+  { runs, file, device }: { runs: string; file: string; device?: string },
+  body: (tell: Tell, commands: AgentCommand[]) => Promise<void>,
+): Promise<void> {
+  const path = `${dir}/bascule.toml`;
+  await Deno.writeTextFile(path, file);
+  const volumes = configOf(runs).volumes.map(({ name }) => (
+    { ...DOCUMENT.volumes[0]!, name, upToDate: ["a", "b"], ...(device && { device }) }
+  ));
+  const status: StatusDocument = { ...DOCUMENT, node: "a", groups: [runningGroup(runs)], volumes };
+  const journal = Journal.open(`${dir}/state`, { node: "a", moduleUrl: PROGRAM });
+  const commands: AgentCommand[] = [];
+  const api = serveApi(dir, {
+    status: () => status,
+    config: () => ({ ...RUNNING, ...diffConfigs(configOf(runs), configOf(file), "a") }),
+    command: (command) => Promise.resolve(commands.push(command)).then(() => null),
+    journal,
+  });
+  try {
+    await body((...words) => bascule(...words, "-c", path, "--runtime-dir", dir), commands);
+  } finally {
+    await api.close();
+    await journal.close();
+  }
+}
+
+withDirectory("a push that adds a volume with a mount warns, also in a dry run", async (dir) => {
+  const { before, mount } = files(`${dir}/missing.img`);
+  await withAgent(dir, { runs: before, file: mount }, async (tell, commands) => {
+    for (const [pushes, words] of [["--dry-run"], []].entries()) {
+      const [code, out, err] = await tell("config", "push", ...words);
+      assert.deepEqual([code, err, commands.length], [0, "", pushes]);
+      assert.match(out, /web will be DOWN ON EVERY NODE[^]*create logs" on a and b[^]*format logs/);
+    }
+  });
+});
+
+Deno.test("the mount of a volume that the group already has needs no restart of an agent", () => {
+  const { volume, mount } = files("/dev/sdc");
+  const { restart, refused, groups } = diffConfigs(configOf(volume), configOf(mount), "a");
+  assert.deepEqual([restart, refused], [[], []]);
+  assert.deepEqual(groups?.[0]?.keeps, ["volume:data", "volume:logs"]);
+});
+
+await deviceTest(
+  "ext4",
+  "the mount of a blank volume is refused, and pushed after a format under the running group",
+  async ({ device, directory }) => {
+    // Breaks when format takes the mount in the refused file for one that is mounted.
+    await must(["dd", "if=/dev/zero", `of=${device}`, "bs=1M", "count=64", "conv=fsync"]);
+    const { volume, mount } = files(device);
+    await withAgent(directory, { runs: volume, file: mount, device }, async (tell, commands) => {
+      const [code, , err] = await tell("config", "push");
+      assert.deepEqual([code, commands.length], [1, 0]);
+      assert.match(err, /logs has no file system.*"bascule volume format logs" on a/);
+      const formatted = await tell("volume", "format", "logs", "--yes");
+      assert.equal(formatted[0], 0, formatted[2]);
+      const [pushed, out] = await tell("config", "push");
+      assert.deepEqual([pushed, commands.map(({ type }) => type)], [0, ["push"]]);
+      assert.doesNotMatch(out, /WARNING/);
+    });
+  },
+);
+
+Deno.test("format claims a file system only if its own node has mounted it", () => {
+  const text = files("/dev/sdc").mount;
+  const [group, mount] = [runningGroup(text), mountOf(configOf(text).groups, "logs")];
+  assert.match(whyTaken("logs", { node: "a", group }, mount), /has a file system, which a has/);
+  assert.match(whyTaken("logs", { node: "b", group }, mount), /^volume logs is served by a, so/);
+  const resources = group.resources.map((each) => ({ ...each, state: "failed" as const }));
+  const failing = { node: "a", group: { ...group, resources } };
+  assert.match(whyTaken("logs", failing, mount), /^mount:\/srv is failed/);
+});
