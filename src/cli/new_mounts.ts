@@ -58,7 +58,7 @@ function newVolumeLines(group: string, mount: string, { name, replicas }: Volume
     `  3. Run "bascule volume create ${name}" on ${nodes}, unless you have already done so.`,
     `  4. Run "systemctl restart bascule" on one node after the other, the owner of ${group} last.`,
     `  5. Run "bascule volume format ${name}" on the node that now runs ${group}.`,
-    `  6. Add ${mount} again, copy the file to every node, and run "bascule config push".`,
+    `  6. Create the mount point, add ${mount} again, copy the file to every node, and run "bascule config push".`,
   ];
 }
 

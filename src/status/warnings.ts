@@ -156,8 +156,10 @@ function maintenanceWarnings({ maintenance, groups, quorum, node }: StatusDocume
     warning("MAINTENANCE: nothing is started, stopped or moved"),
     ...unknown.map(({ name, owner }) =>
       warning(
-        `${owner} is unreachable and may still be running ${name}, so "bascule maintenance off" is refused.\n` +
-          `  Start the agent on ${owner}. If ${name} is certainly not running on ${owner}, add --force`,
+        `${owner} is unreachable and may still be running ${name}, so "bascule maintenance off" ` +
+          (quorum.mode === "fencing"
+            ? `has to fence ${owner} first.\n  To avoid that, start the agent on ${owner}`
+            : `is refused.\n  Start the agent on ${owner}. If ${name} is certainly not running on ${owner}, add --force`),
       )
     ),
   ];

@@ -114,6 +114,23 @@ Deno.test("in a fencing pair, maintenance off needs no force when the owner is c
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
 });
 
+Deno.test("in a fencing pair, maintenance off fences an unreachable owner and succeeds", () => {
+  const world = inMaintenance(settled({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" }));
+  world.crash("a");
+  world.run(6 * DEADTIME);
+  assert.equal(ask(world, "b", OFF), null);
+  assert.ok(hasNoted(world, "b", "fence-confirmed"));
+  world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
+});
+
+Deno.test("a survivor, which decides alone without a fence, still needs force", () => {
+  const world = inMaintenance(settled({ nodes: ["a", "b"], witnesses: [], quorum: "survivor" }));
+  world.crash("a");
+  world.run(6 * DEADTIME);
+  assert.match(ask(world, "b", OFF) ?? "", /a is unreachable/);
+  assert.equal(ask(world, "b", { ...OFF, force: true }), null);
+});
+
 for (const node of ["a", "b"]) {
   Deno.test(`after maintenance, a starts the group only when ${node} has finished its search`, () => {
     const world = downInMaintenance();

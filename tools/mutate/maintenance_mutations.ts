@@ -42,4 +42,11 @@ export const MAINTENANCE_MUTATIONS: readonly Mutation[] = [
     "false && !hasRead && ",
   ),
   tested(346, "a-search-is-awaited-forever", SEARCH, "since < limit", "since < Infinity"),
+  tested(
+    347,
+    "a-fenced-owner-blocks-maintenance-off",
+    END,
+    "=== self.node) return null",
+    "=== null) return null",
+  ),
 ];

@@ -1,6 +1,7 @@
 /** Whether maintenance may end. */
+import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
+import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 
@@ -10,8 +11,8 @@ import { isAlive, type Peer } from "../state/peer_state.ts";
  */
 export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Progress | null {
   const { now, self, timing: { deadtime } } = state;
-  // The peer has been fenced, or has stopped cleanly.
-  if (knownCluster(state)?.solo === self.node) return null;
+  // The peer has been fenced, or has stopped cleanly. The known record may not show that yet.
+  if (state.fencing.lent || acceptedCluster(state.acceptor)?.solo === self.node) return null;
   const silent = new Map<Peer, string[]>();
   for (const [name, group] of state.groups) {
     // A register that cannot be read must not keep the cluster in maintenance.
