@@ -17,7 +17,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/os/io_uring_engine.ts": 490,
   "src/resource/runner.ts": 458,
   "src/sim/machine/data_plane.ts": 470,
-  "src/sim/faults/injector.ts": 417,
   "src/volume/requests/activity_log.ts": 430,
   "src/volume/roles/roles.ts": 480,
   "src/volume/source/source_link.ts": 490,

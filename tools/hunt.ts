@@ -1,67 +1,92 @@
 /**
- * `deno task hunt [MINUTES]`: simulates fresh worlds on all cores, for ten minutes or so many. Each that
- * breaks a promise is saved with what went wrong in it to `tests/sim/worlds`, whose worlds the tests replay.
+ * `deno task hunt [MINUTES [THEME…]]`: simulates fresh worlds on all cores, by default for ten minutes,
+ * of every theme and without one. Each world that breaks a promise is saved with its faults to
+ * `tests/sim/worlds`, whose worlds the tests replay. The report lists the journal rules that no world
+ * reached: no checker has seen the code behind them.
  *
  * @module
  */
 
 import { runBatch } from "../src/cli/simulate_batch.ts";
 import { printError, printLine } from "../src/cli/output.ts";
+import { CHAPTERS } from "../src/journal/rules.ts";
+import { type Theme, THEMES } from "../src/sim/ground/themes.ts";
+import { filesUnder, textOf } from "./source_tree.ts";
 
 const MINUTE = 60_000;
 /** What worlds of the tests have, too: simulated milliseconds of trouble. */
 const TROUBLE = 10 * MINUTE;
-/** Worlds between two looks at the clock. */
-const BATCH = 100;
+/** Worlds of one kind between two looks at the clock. */
+const BATCH = 50;
+/** The production code that runs in the simulator. Other rules are written only by the daemon. */
+const SIMULATED = /^src\/(cluster\/|volume\/|resource\/runner\.ts$)/;
 const ROOT = new URL("..", import.meta.url).pathname;
 const PROGRAM = [Deno.execPath(), "run", "-A", "--quiet", `${ROOT}main.ts`];
 
 /** What a hunt found. */
 export interface Hunt {
   readonly worlds: number;
-  /** Seeds of those that broke a promise. */
-  readonly broken: readonly number[];
+  /** The names under which those that broke a promise were saved: `SEED`, or `THEME-SEED`. */
+  readonly broken: readonly string[];
+  /** The journal rules that some world reached. */
+  readonly rules: ReadonlySet<string>;
 }
 
 /** Where to hunt, and for how long. */
 export interface Ground {
-  /** Milliseconds; at least one batch of worlds is simulated. */
+  /** Milliseconds; at least one batch of each kind is simulated. */
   readonly time: number;
   /** The first seed. */
   readonly from: number;
   /** Where worlds are saved. */
   readonly folder: string;
   readonly batch?: number;
+  /** The kinds of worlds, which take turns; undefined stands for those without a theme. */
+  readonly themes?: readonly (Theme | undefined)[];
   /** The command line that simulates. */
   readonly program?: readonly string[];
 }
 
-/** Simulates one world after the other. */
-export async function hunt(
-  { time, from, folder, batch = BATCH, program = PROGRAM }: Ground,
-): Promise<Hunt> {
+/** Simulates one batch of worlds after the other. */
+export async function hunt(ground: Ground): Promise<Hunt> {
+  const { time, from, folder, batch = BATCH, program = PROGRAM } = ground;
+  const { themes = [...THEMES, undefined] } = ground;
   const end = performance.now() + time;
-  const broken: number[] = [];
-  let worlds = 0;
-  do {
+  const broken: string[] = [];
+  const rules = new Set<string>();
+  let turn = 0;
+  for (; turn < themes.length || performance.now() < end; turn++) {
+    const theme = themes[turn % themes.length];
     const jobs = navigator.hardwareConcurrency;
-    const these = { seeds: batch, from: from + worlds, jobs, duration: TROUBLE, program };
-    const before = broken.length;
-    await runBatch(these, ({ seed, violation }) => {
-      if (violation === null) return;
-      printLine(`seed ${seed}: ${violation}`);
-      broken.push(seed);
+    const these = {
+      seeds: batch,
+      from: from + turn * batch,
+      jobs,
+      duration: TROUBLE,
+      theme,
+      program,
+    };
+    const nameOf = (seed: number) => theme === undefined ? `${seed}` : `${theme}-${seed}`;
+    const seeds: number[] = [];
+    await runBatch(these, (outcome) => {
+      for (const rule of outcome.rules) rules.add(rule);
+      if (outcome.violation === null) return;
+      printLine(`world ${nameOf(outcome.seed)}: ${outcome.violation}`);
+      seeds.push(outcome.seed);
     });
-    for (const seed of broken.slice(before)) await save(program, seed, `${folder}/${seed}.jsonl`);
-    worlds += batch;
-  } while (performance.now() < end);
-  return { worlds, broken };
+    for (const seed of seeds) {
+      const world = ["--seed", `${seed}`, ...(theme === undefined ? [] : ["--theme", theme])];
+      await save(program, world, `${folder}/${nameOf(seed)}.jsonl`);
+      broken.push(nameOf(seed));
+    }
+  }
+  return { worlds: turn * batch, broken, rules };
 }
 
-async function save(program: readonly string[], seed: number, file: string): Promise<void> {
+async function save(program: readonly string[], world: string[], file: string): Promise<void> {
   const [command = "", ...args] = program;
   await new Deno.Command(command, {
-    args: [...args, "simulate", "--seed", `${seed}`, "--save", file],
+    args: [...args, "simulate", ...world, "--save", file],
     stdin: "null",
     stdout: "null",
     signal: AbortSignal.timeout(3 * MINUTE),
@@ -70,20 +95,43 @@ async function save(program: readonly string[], seed: number, file: string): Pro
   printLine(
     isSaved
       ? `  saved; leave out what it does not need: deno task simulate --faults ${file} --shrink --save ${file}`
-      : `  not saved, since it does not end: deno task simulate --seed ${seed} --trace`,
+      : `  not saved, since it does not end: deno task simulate ${world.join(" ")} --trace`,
   );
 }
 
+/** The report on the journal rules that the simulated code can write and that are not among `reached`. */
+export function unreachedRules(reached: ReadonlySet<string>): string[] {
+  const code = filesUnder().filter((path) => SIMULATED.test(path)).map(textOf).join("\n");
+  const isSimulated = (rule: string) =>
+    reached.has(rule) || new RegExp(`(?<!(?:type:|case|===|!==|\\|) )"${rule}"`).test(code);
+  const chapters = Object.entries(CHAPTERS).map(([title, rules]) => {
+    const all = Object.keys(rules).filter(isSimulated);
+    return { title, all, missed: all.filter((rule) => !reached.has(rule)) };
+  });
+  const [all, missed] = [chapters.flatMap((it) => it.all), chapters.flatMap((it) => it.missed)];
+  return [
+    `No world reached ${missed.length} of the ${all.length} journal rules of the simulated code.`,
+    ...chapters.filter((it) => it.missed.length > 0)
+      .map(({ title, missed }) => `  ${title}: ${missed.join(", ")}`),
+  ];
+}
+
 if (import.meta.main) {
-  const [text = "10", more] = Deno.args;
+  const [text = "10", ...named] = Deno.args;
   const minutes = Number(text);
-  if (!(minutes > 0) || more !== undefined) {
-    printError("deno task hunt [MINUTES]: say for how many minutes, or nothing for 10");
+  const themes = THEMES.filter((theme) => named.includes(theme));
+  if (!(minutes > 0) || themes.length < new Set(named).size) {
+    printError(
+      `usage: deno task hunt [MINUTES [THEME…]]; the default is 10 minutes, and the themes are ` +
+        THEMES.join(", "),
+    );
     Deno.exit(2);
   }
   const from = crypto.getRandomValues(new Uint32Array(1))[0]!;
   const folder = `${ROOT}tests/sim/worlds`;
-  const { worlds, broken } = await hunt({ time: minutes * MINUTE, from, folder });
+  const ground = { time: minutes * MINUTE, from, folder, ...(themes.length > 0 && { themes }) };
+  const { worlds, broken, rules } = await hunt(ground);
+  for (const line of unreachedRules(rules)) printLine(line);
   printLine(`${worlds} worlds from seed ${from} on, ${broken.length} broke a promise`);
   Deno.exit(broken.length === 0 ? 0 : 1);
 }

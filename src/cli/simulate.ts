@@ -13,7 +13,8 @@ import { flag, option } from "@optique/core/primitives";
 import { choice, float, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../config/load.ts";
-import { describeOptions, drawOptions, type FaultName, FAULTS } from "../sim/ground/options.ts";
+import { describeOptions, type FaultName, FAULTS } from "../sim/ground/options.ts";
+import { drawWorld, type Theme, THEMES } from "../sim/ground/themes.ts";
 import type { Outcome } from "../sim/simulation.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -36,6 +37,8 @@ export interface SimulateOptions {
   readonly from?: number | undefined;
   /** Only worlds in which all of these may go wrong. */
   readonly with?: readonly FaultName[];
+  /** Short worlds about this subject. */
+  readonly theme?: Theme | undefined;
   /** Default: as many as there are cores. */
   readonly jobs?: number | undefined;
   /** Simulated minutes in which things go wrong; default {@linkcode MINUTES}. */
@@ -63,6 +66,9 @@ export const simulateCommand = defineCommand(
     })),
     with: multiple(option("--with", choice(FAULTS, { metavar: "FAULT" }), {
       description: message`Only worlds in which this may go wrong; may be repeated.`,
+    })),
+    theme: optional(option("--theme", choice(THEMES, { metavar: "THEME" }), {
+      description: message`Short worlds about one subject, which end with faults that last.`,
     })),
     jobs: optional(option("--jobs", integer({ min: 1, max: 256 }), {
       description: message`Processes at a time; default: as many as there are cores.`,
@@ -98,7 +104,7 @@ export const simulateCommand = defineCommand(
 
 /** Exit code 0 only if no promise was broken. */
 export async function runSimulate(options: SimulateOptions & GlobalOptions): Promise<number> {
-  const { seed, faults, stride, trace, shrink, save, happenings } = options;
+  const { seed, faults, stride, theme, trace, shrink, save, happenings } = options;
   const { seeds = SEEDS, jobs = navigator.hardwareConcurrency } = options;
   const duration = (options.minutes ?? MINUTES) * MINUTE;
   refuseUseless(options);
@@ -106,10 +112,10 @@ export async function runSimulate(options: SimulateOptions & GlobalOptions): Pro
   const one = { trace, shrink, save };
   if (faults !== undefined) return runWorld(readWorld(faults), one);
   if (seed !== undefined) {
-    return runWorld({ options: drawOptions(seed, duration), faults: null }, one);
+    return runWorld({ options: drawWorld(seed, duration, theme), faults: null }, one);
   }
   const from = options.from ?? crypto.getRandomValues(new Uint32Array(1))[0]!;
-  const batch: Batch = { seeds, from, jobs, duration, with: options.with ?? [] };
+  const batch: Batch = { seeds, from, jobs, duration, theme, with: options.with ?? [] };
   return stride === undefined ? await runSeeds(batch) : reportBatch(batch, stride);
 }
 
@@ -120,6 +126,7 @@ const USES = {
   shrink: ["--seed N", "--faults FILE"],
   save: ["--seed N", "--faults FILE"],
   minutes: ["--seed N", "many"],
+  theme: ["--seed N", "many"],
   seeds: ["many"],
   from: ["many"],
   with: ["many"],
@@ -138,6 +145,9 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
   }
   if (seed !== undefined && faults !== undefined) {
     refuse("--seed draws a world and --faults reads one; leave one of them out");
+  }
+  if (options.theme !== undefined && options.minutes !== undefined) {
+    refuse("--theme determines the length of its worlds; leave out --minutes");
   }
   if (!played && config !== DEFAULT_CONFIG_FILE) {
     refuse(`-c ${config}: say what happens to that cluster, as in --crash NODE@5s; see --help`);
@@ -162,9 +172,10 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
 }
 
 async function runSeeds(batch: Batch): Promise<number> {
-  const { seeds, from, duration } = batch;
+  const { seeds, from, duration, theme } = batch;
   const minutes = duration / MINUTE;
-  printLine(`${seeds} worlds from seed ${from} on, ${minutes} minutes each`);
+  const kind = theme === undefined ? `${minutes} minutes each` : `theme ${theme}`;
+  printLine(`${seeds} worlds from seed ${from} on, ${kind}`);
   const began = performance.now();
   const total = { seeds: 0, simulated: 0, violations: 0, faults: 0, starts: 0, answered: 0 };
   await runBatch(batch, (outcome: Outcome) => {
@@ -176,9 +187,10 @@ async function runSeeds(batch: Batch): Promise<number> {
     if (outcome.violation === null) return;
     total.violations++;
     printLine(`seed ${outcome.seed}: ${outcome.violation}`);
-    printLine(`  ${describeOptions(drawOptions(outcome.seed, duration))}`);
+    printLine(`  ${describeOptions(drawWorld(outcome.seed, duration, theme))}`);
     const length = minutes === 10 ? "" : ` --minutes ${minutes}`;
-    printLine(`  replay: bascule simulate --seed ${outcome.seed}${length} --trace`);
+    const which = theme === undefined ? length : ` --theme ${theme}`;
+    printLine(`  replay: bascule simulate --seed ${outcome.seed}${which} --trace`);
   });
   const { simulated, violations, faults, starts, answered } = total;
   const each = (number: number) => Math.round(number / total.seeds);

@@ -1,6 +1,7 @@
 /** Many worlds at a time, spread over processes of this program. */
 import { selfCommand } from "../agent/self.ts";
-import { drawOptions, type FaultName } from "../sim/ground/options.ts";
+import type { FaultName } from "../sim/ground/options.ts";
+import { drawWorld, type Theme } from "../sim/ground/themes.ts";
 import { type Outcome, simulate } from "../sim/simulation.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
@@ -11,6 +12,8 @@ export interface Batch {
   readonly from: number;
   /** Only worlds in which all of these may go wrong. */
   readonly with?: readonly FaultName[];
+  /** Short worlds about this subject. */
+  readonly theme?: Theme | undefined;
   /** Processes at a time. */
   readonly jobs: number;
   /** Simulated milliseconds of trouble in each world. */
@@ -42,10 +45,10 @@ export async function runBatch(batch: Batch, count: (outcome: Outcome) => void):
 }
 
 /** Seeds of the worlds. */
-function seedsOf({ seeds, from, duration, with: faults = [] }: Batch): number[] {
+function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): number[] {
   const found: number[] = [];
   for (let seed = from; found.length < seeds; seed++) {
-    const { weights } = drawOptions(seed, duration);
+    const { weights } = drawWorld(seed, duration, theme);
     if (faults.every((name) => weights[name] > 0)) found.push(seed);
     else if (seed - (found.at(-1) ?? from) > RARE) {
       throw new CommandError(
@@ -62,9 +65,9 @@ export function reportBatch(batch: Batch, stride: number): number {
   const encoder = new TextEncoder();
   const worlds = seedsOf(batch);
   for (let i = 0; i < worlds.length; i += stride) {
-    const outcome = simulate(drawOptions(worlds[i]!, batch.duration));
+    const outcome = simulate(drawWorld(worlds[i]!, batch.duration, batch.theme));
     try {
-      // Far shorter than a pipe's atomic write.
+      // Shorter than a pipe's atomic write.
       Deno.stdout.writeSync(encoder.encode(JSON.stringify(shortened(outcome)) + "\n"));
     } catch (error) {
       if (error instanceof Deno.errors.BrokenPipe) return EXIT.failed;
@@ -84,7 +87,7 @@ function shortened(outcome: Outcome): Outcome {
  * does not end. Gives the first that is left.
  */
 async function runProcess(
-  { jobs, duration, with: faults = [], limit, program: self = selfCommand() }: Batch,
+  { jobs, duration, theme, with: faults = [], limit, program: self = selfCommand() }: Batch,
   worlds: readonly number[],
   first: number,
   count: (outcome: Outcome) => void,
@@ -98,7 +101,8 @@ async function runProcess(
       "simulate",
       ...["--seeds", `${worlds.length - first}`, "--from", `${worlds[first]}`],
       ...faults.flatMap((name) => ["--with", name]),
-      ...["--minutes", `${duration / 60_000}`, "--stride", `${jobs}`],
+      ...(theme === undefined ? ["--minutes", `${duration / 60_000}`] : ["--theme", theme]),
+      ...["--stride", `${jobs}`],
     ],
     stdin: "null",
     stdout: "piped",
@@ -135,5 +139,5 @@ async function runProcess(
 function endless(seed: number, patience: number): Outcome {
   const violation = `it did not end within ${patience / 1000} s of real time`;
   const nothing = { simulated: 0, events: 0, answered: 0, starts: 0, faultCount: 0, recovery: 0 };
-  return { seed, ...nothing, faults: [], violation };
+  return { seed, ...nothing, faults: [], rules: [], violation };
 }

@@ -15,6 +15,8 @@
  *
  * A run has two phases: one in which things go wrong, then one in which everything is mended and must
  * become well within a bound. Then one thing goes wrong for good, and who is left has to go on in time.
+ * A world of a theme (`ground/themes.ts`) has its lasting faults before the repair instead:
+ * `faults/last_faults.ts` draws them, and `checks/lasting.ts` demands that groups run in spite of them.
  *
  * What is promised less of while something lasts: a machine that stood still with its clock (`freeze`)
  * may answer for its address, and answer reads, for one lease more; its writes are checked as all are.
@@ -35,17 +37,22 @@ import type { Config } from "../config/types.ts";
 import { checkDurable } from "./checks/durable.ts";
 import { checkIdentical, complaint, planesOf } from "./checks/health.ts";
 import { History } from "./checks/history.ts";
+import { checkUnderLastingFaults } from "./checks/lasting.ts";
 import { RegisterWatch } from "./checks/register_watch.ts";
 import { Survivors } from "./checks/survivors.ts";
 import { Client } from "./client.ts";
 import { endWorld } from "./ending.ts";
 import { Adversaries } from "./faults/adversary.ts";
+import type { Later } from "./faults/drawn_faults.ts";
+import { planEdits } from "./faults/editor.ts";
 import type { TimedFault } from "./faults/faults.ts";
 import { Injector, MENDING } from "./faults/injector.ts";
+import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
 import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./faults/person.ts";
 import { Chance } from "./ground/chance.ts";
 import { simulatedConfig } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
+import { QUIET_START } from "./ground/themes.ts";
 import { Violation } from "./ground/violation.ts";
 import type { Disk } from "./hardware/disk.ts";
 import { Network } from "./hardware/network.ts";
@@ -70,6 +77,8 @@ export interface Outcome {
   readonly faults: readonly TimedFault[];
   /** Simulated milliseconds until all was well after everything was mended. */
   readonly recovery: number;
+  /** The journal rules under which something was noted. */
+  readonly rules: readonly string[];
   /** The broken promise; null: all were kept. */
   readonly violation: string | null;
 }
@@ -122,6 +131,7 @@ export function simulate(
     faultCount: injector.done.length,
     faults: injector.done,
     recovery,
+    rules: [...world.rules],
     violation,
   };
 }
@@ -174,6 +184,7 @@ function hotBlocks(count: number, size: number, chance: Chance): number[] {
 }
 
 interface VolumeClients {
+  readonly name: string;
   /** More when the volume has grown. */
   readonly blocks: readonly number[];
   readonly clients: readonly Client[];
@@ -189,7 +200,7 @@ export function buildClients(world: World): VolumeClients[] {
       { length: options.clients },
       (_, i) => new Client(world, chance.fork(), `c${i + 1}`, name, blocks),
     );
-    return { blocks, clients };
+    return { name, blocks, clients };
   });
 }
 
@@ -206,16 +217,32 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
     schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
-  const trouble = chance.between(0, 10 * options.deadtime);
+  const trouble = options.lasting
+    ? QUIET_START * options.deadtime
+    : chance.between(0, 10 * options.deadtime);
+  const later: Later = (delay, fault) => schedule.after(delay, () => injector.inject(fault));
   injector.start();
   if (faults === null) {
     schedule.after(trouble, () => adversaries.start());
     person.start();
+    if (options.edits > 0) planEdits(world, later);
   } else injector.play(faults);
   lookNowAndThen(world);
   schedule.run(options.duration);
   adversaries.stop();
   person.stop();
+  if (options.lasting) {
+    if (faults === null) drawLastFaults(world, later);
+    schedule.run(schedule.now + LAST_FAULTS_TIME * options.deadtime);
+    world.fences.mended = true;
+    checkUnderLastingFaults(world);
+  }
+  return recover(world, injector, volumes);
+}
+
+/** Everything is repaired, and the cluster must become well. Returns how long that took. */
+function recover(world: World, injector: Injector, volumes: readonly VolumeClients[]): number {
+  const { schedule, options } = world;
   injector.stop();
   world.fences.mended = true;
   const mended = schedule.now;
@@ -227,12 +254,14 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   const recovery = schedule.now - mended;
   // It stays so, while clients go on; then they end.
   schedule.run(Math.max(schedule.now, mended + MENDING * options.deadtime) + 2 * options.deadtime);
-  for (const client of clients) client.stop();
+  for (const client of volumes.flatMap(({ clients }) => clients)) client.stop();
   waitUntilWell(world, schedule.now + 10 * options.deadtime, () => {
     const waiting = planesOf(world).reduce((sum, plane) => sum + plane.waiting, 0);
     return waiting > 0 ? `${waiting} requests are not answered` : complaint(world);
   });
-  for (const { clients: [client], blocks } of volumes) readAll(world, client!, blocks);
+  for (const { name, clients: [client], blocks } of volumes) {
+    if (world.file.volumes.some((each) => each.name === name)) readAll(world, client!, blocks);
+  }
   world.survivors?.check();
   if (world.config.volumes.some(({ name }) => world.survivors?.isApart(name))) {
     world.survivors!.decided = true;
@@ -242,7 +271,7 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
     });
   }
   checkIdentical(world);
-  endWorld(world);
+  if (!options.lasting) endWorld(world);
   return recovery;
 }
 

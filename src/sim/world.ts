@@ -5,12 +5,14 @@ import { Bearers } from "./checks/bearers.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";
 import type { History } from "./checks/history.ts";
 import { OrderWatch } from "./checks/order_watch.ts";
+import { PairWatch } from "./checks/pair_watch.ts";
 import { RegisterClients } from "./checks/register_clients.ts";
 import type { RegisterWatch } from "./checks/register_watch.ts";
 import { ReplicaWatch } from "./checks/replica_watch.ts";
+import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
 import type { Survivors } from "./checks/survivors.ts";
 import { Chance } from "./ground/chance.ts";
-import { variantsOf } from "./ground/configuration.ts";
+import { fileOf, variantsOf } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
 import { Schedule } from "./ground/schedule.ts";
 import { Violation } from "./ground/violation.ts";
@@ -31,7 +33,11 @@ export class World {
   readonly options: Options;
   readonly config: Config;
   /** The configuration, and others that an operator may put in its place. */
-  readonly variants: readonly Config[];
+  readonly variants: Config[];
+  /** The file that the operator wrote last. It differs from `config` only in a world with a layout. */
+  file: Config;
+  /** The names of the groups in all variants. */
+  readonly groupNames: Set<string>;
   /** All nodes that some variant names: those of `config` first. */
   readonly nodes: NodeConfig[];
   readonly machines: Machine[] = [];
@@ -51,7 +57,8 @@ export class World {
     this.bearers,
     this.order,
   );
-  readonly replicas: ReplicaWatch = new ReplicaWatch(this, this.bearers);
+  readonly replicas: ReplicaWatch;
+  readonly pair: PairWatch = new PairWatch(this);
   fences!: Fences;
   /** What is still promised where two may serve; null: everything is. */
   survivors: Survivors | null = null;
@@ -59,6 +66,10 @@ export class World {
   starts = 0;
   /** How often that was with what an earlier run had left. */
   adoptions = 0;
+  /** The nodes whose services or disks have had a fault. */
+  readonly harmed = new Set<string>();
+  /** The journal rules under which something was noted. */
+  readonly rules = new Set<string>();
   /** By group, in worlds with guards. */
   readonly newestStarts = new Map<string, { readonly node: string; readonly epoch: number }>();
   /** Told of every PREPARE that a machine sends. */
@@ -72,6 +83,9 @@ export class World {
     this.options = options;
     this.config = config;
     this.variants = variantsOf(config, options);
+    this.file = this.variants[0]!;
+    this.groupNames = new Set(config.groups.map(({ name }) => name));
+    this.replicas = new ReplicaWatch(this, this.bearers);
     const named = new Map(
       this.variants.flatMap(({ nodes }) => nodes).map((node) => [node.name, node]),
     );
@@ -83,6 +97,15 @@ export class World {
   /** Milliseconds since the beginning. */
   get now(): number {
     return this.schedule.now;
+  }
+
+  /** The operator writes a file with this layout. Returns its index among the variants. */
+  write(layout: string): number {
+    const known = this.variants.find(({ hash }) => hash === layout);
+    this.file = known ?? fileOf(this.config, layout, this.options);
+    if (known === undefined) this.variants.push(this.file);
+    for (const { name } of this.file.groups) this.groupNames.add(name);
+    return this.variants.indexOf(this.file);
   }
 
   /** What the clients of a volume saw. */
@@ -116,6 +139,8 @@ export class World {
   note(who: string, note: Note): void {
     if (note.rule === "start") this.starts++;
     checkExplained(who, note);
+    this.rules.add(note.rule);
+    if (this.options.lasting) this.pair.noted(who, note);
     if (note.rule === "reunion" && note.group !== undefined) this.survivors?.reunited(note.group);
     this.onNote(who, note);
     if (this.trace === null) return;
@@ -128,7 +153,10 @@ export class World {
    * A machine whose clock stood still cannot know that its lease ran out: it is forgiven for a while.
    */
   checkOneOwner(): void {
-    for (const { name } of this.config.groups) {
+    if (this.variants.length > 1 && this.options.layout !== "" && this.survivors === null) {
+      checkResourcesRunOnce(this);
+    }
+    for (const name of this.groupNames) {
       let first: Machine | null = null;
       let double = false;
       for (const machine of this.machines) {

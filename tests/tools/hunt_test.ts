@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
-import { hunt } from "../../tools/hunt.ts";
+import { hunt, unreachedRules } from "../../tools/hunt.ts";
 
-/** Simulates as `bascule simulate` does, with a broken promise in the world of seed 13. */
+/** Simulates as `bascule simulate` does, with a broken promise in the worlds of seeds 13 and 17. */
 const PROGRAM = `
 const value = (name) => Deno.args[Deno.args.indexOf(name) + 1];
 if (Deno.args.includes("--save")) {
-  Deno.writeTextFileSync(value("--save"), "the world of seed " + value("--seed"));
+  Deno.writeTextFileSync(value("--save"), Deno.args.slice(1, -2).join(" "));
   Deno.exit(1);
 }
 const from = Number(value("--from"));
 for (let seed = from; seed < from + Number(value("--seeds")); seed += Number(value("--stride"))) {
-  console.log(JSON.stringify({ seed, violation: seed === 13 ? "P1: lost" : null }));
+  const rules = Deno.args.includes("--theme") ? ["fence"] : ["take"];
+  console.log(JSON.stringify({ seed, rules, violation: [13, 17].includes(seed) ? "P1: lost" : null }));
 }
 `;
 
@@ -20,10 +21,24 @@ Deno.test("a hunt saves each world that breaks a promise", async () => {
     const file = `${folder}/program.js`;
     await Deno.writeTextFile(file, PROGRAM);
     const program = [Deno.execPath(), "run", "-A", "--no-config", "--quiet", file];
-    const found = await hunt({ time: 0, from: 10, folder, batch: 6, program });
-    assert.deepEqual(found, { worlds: 6, broken: [13] });
-    assert.equal(await Deno.readTextFile(`${folder}/13.jsonl`), "the world of seed 13");
+    const themes = [undefined, "pair"] as const;
+    const found = await hunt({ time: 0, from: 10, folder, batch: 6, themes, program });
+    const rules = new Set(["take", "fence"]);
+    assert.deepEqual(found, { worlds: 12, broken: ["13", "pair-17"], rules });
+    assert.equal(await Deno.readTextFile(`${folder}/13.jsonl`), "--seed 13");
+    assert.equal(await Deno.readTextFile(`${folder}/pair-17.jsonl`), "--seed 17 --theme pair");
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
+});
+
+Deno.test("a hunt lists the rules that no world reached, but not those of the daemon", () => {
+  const [summary, ...chapters] = unreachedRules(new Set(["take", "fence"]));
+  const listed = chapters.flatMap((line) => line.split(": ")[1]!.split(", "));
+  assert.match(
+    summary!,
+    new RegExp(`reached ${listed.length} of the ${listed.length + 2} journal`),
+  );
+  for (const rule of ["solo", "split-brain", "failback"]) assert.ok(listed.includes(rule), rule);
+  for (const rule of ["take", "fence", "link-bound"]) assert.ok(!listed.includes(rule), rule);
 });

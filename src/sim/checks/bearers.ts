@@ -40,8 +40,8 @@ export class Bearers {
 
   /** A voter made something durable: what was chosen by that is looked at. */
   look(): void {
-    const { config, registers } = this.#world;
-    for (const { name } of config.groups) {
+    const { groupNames, registers } = this.#world;
+    for (const name of groupNames) {
       const record = registers.newest(`group:${name}`) as GroupRecord | undefined;
       const before = this.#seen.get(name);
       if (record === undefined || before?.version === record.version) continue;

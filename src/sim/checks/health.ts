@@ -24,7 +24,9 @@ export function ownerOf(world: Observed, group: string): Machine | null {
 /**
  * Index of the plainest variant with the nodes of the one that operators have pushed, or mean to.
  */
-export function settledVariant({ registers, machines, config, variants }: Observed): number {
+export function settledVariant(world: Observed): number {
+  const { registers, machines, config, variants, options } = world;
+  if (options.layout !== "") return variants.indexOf(world.file);
   const pushed = (registers.newest("cluster") as ClusterRecord | undefined)?.config;
   const meant = machines.filter(({ name }) => names(config, name))
     .map(({ variant }) => variants[variant]!);
@@ -40,10 +42,15 @@ function sameNodes(one: readonly NodeConfig[], other: readonly NodeConfig[]): bo
     one.every(({ name }) => other.some((node) => node.name === name));
 }
 
+/** Whether an edit has replaced this machine. Nobody starts it again. */
+export function isRetired({ options, config, file }: Observed, { name }: Machine): boolean {
+  return options.layout !== "" && names(config, name) && !names(file, name);
+}
+
 /** What keeps the cluster from being well, in words; null: nothing. */
 export function complaint(world: Judged): string | null {
   for (const machine of world.machines) {
-    if (machine.agent === null) return `${machine.name} is down`;
+    if (machine.agent === null && !isRetired(world, machine)) return `${machine.name} is down`;
   }
   const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
   const settled = world.variants[settledVariant(world)]!;
@@ -54,7 +61,7 @@ export function complaint(world: Judged): string | null {
   const apart = complaintAboutPair(world, cluster);
   if (apart !== null) return apart;
   if (cluster?.maintenance) return "the cluster is in maintenance";
-  for (const group of world.config.groups) {
+  for (const group of world.file.groups) {
     const why = complaintAboutGroup(world, group);
     if (why !== null) return why;
   }
@@ -95,7 +102,7 @@ function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): 
 function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   const { name, resources, togetherWith, neverWith } = group;
   for (const { agent, name: node } of world.machines) {
-    if (agent!.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
+    if (agent?.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
   }
   const owner = ownerOf(world, name);
   if (owner === null) return `nobody runs ${name}`;
@@ -107,7 +114,7 @@ function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   for (const { agent, name: voter } of world.machines) {
     const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
     if (!cluster?.voters.some(({ node }) => node === voter)) continue;
-    if (agent!.state.acceptor.accepted.has(`group:${name}`)) continue;
+    if (agent?.state.acceptor.accepted.has(`group:${name}`)) continue;
     return `the voter of ${voter} holds nothing about ${name}`;
   }
   for (const resource of resources) {
@@ -134,7 +141,7 @@ export function planesOf(world: Observed): DataPlane[] {
 
 /** Both replicas of each volume are the same. Only when all is well and nothing is under way. */
 export function checkIdentical(world: Observed): void {
-  for (const { name } of world.config.volumes) {
+  for (const { name } of world.file.volumes) {
     const [one, other] = world.machines.flatMap(({ disks }) => disks.get(name) ?? []);
     if (one !== undefined && other !== undefined) checkSame(name, one, other);
   }
@@ -161,7 +168,7 @@ export function isUntroubled(world: Judged): boolean {
     peers.some(({ connection }) => connection !== "Connected");
   // One that is not open yet has not said whether it lost writes with its power.
   const isOpen = ({ agent }: Machine) =>
-    [...agent!.volumes.values()].every(({ plane }) => plane !== null);
+    [...agent?.volumes.values() ?? []].every(({ plane }) => plane !== null);
   return complaint(world) === null && machines.every(isOpen) && !planesOf(world).some(isApart) &&
     network.whole &&
     machines.every(({ disks, main, worker, fuse, voteDisk }) =>

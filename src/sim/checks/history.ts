@@ -50,6 +50,8 @@ export class History {
   #value = 0;
   /** Bytes of the volume that some client has seen. */
   size = 0;
+  /** When the write that was acknowledged last began. */
+  lastWrite = -Infinity;
 
   /** `power`: what stood unflushed in a cache may be lost with it; `takeover`: by each takeover too. */
   constructor(forgives: "nothing" | "power" | "takeover") {
@@ -90,7 +92,9 @@ export class History {
   /** A client has its answer. */
   end(operation: Operation, now: number): void {
     operation.ended = now;
-    if (operation.what === "write") this.#newest.set(operation.block, operation);
+    if (operation.what !== "write") return;
+    this.#newest.set(operation.block, operation);
+    this.lastWrite = operation.began;
   }
 
   /** A client finds the volume to have so many bytes, and found `before` when it asked. */

@@ -7,6 +7,7 @@
  * @module
  */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { Config } from "../../config/types.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Network } from "../hardware/network.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -16,6 +17,10 @@ import type { RegisterWatch } from "./register_watch.ts";
 /** The machines, what their voters have chosen, and what their clients saw. */
 export interface Observed extends Environment {
   readonly machines: readonly Machine[];
+  /** The file that the operator wrote last. It differs from `config` only in a world with a layout. */
+  readonly file: Config;
+  /** The names of the groups in all variants. */
+  readonly groupNames: ReadonlySet<string>;
   readonly network: Network;
   readonly registers: RegisterWatch;
   /** The machine of this name. */
@@ -24,13 +29,18 @@ export interface Observed extends Environment {
   history(volume: string): History;
 }
 
-/** The newest chosen record of the group that a volume is in; undefined: none is. */
+/**
+ * The newest chosen record of the group that a volume is in; undefined: none is. If the volume has been
+ * in several groups, the one that was taken last has the highest epoch.
+ */
 export function recordOf(world: Observed, volume: string): GroupRecord | undefined {
-  for (const { name } of world.config.groups) {
+  let newest: GroupRecord | undefined;
+  for (const name of world.groupNames) {
     const record = world.registers.newest(`group:${name}`) as GroupRecord | undefined;
-    if (record?.volumes[volume] !== undefined) return record;
+    if (record?.volumes[volume] === undefined) continue;
+    if (newest === undefined || record.epoch > newest.epoch) newest = record;
   }
-  return undefined;
+  return newest;
 }
 
 /** Ids of the replicas in the in-sync set of a volume. */

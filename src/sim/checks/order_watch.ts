@@ -41,9 +41,9 @@ export class OrderWatch implements OrderObserver {
 
   /** What has been stopped stays so. */
   look(): void {
-    const { config, registers, machines, survivors } = this.#world;
+    const { groupNames, registers, machines, survivors } = this.#world;
     if (survivors !== null) return;
-    for (const { name } of config.groups) {
+    for (const name of groupNames) {
       const record = registers.newest(`group:${name}`) as GroupRecord | undefined;
       if (!record?.stopped) this.#resting.delete(name);
       else if (record.owner === null) this.#resting.add(name);

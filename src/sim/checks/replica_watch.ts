@@ -5,6 +5,7 @@ import { Violation } from "../ground/violation.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { OpenReplica, ReplicaObserver } from "../machine/plane_host.ts";
 import type { Bearers } from "./bearers.ts";
+import { DivergenceWatch } from "./divergence_watch.ts";
 import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
 import type { Judged } from "./survivors.ts";
@@ -14,6 +15,8 @@ export class ReplicaWatch implements ReplicaObserver {
   readonly #world: Judged;
   readonly #bearers: Bearers;
   readonly #lineages = new LineageWatch();
+  /** Null where it would be wrong: protocol A may lose writes, and copied disks bypass replication. */
+  readonly #divergence: DivergenceWatch | null;
   /** By volume: the in-sync set whose members were looked at as a whole. */
   readonly #checkedMembers = new Map<string, readonly string[]>();
   /** An operation of some disk failed: what cannot be read counts as different. */
@@ -22,6 +25,8 @@ export class ReplicaWatch implements ReplicaObserver {
   constructor(world: Judged, bearers: Bearers) {
     this.#world = world;
     this.#bearers = bearers;
+    const { lasting, protocol } = world.options;
+    this.#divergence = lasting && protocol !== "A" ? new DivergenceWatch(world) : null;
   }
 
   /**
@@ -46,8 +51,15 @@ export class ReplicaWatch implements ReplicaObserver {
   /** A client's write of this value was acknowledged, which `began` then. */
   acknowledged(plane: DataPlane, block: number, value: number, began: number): void {
     const { survivors } = this.#world;
+    this.#divergence?.acknowledged(plane.volume, value);
     if (survivors === null) this.#checkMembers(plane.volume, block, began);
     else survivors.acknowledged(plane, plane.state.epoch, block, value);
+  }
+
+  writes(plane: DataPlane, first: number, values: Int32Array): void {
+    if (this.#divergence === null) return;
+    if (plane.state.role === "Primary") this.#divergence.writes(plane, first, values);
+    else this.#divergence.replicates(plane, first, values);
   }
 
   diskFailed(replica: OpenReplica, flushes: boolean): void {

@@ -6,6 +6,7 @@
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import type { Generations } from "../../wire/link_frames.ts";
+import type { Options } from "../ground/options.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
@@ -150,7 +151,8 @@ export class Survivors {
 
   /** When all is well again: what has parted is still two, unless a person has decided. */
   check(): void {
-    if (this.decided) return;
+    // A policy is the decision of a person, made in advance.
+    if (this.decided || discardsChanges(this.#world.options)) return;
     for (const volume of this.parted) {
       const members = [...this.#world.registers.records()].flatMap((record) =>
         (record as GroupRecord).volumes?.[volume]?.upToDate ?? []
@@ -170,6 +172,11 @@ export class Survivors {
         agent !== null && main.heldUntil <= now && worker.heldUntil <= now
       );
   }
+}
+
+/** Whether `after_split_brain` may discard writes without asking. */
+export function discardsChanges({ afterSplitBrain }: Options): boolean {
+  return afterSplitBrain !== "disconnect" && afterSplitBrain !== "discard-zero-changes";
 }
 
 function generationsOf({ metadata }: Disk): Generations {

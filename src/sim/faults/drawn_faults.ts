@@ -6,9 +6,9 @@
  * worlds.
  */
 
-import { settledVariant } from "../checks/health.ts";
+import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { Chance } from "../ground/chance.ts";
-import { names } from "../ground/configuration.ts";
+import { names, volumesOf } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/options.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -191,11 +191,11 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   serviceLies: ailment("lies"),
 
   move: ({ node, world, chance }) => {
-    const group = chance.pick(world.config.groups).name;
+    const group = chance.pick(world.file.groups).name;
     return [{ fault: "command", node, command: { type: "move", group } }];
   },
   stopGroup: ({ node, other, world, chance, during, later }) => {
-    const group = chance.pick(world.config.groups).name;
+    const group = chance.pick(world.file.groups).name;
     later(during(0, chance.pick([0.1, 8])), {
       fault: "command",
       node: other,
@@ -214,11 +214,56 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   ],
   configure,
   grow: ofReplica(grow),
+
+  reach: ({ node, world, chance, during }) => [
+    {
+      fault: "readings",
+      node,
+      unreachable: 1 + chance.below(world.options.ping),
+      for: during(1, 12),
+    },
+  ],
+  unfit: ({ node, during }) => [{ fault: "readings", node, unfit: true, for: during() }],
+  unready: ({ node, during }) => [{ fault: "readings", node, unready: true, for: during() }],
+  groupFails: ofOwner(({ node, group, during }) => [
+    { fault: "groupFails", node, group, for: during() },
+  ]),
+  selfFence: ofOwner(({ node, group, during }) => [
+    { fault: "selfFence", node, group, down: during(0.5, 4) },
+  ]),
+  reinstallWitness: ({ world, chance, during }) => {
+    const witness = world.file.nodes.find(({ witness }) => witness);
+    if (witness === undefined) return [];
+    const down = during(0, chance.pick([1, 10]));
+    return [{ fault: "voterLoss", node: witness.name, rot: null, down }];
+  },
+  forcePromotion: ofReplica(forcePromotion),
 };
 
 /** Has no place on a machine without replicas. */
 function ofReplica(draw: Draw<Aim & { readonly volume: string }>): Draw {
   return ({ volume, ...aim }) => volume === undefined ? [] : draw({ ...aim, volume });
+}
+
+/** Aims at the node that runs one of the groups, if any does. */
+function ofOwner(draw: Draw<Aim & { readonly group: string }>): Draw {
+  return (aim) => {
+    const group = aim.chance.pick(aim.world.file.groups).name;
+    const owner = ownerOf(aim.world, group);
+    return owner === null ? [] : draw({ ...aim, node: owner.name, group });
+  };
+}
+
+/** A server loses the other nodes, and an operator promotes its volumes one after the other. */
+function forcePromotion({ world, node, chance, during, later }: Aim): readonly Fault[] {
+  let at = during(1.2, 2);
+  for (const group of world.file.groups.filter((each) => volumesOf(each).length > 0)) {
+    later(at, { fault: "command", node, command: { type: "promote", group: group.name } });
+    at += during(0, 1);
+  }
+  if (chance.is(0.5)) return [{ fault: "cut", routes: [`${node}-*`], for: at + during(0, 4) }];
+  return world.machines.filter(({ name }) => name !== node)
+    .map(({ name }) => ({ fault: "kill", node: name, down: at + during(0, 6) }));
 }
 
 function ailment(how: "fails" | "hangs" | "lies"): Draw {

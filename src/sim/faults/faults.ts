@@ -8,6 +8,7 @@
  * @module
  */
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { Readings } from "../machine/sensors.ts";
 
 /** How long something lasts, milliseconds; null: until something else ends it. */
 export type Duration = number | null;
@@ -17,6 +18,9 @@ export type Duration = number | null;
  * all paths), `a-*\/r` (all replication of a). `*` is any machine, or any path.
  */
 export type RoutePattern = string;
+
+/** Schedules the end of a fault, unless everything has been repaired by then. */
+export type Undo = (after: Duration, action: () => void) => void;
 
 /** What happens. */
 export type Fault =
@@ -104,6 +108,27 @@ export type Fault =
   | { readonly fault: "command"; readonly node?: string; readonly command: OperatorCommand }
   /** The file of a node is replaced by the n-th variant of the configuration; nobody pushes it yet. */
   | { readonly fault: "file"; readonly node: string; readonly variant: number }
+  /** A file with this layout is copied to these nodes; nobody pushes it yet. */
+  | { readonly fault: "edit"; readonly nodes: readonly string[]; readonly layout: string }
+  /** Ping targets stop answering a node, or it becomes unfit or unready. */
+  | (
+    & { readonly fault: "readings"; readonly node: string; readonly for: Duration }
+    & Partial<Readings>
+  )
+  /** A running group fails beyond its restarts; after `for`, what it lacked is there again. */
+  | {
+    readonly fault: "groupFails";
+    readonly node: string;
+    readonly group: string;
+    readonly for: Duration;
+  }
+  /** A group could not be stopped, so the machine resets itself. The next run remembers the failure. */
+  | {
+    readonly fault: "selfFence";
+    readonly node: string;
+    readonly group: string;
+    readonly down: number;
+  }
   /** The file of a node gives a volume more bytes, and is in force there at once. */
   | {
     readonly fault: "enlarge";
@@ -226,6 +251,10 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "slowVotes",
   "narrow",
   "restart",
+  "edit",
+  "readings",
+  "groupFails",
+  "selfFence",
 ]);
 
 /** A fault and when it happens. */

@@ -4,21 +4,19 @@
  */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
-import { complaint, isUntroubled, settledVariant } from "../checks/health.ts";
+import { complaint, isRetired, isUntroubled, settledVariant } from "../checks/health.ts";
 import { Survivors } from "../checks/survivors.ts";
 import { names } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { restartInPlace } from "../machine/restart.ts";
+import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";
-import {
-  describeFault,
-  type Duration,
-  type Fault,
-  type RoutePattern,
-  type TimedFault,
-} from "./faults.ts";
+import { describeFault, type Duration, type Fault, type TimedFault, type Undo } from "./faults.ts";
+import { chooseReplica, copyFile, refusalOfPush, restartForFile, settleSizes } from "./files.ts";
+import { harmHost } from "./host_faults.ts";
 import { protocolInForce, startAll, startAllWhenStopped } from "./late_starts.ts";
 import { isFound, originalOf, othersRemember } from "./memories.ts";
+import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 
 /** So many times deadtime after the end of trouble the last thing is mended. */
@@ -83,7 +81,9 @@ export class Injector {
     this.#settled = settledVariant(this.#world);
     this.#world.say("sim", () => "=== everything is mended");
     network.heal();
-    for (const machine of machines) {
+    this.#world.fences.lost.clear();
+    for (const machine of machines.filter((each) => !isRetired(this.#world, each))) {
+      if (options.lasting) machine.sensors.set(GOOD_READINGS);
       machine.fuse = -1;
       machine.release();
       machine.voteDisk.latency = null;
@@ -102,24 +102,13 @@ export class Injector {
       if (failed && machine.agent !== null) machine.kill(false);
       if (machine.agent === null) machine.startAfter(options.deadtime / 10);
     }
-    this.#settleSizes();
+    settleSizes(this.#world);
+    restartForFile(this.#world);
     // One more look: some end in order after this.
     this.#after(3 * options.deadtime, () => startAll(this.#world));
     this.#after(8 * options.deadtime, () => startAllWhenStopped(this.#world));
     this.#after(4 * options.deadtime, () => this.#pardon());
     this.#after(MENDING * options.deadtime, () => this.#pardon());
-  }
-
-  /** Every node gets the file in which the volumes are largest. */
-  #settleSizes(): void {
-    const { machines, config } = this.#world;
-    for (const { name } of config.volumes) {
-      const holders = machines.filter(({ disks }) => disks.has(name));
-      const size = Math.max(...holders.map(({ disks }) => disks.get(name)!.place.wanted));
-      for (const machine of holders) {
-        if (machine.disks.get(name)!.place.wanted < size) machine.enlarge(name, size);
-      }
-    }
   }
 
   #isPossible(fault: Fault): boolean {
@@ -128,6 +117,7 @@ export class Injector {
       case "start":
         return !up;
       case "power":
+      case "selfFence":
         return up && this.#takePower();
       case "voterLoss":
         // In a pair there is one other to remember, and it has to go on.
@@ -175,7 +165,7 @@ export class Injector {
       case "narrow":
       case "weather":
       case "heal":
-        return this.#disturb(fault);
+        return disturb(this.#world.network, fault, this.#undo);
       case "reset":
         return machine.agent?.volumes.get(fault.volume)?.plane?.resetConnection(deadtime);
       case "pause": {
@@ -205,15 +195,14 @@ export class Injector {
         return;
       case "pardon":
         return this.#pardon();
-      case "serviceDies": {
-        const service = machine.agent!.groups.get(fault.group)?.services[fault.service];
-        return machine.onMain(() => service?.die());
-      }
-      case "ail": {
-        const { how } = fault;
-        machine.ailment[how] = fault.share;
-        return this.#undo(fault.for, () => machine.ailment[how] = 0);
-      }
+      case "edit":
+        return copyFile(this.#world, fault);
+      case "serviceDies":
+      case "ail":
+      case "readings":
+      case "groupFails":
+      case "selfFence":
+        return harmHost(this.#world, machine, fault, this.#undo);
       case "diskLoss":
       case "diskCopy":
       case "diskBackup":
@@ -224,6 +213,8 @@ export class Injector {
 
   /** The agent ends, in order or not, and another run begins with what is left to it. */
   #restart(machine: Machine, fault: Restart): void {
+    const { options, fences } = this.#world;
+    if (options.lasting && fault.down === null) fences.lost.add(machine.name);
     switch (fault.fault) {
       case "kill":
       case "power":
@@ -251,35 +242,12 @@ export class Injector {
     }
   }
 
-  /** Breaks the network between machines, or mends what was broken. */
-  #disturb(fault: Extract<Fault, { readonly routes: readonly RoutePattern[] }>): void {
-    const { network } = this.#world;
-    const routes = network.routes(fault.routes);
-    switch (fault.fault) {
-      case "cut":
-        network.cut(routes);
-        return this.#undo(fault.for, () => network.mend(routes));
-      case "narrow":
-        network.narrow(routes, true);
-        return this.#undo(fault.for, () => network.narrow(routes, false));
-      case "weather": {
-        const { loss, duplication, delay } = fault;
-        const weather = { loss, duplication, delay };
-        network.setWeather(routes, weather);
-        return this.#undo(fault.for, () => network.clear(routes, weather));
-      }
-      case "heal":
-        if (fault.routes.length === 0) return network.mend(network.routes(["*-*"]), true);
-        return network.mend(routes, true);
-    }
-  }
-
   /** Data are given up by a person: the rest of what is promised about them ends here. */
   #forced(group: string): void {
     const world = this.#world;
     world.survivors ??= new Survivors(world);
     world.survivors.forced = true;
-    const { resources } = world.config.groups.find(({ name }) => name === group)!;
+    const { resources } = world.file.groups.find(({ name }) => name === group)!;
     for (const each of resources) {
       if (each.kind === "volume") world.survivors.doubled.add(each.volume);
     }
@@ -331,6 +299,7 @@ export class Injector {
   ): void {
     const disk = machine.disks.get(fault.volume);
     if (disk === undefined) return;
+    this.#world.harmed.add(machine.name);
     if (fault.fault === "slowDisk") {
       disk.latency = fault.latency;
       return this.#undo(fault.for, () => disk.latency = [0.05, 0.5]);
@@ -354,7 +323,7 @@ export class Injector {
    * Cleans up after failed services, ends maintenance and every standby, and pushes the first file.
    */
   #pardon(): void {
-    const { machines, config, variants, options } = this.#world;
+    const { machines, file, variants, options } = this.#world;
     const settled = variants[this.#settled]!;
     const those = machines.filter(({ name }) => names(settled, name));
     const first = those.find(({ agent }) => agent !== null && !agent.over);
@@ -364,7 +333,10 @@ export class Injector {
       this.#ask(first, { type: "push", hash: settled.hash });
     }
     for (const { name } of those) this.#ask(first, { type: "standby", node: name, on: false });
-    for (const { name } of config.groups) {
+    for (const group of file.groups) {
+      const { name } = group;
+      const chosen = chooseReplica(this.#world, group);
+      if (chosen !== undefined) this.#ask(chosen, { type: "promote", group: name });
       this.#ask(first, { type: "cleanup", group: name });
       if (options.weights.stopGroup > 0) this.#ask(first, { type: "start", group: name });
       this.#promoteAnother(name);
@@ -386,11 +358,13 @@ export class Injector {
     if (agent === null) return;
     if (command.type === "promote") this.#forced(command.group);
     if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
-    machine.onMain(() =>
-      agent.command(command, (error) => {
-        this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);
-      })
-    );
+    const answered = (error: string | null) =>
+      this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);
+    machine.onMain(() => {
+      const refusal = command.type === "push" ? refusalOfPush(agent, command.hash) : null;
+      if (refusal === null) agent.command(command, answered);
+      else answered(refusal);
+    });
   }
 
   /** Whom a fault is about; for those about nobody, the first that runs. */
@@ -400,12 +374,12 @@ export class Injector {
     return machines.find(({ agent }) => agent !== null && !agent.over) ?? machines[0]!;
   }
 
-  #undo(after: Duration, action: () => void): void {
+  readonly #undo: Undo = (after, action) => {
     if (after === null) return;
     this.#after(after, () => {
       if (!this.#over) action();
     });
-  }
+  };
 
   #after(delay: number, action: () => void): void {
     this.#world.schedule.after(delay, action);

@@ -1,6 +1,7 @@
 /** After everything is mended: agents that end only then are started again, as their operator would. */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { protocolOf } from "../../cluster/protocol/versions.ts";
+import { isRetired } from "../checks/health.ts";
 import type { World } from "../world.ts";
 
 /** The version of the protocol that every program has to speak. */
@@ -12,6 +13,7 @@ export function protocolInForce({ registers }: World): number {
 export function startAll(world: World): void {
   const inForce = protocolInForce(world);
   for (const machine of world.machines) {
+    if (isRetired(world, machine)) continue;
     // The protocol may have been raised since, without a machine that a later push names.
     if (machine.isOlderThan(inForce)) {
       machine.upgrade(inForce);

@@ -9,19 +9,23 @@ import type {
   ResourceConfig,
   VolumeConfig,
 } from "../../config/types.ts";
+import { type LaidGroup, parseLayout, VOLUMES } from "./layout.ts";
 import type { Options } from "./options.ts";
 
-/** Names of volumes, in order. */
-const VOLUMES = ["data", "logs"];
 /** Names of the groups that have volumes, in order; `aux` has none. */
 const GROUPS = ["web", "files"];
+/** Without a layout, each group has one address, by its position in this list. */
+const ADDRESSED = [...GROUPS, "aux", "app", "batch"];
 
-/** Makes the configuration that every simulated node has. */
+/**
+ * Makes the configuration that every simulated node has. With a layout it lists all volumes that exist,
+ * and the files of the nodes ({@linkcode fileOf}) list those that are used.
+ */
 export function simulatedConfig(options: Options): Config {
   const { keepalive, deadtime, runners, witnesses } = options;
   const runnerNames = Array.from({ length: runners }, (_, i) => `n${i + 1}`);
   const witnessNames = Array.from({ length: witnesses }, (_, i) => `w${i + 1}`);
-  const replicaNodes = runnerNames.slice(0, 2);
+  const replicaNodes = runnerNames.slice(0, options.replicas);
   const volumeNames = VOLUMES.slice(0, options.volumes);
   return {
     file: "simulated.toml",
@@ -36,9 +40,9 @@ export function simulatedConfig(options: Options): Config {
       shrinkAfter: 10 * deadtime,
       quorum: options.mode,
       pingInterval: deadtime,
-      pingSettle: 10 * deadtime,
+      pingSettle: 3 * deadtime,
       fenceDelay: 2 * deadtime,
-      bootAlone: false,
+      bootAlone: options.bootAlone,
       realtime: true,
     },
     paths: { state: "/nowhere", runtime: "/nowhere" },
@@ -57,7 +61,41 @@ function simulatedGroups(
   runnerNames: readonly string[],
   options: Options,
 ): GroupConfig[] {
-  const { deadtime } = options;
+  const plain = (name: string, volumes: readonly string[] = []) =>
+    simulatedGroup({ name, prefer: "n1", resources: [...volumes, "job", "ip"] }, options);
+  if (options.layout !== "") {
+    const { groups } = parseLayout(options.layout);
+    return tied(groups.map((group) => simulatedGroup(group, options)), options, plain);
+  }
+  const groupOf = (index: number) => GROUPS[options.together ? 0 : index]!;
+  const groups = [...new Set(volumeNames.map((_, index) => groupOf(index)))].map((name) =>
+    plain(name, volumeNames.filter((_, index) => groupOf(index) === name))
+  );
+  if (runnerNames.length > 2) groups.push(plain("aux"));
+  return tied(groups, options, plain);
+}
+
+function simulatedGroup({ name, prefer, resources }: LaidGroup, options: Options): GroupConfig {
+  const { deadtime, failbackAfter, replicas, runners } = options;
+  const hasVolume = resources.some((each) => VOLUMES.includes(each));
+  return {
+    name,
+    prefer: [prefer],
+    failback: failbackAfter > 0 ? { after: failbackAfter * deadtime } : options.failback,
+    failureTimeout: options.failureTimeout * deadtime,
+    ping: pingTargets(options),
+    resources: resources.map((each) => simulatedResource(each, name, options)),
+    candidates: Array.from({ length: hasVolume ? replicas : runners }, (_, i) => `n${i + 1}`),
+  };
+}
+
+/** The addresses that simulated nodes ping. */
+export function pingTargets({ ping }: Options): string[] {
+  return Array.from({ length: ping }, (_, i) => `192.0.2.${250 + i}`);
+}
+
+/** A `job` or `ip` without a number is named after its group. */
+function simulatedResource(word: string, group: string, { deadtime }: Options): ResourceConfig {
   const base = (id: string): ResourceBase => ({
     id,
     startTimeout: 4 * deadtime,
@@ -67,43 +105,36 @@ function simulatedGroups(
     restarts: 2,
     restartWindow: 20 * deadtime,
   });
-  const services = (group: string): ResourceConfig[] => [
-    {
-      ...base(`process:${group}`),
-      kind: "process",
-      command: ["true"],
-      environment: {},
-    },
-    { ...base(`ip:${group}`), kind: "ip", address: "192.0.2.3", prefix: 24, family: 4 },
-  ];
-  const group = (
-    name: string,
-    candidates: readonly string[],
-    resources: readonly ResourceConfig[],
-  ): GroupConfig => ({
-    name,
-    prefer: [candidates[0]!],
-    failback: options.failback,
-    failureTimeout: 60 * deadtime,
-    ping: [],
-    resources,
-    candidates,
-  });
-  const groupOf = (index: number) => GROUPS[options.together ? 0 : index]!;
-  const groups = [...new Set(volumeNames.map((_, index) => groupOf(index)))].map((name) =>
-    group(name, runnerNames.slice(0, 2), [
-      ...volumeNames.filter((_, index) => groupOf(index) === name).map((volume) => ({
-        ...base(`volume:${volume}`),
-        kind: "volume" as const,
-        volume,
-        // As a configuration has it: nobody looks again whether it is still Primary.
-        monitorInterval: 0,
-      })),
-      ...services(name),
-    ])
-  );
-  if (runnerNames.length > 2) groups.push(group("aux", runnerNames, services("aux")));
-  return tied(groups, options, (name) => group(name, runnerNames, services(name)));
+  if (VOLUMES.includes(word)) {
+    // As a configuration has it: nobody looks again whether it is still Primary.
+    return { ...base(`volume:${word}`), kind: "volume", volume: word, monitorInterval: 0 };
+  }
+  if (word.startsWith("job")) {
+    const id = `process:${word === "job" ? group : word}`;
+    return { ...base(id), kind: "process", command: ["true", id], environment: {} };
+  }
+  const host = word === "ip" ? 3 + ADDRESSED.indexOf(group) : 100 + Number(word.slice(2));
+  const address = `192.0.2.${host}`;
+  const id = `ip:${word === "ip" ? group : address}`;
+  return { ...base(id), kind: "ip", address, prefix: 24, family: 4 };
+}
+
+/** The file that has this layout, in the cluster of `config`. */
+export function fileOf(config: Config, layout: string, options: Options): Config {
+  const { groups, spare } = parseLayout(layout);
+  const runners = config.nodes.filter(({ witness }) => !witness).map(({ name }) => name);
+  const used = groups.flatMap(({ resources }) => resources);
+  return {
+    ...config,
+    hash: layout,
+    nodes: spare ? withSpare(config.nodes, options) : config.nodes,
+    volumes: config.volumes.filter(({ name }) => used.includes(name)),
+    groups: simulatedGroups([], runners, { ...options, layout }),
+  };
+}
+
+function withSpare(nodes: readonly NodeConfig[], options: Options): NodeConfig[] {
+  return [...nodes.slice(0, -1), simulatedNode(`w${options.witnesses + 1}`, true, options)];
 }
 
 function tied(
@@ -149,8 +180,14 @@ function simulatedNode(name: string, witness: boolean, { links, deadtime }: Opti
 /**
  * What an operator may put in the place of a configuration, itself first: groups prefer other nodes, or
  * go back to them; where there is a spare witness, all of these once more with it for the last one.
+ * In a world with a layout, the edits add their variants later.
  */
 export function variantsOf(config: Config, options: Options): Config[] {
+  const { layout, spare } = options;
+  if (layout !== "") {
+    const layouts = spare ? [layout, `${layout};spare`] : [layout];
+    return layouts.map((each) => fileOf(config, each, options));
+  }
   const changed = (hash: string, change: (group: GroupConfig) => Partial<GroupConfig>): Config => ({
     ...config,
     hash: `${config.hash}-${hash}`,
@@ -163,14 +200,13 @@ export function variantsOf(config: Config, options: Options): Config[] {
     })),
     changed("back", () => ({ failback: "now" })),
   ];
-  if (!options.spare) return variants;
-  const spare = simulatedNode(`w${options.witnesses + 1}`, true, options);
+  if (!spare) return variants;
   return [
     ...variants,
     ...variants.map((each) => ({
       ...each,
       hash: `${each.hash}-swapped`,
-      nodes: [...each.nodes.slice(0, -1), spare],
+      nodes: withSpare(each.nodes, options),
     })),
   ];
 }
@@ -180,6 +216,11 @@ export function names({ nodes }: Config, name: string): boolean {
   return nodes.some((node) => node.name === name);
 }
 
+/** The names of a group's volumes. */
+export function volumesOf({ resources }: GroupConfig): string[] {
+  return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
+}
+
 /** Milliseconds between verifies of a volume. */
 const VERIFY_EVERY = 90_000;
 
@@ -187,9 +228,10 @@ function simulatedVolume(
   name: string,
   index: number,
   nodes: readonly string[],
-  { blocks, protocol, afterPowerLoss, soleBoot, onIoError, deadtime, diskTimeout, metaDisk }:
-    Options,
+  options: Options,
 ): VolumeConfig {
+  const { blocks, protocol, afterPowerLoss, soleBoot, onIoError } = options;
+  const { deadtime, diskTimeout, metaDisk, afterSplitBrain } = options;
   const path = `/nowhere/${name}.sock`;
   return {
     name,
@@ -207,7 +249,7 @@ function simulatedVolume(
     resync: DEFAULT_RESYNC,
     // A verify that finds something has found a broken promise.
     verify: { every: VERIFY_EVERY, repair: false },
-    afterSplitBrain: "disconnect",
+    afterSplitBrain,
     // A network of its own.
     replicas: nodes.map((node) => ({
       node,

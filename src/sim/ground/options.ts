@@ -1,11 +1,22 @@
 /**
- * What kind of world a seed makes. Each seed leaves some faults out altogether and draws the rest with
+ * What kind of world a seed makes without a theme. Each seed leaves some faults out altogether and draws the rest with
  * weights of its own ("swarm testing", Groce et al. 2012): a world in which everything happens all
  * the time never gets far enough for the rare things.
  */
 
-import type { QuorumMode, ReplicationProtocol } from "../../config/types.ts";
+import type { QuorumMode, ReplicationProtocol, SplitBrainPolicy } from "../../config/types.ts";
 import { Chance } from "./chance.ts";
+
+/** Faults that only the worlds of a theme have (`themes.ts`). */
+const THEMED_FAULTS = [
+  "reach",
+  "unfit",
+  "unready",
+  "selfFence",
+  "groupFails",
+  "reinstallWitness",
+  "forcePromotion",
+] as const;
 
 /** Everything that may go wrong. */
 export const FAULTS = [
@@ -55,6 +66,7 @@ export const FAULTS = [
   "restart",
   "crashLoop",
   "stopGroup",
+  ...THEMED_FAULTS,
 ] as const;
 
 /** One of {@linkcode FAULTS}. */
@@ -75,6 +87,7 @@ export const LATER_FAULTS: readonly FaultName[] = [
   "restart",
   "crashLoop",
   "stopGroup",
+  ...THEMED_FAULTS,
 ];
 
 /** A world, as its seed draws it. Durations in milliseconds. */
@@ -145,6 +158,26 @@ export interface Options {
   readonly ties: string;
   /** The first runs begin without the last group, and without ties: a push brings them. */
   readonly newGroup: boolean;
+  /** The subject of the world (`themes.ts`); empty: it has none. */
+  readonly theme: string;
+  /** The world ends with faults that are not repaired, and the groups must run in spite of them. */
+  readonly lasting: boolean;
+  /** The groups of the first file, see `layout.ts`. Empty: they follow from `volumes` and `runners`. */
+  readonly layout: string;
+  /** How many times an operator edits the layout. */
+  readonly edits: number;
+  /** Of each volume. */
+  readonly replicas: number;
+  /** Longest start of a process, times deadtime. */
+  readonly slowStart: number;
+  /** Times deadtime; above 0 it replaces `failback`. */
+  readonly failbackAfter: number;
+  /** Times deadtime. */
+  readonly failureTimeout: number;
+  /** Number of ping targets. */
+  readonly ping: number;
+  readonly bootAlone: boolean;
+  readonly afterSplitBrain: SplitBrainPolicy;
 }
 
 /** A world in which nothing goes wrong: what a saved world leaves out is as here. */
@@ -190,6 +223,17 @@ export const PLAIN: Options = {
   releasedWitnesses: false,
   ties: "",
   newGroup: false,
+  theme: "",
+  lasting: false,
+  layout: "",
+  edits: 0,
+  replicas: 2,
+  slowStart: 0,
+  failbackAfter: 0,
+  failureTimeout: 60,
+  ping: 0,
+  bootAlone: false,
+  afterSplitBrain: "disconnect",
 };
 
 /** Draws a world. */
@@ -242,6 +286,7 @@ function drawWithoutGuards(seed: number, duration: number): Options {
   const big = chance.is(0.04);
   const weights = Object.fromEntries(
     FAULTS.map((name) => {
+      if (THEMED_FAULTS.some((each) => each === name)) return [name, 0];
       const isLater = LATER_FAULTS.includes(name);
       const [draw, share] = isLater ? [Chance.named(seed, name), 0.15] : [chance, 0.45];
       return [name, draw.is(share) ? draw.between(0.2, 1) : 0];

@@ -148,6 +148,12 @@ export class Network {
       this.#weather.every(({ loss }) => loss === 0);
   }
 
+  /** Whether every route either works well or is cut. */
+  get isSteady(): boolean {
+    return this.#narrow.every((narrow) => narrow === 0) &&
+      this.#weather.every((weather) => weather === this.#fine);
+  }
+
   /** Whether a packet passes now; `isLong`: one that needs the full width of the path. */
   isOpen(from: Endpoint, to: Endpoint, path: number, isLong = false): boolean {
     const place = this.#at(from.index, to.index, path);

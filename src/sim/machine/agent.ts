@@ -12,6 +12,7 @@ import type {
   VoterLogRecord,
 } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import { diffConfigs } from "../../config/diff.ts";
 import type { Config } from "../../config/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";
@@ -39,6 +40,8 @@ export class Agent {
   #wakeAt = Infinity;
   /** World time of the newest step of the core. */
   steppedAt = -Infinity;
+  /** The core has completed its shutdown. */
+  endedInOrder = false;
   #commands = 0;
   readonly #showRegisters: ShowRegisters;
   readonly #answers = new Map<number, (error: string | null) => void>();
@@ -76,8 +79,9 @@ export class Agent {
 
   #addGroups({ groups }: Config): void {
     for (const group of groups) {
-      if (!group.candidates.includes(this.machine.name) || this.groups.has(group.name)) continue;
-      this.groups.set(group.name, new GroupShell(this, group));
+      if (!group.candidates.includes(this.machine.name)) continue;
+      if (this.groups.has(group.name)) this.#group(group.name).follow(group);
+      else this.groups.set(group.name, new GroupShell(this, group));
     }
   }
 
@@ -85,6 +89,7 @@ export class Agent {
   begin(): void {
     for (const volume of this.volumes.values()) volume.open();
     this.machine.guards.inherit(this);
+    this.machine.sensors.begin();
     this.dispatch({ type: "tick" });
   }
 
@@ -113,7 +118,9 @@ export class Agent {
   /** The configuration file changed. */
   fileChanged(config: Config): void {
     const same = config.hash === this.state.config.hash;
-    this.dispatch({ type: "file", found: same ? null : { config, live: true } });
+    const { restart, refused } = diffConfigs(this.state.pushed, config, this.machine.name);
+    const live = restart.length === 0 && refused.length === 0;
+    this.dispatch({ type: "file", found: same ? null : { config, live } });
   }
 
   /** Asks what an operator would; `answered` gets the error, or null. */
@@ -291,6 +298,7 @@ export class Agent {
   }
 
   #close(): void {
+    this.endedInOrder = true;
     this.#over = true;
     let open = this.volumes.size;
     const ended = () => {

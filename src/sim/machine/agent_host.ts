@@ -6,6 +6,7 @@ import type { Disk } from "../hardware/disk.ts";
 import type { GroupHost, GroupWorld } from "./group_shell.ts";
 import type { Core, Host } from "./host.ts";
 import type { PlaneHost, PlaneWorld } from "./plane_host.ts";
+import type { Sensors } from "./sensors.ts";
 
 /** Shows the registers of one run, after a step; `carriedOut`: none of its effects waits for a vote. */
 export type ShowRegisters = (registers: ClusterState["registers"], carriedOut: boolean) => void;
@@ -43,6 +44,7 @@ export interface AgentWorld extends GroupWorld, PlaneWorld {
 export interface AgentHost extends GroupHost, PlaneHost {
   readonly world: AgentWorld;
   readonly disks: ReadonlyMap<string, Disk>;
+  readonly sensors: Sensors;
   readonly voterId: string;
   readonly voterLog: VoterLogRecord[];
   readonly voteDisk: {

@@ -110,11 +110,6 @@ export class DataPlane implements VolumeIo, Listener {
     return this.#requests.size;
   }
 
-  /** Buffers in use. */
-  get buffersInUse(): number {
-    return this.#buffers.length - this.#freeBuffers.length;
-  }
-
   /** Something happens on the volume's thread. */
   turn(action: () => void): void {
     this.machine.onWorker(() => {
@@ -215,6 +210,7 @@ export class DataPlane implements VolumeIo, Listener {
   ): void {
     this.machine.effect();
     const values = this.#held(buffer).slice(at / BLOCK, (at + length) / BLOCK);
+    this.machine.world.replicas.writes(this, offset / BLOCK, values);
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, values, durable), "write");
   }
 
@@ -225,6 +221,7 @@ export class DataPlane implements VolumeIo, Listener {
   zero(tag: number, offset: number, length: number): void {
     this.machine.effect();
     const zeroes = new Int32Array(length / BLOCK);
+    this.machine.world.replicas.writes(this, offset / BLOCK, zeroes);
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, zeroes, false), "write");
   }
 

@@ -20,6 +20,8 @@ export class Fences implements FenceDevices {
   readonly #chance: Chance;
   /** All work from now on. */
   mended = false;
+  /** Machines that are down until everything is repaired. A reset by power does not start them. */
+  readonly lost = new Set<string>();
 
   constructor(world: FenceWorld) {
     this.#world = world;
@@ -53,7 +55,7 @@ export class Fences implements FenceDevices {
     if (machine.agent !== null) machine.kill(true);
     machine.guards.clear();
     this.#world.schedule.after(deadtime * this.#chance.between(0.1, 4), () => {
-      if (machine.agent === null) machine.start();
+      if (machine.agent === null && !this.lost.has(node)) machine.start();
     });
   }
 }

@@ -5,6 +5,7 @@
 import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import { firstChanged } from "../../config/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Runner } from "../../resource/runner.ts";
 import {
@@ -12,8 +13,10 @@ import {
   type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
+  type RunnerResource,
   startOf,
 } from "../../resource/runner_types.ts";
+import { volumesOf } from "../ground/configuration.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
 import type { Core } from "./host.ts";
@@ -34,6 +37,8 @@ export interface OrderObserver {
 /** What a group needs of its world. */
 export interface GroupWorld extends Environment {
   readonly order: OrderObserver;
+  /** The journal rules under which something was noted. */
+  readonly rules: Set<string>;
 }
 
 /** What a group needs of its machine. */
@@ -54,9 +59,9 @@ export interface GroupAgent extends Core {
 /** The simulated resources of one group on one machine. */
 export class GroupShell {
   readonly #agent: GroupAgent;
-  readonly #config: GroupConfig;
+  #config: GroupConfig;
   readonly #runner: Runner;
-  readonly #parts: Part[];
+  #parts: Part[] = [];
   readonly #running = new Map<number, Abort>();
   readonly #queue: RunnerEvent[] = [];
   #taking = false;
@@ -70,34 +75,64 @@ export class GroupShell {
   #started: GroupRecord | null = null;
   /** Of more than its volumes, by what the runner was told and has answered. */
   life: "down" | "up" | "stopping" = "down";
-  readonly services: Service[] = [];
+  /** What replaces the resources once those that differ have stopped. */
+  #next: { readonly config: GroupConfig; readonly parts: Part[] } | null = null;
+  /** The lease is lost, so the guard has frozen the processes or killed them. */
+  #frozen = false;
+  services: Service[] = [];
   /** Names of its volumes. */
   readonly volumes: readonly string[];
-  readonly #addresses: Service[] = [];
+  #addresses: Service[] = [];
 
   constructor(agent: GroupAgent, config: GroupConfig) {
     this.#agent = agent;
     this.#config = config;
-    this.volumes = config.resources.flatMap((each) => each.kind === "volume" ? each.volume : []);
-    this.#parts = config.resources.map((resource, index) => {
+    this.volumes = volumesOf(config);
+    this.#use(config, this.#partsFrom(config, 0));
+    this.#runner = new Runner(this.#forRunner(config));
+  }
+
+  #partsFrom({ resources }: GroupConfig, from: number): Part[] {
+    return resources.map((resource, index): Part => {
+      if (index < from) return this.#parts[index]!;
       if (resource.kind === "volume") {
         return { run: (action, finish) => this.#volume(resource.volume, action, finish) };
       }
-      const service = new Service(
-        agent.machine,
-        resource.id,
-        resource.kind === "ip",
-        (reason) => this.#feed({ type: "died", resource: index, reason }),
-      );
-      this.services.push(service);
-      if (resource.kind === "ip") this.#addresses.push(service);
-      return service;
+      const died = (reason: string) => this.#feed({ type: "died", resource: index, reason });
+      return new Service(this.#agent.machine, resource.id, resource.kind === "ip", died);
     });
-    this.#runner = new Runner(config.resources.map((resource) => ({
+  }
+
+  #use(config: GroupConfig, parts: Part[]): void {
+    this.#config = config;
+    this.#parts = parts;
+    this.services = parts.filter((part) => part instanceof Service);
+    this.#addresses = parts.filter((_, i) => config.resources[i]!.kind === "ip") as Service[];
+  }
+
+  #forRunner({ resources }: GroupConfig): RunnerResource[] {
+    return resources.map((resource) => ({
       ...resource,
-      stopTimeout: stopTimeOf(resource, agent.state.config.volumes),
+      stopTimeout: stopTimeOf(resource, this.#agent.state.config.volumes),
       suspends: resource.kind === "ip",
-    })));
+    }));
+  }
+
+  /** A push has changed the group: resources that differ, and all behind them, are replaced. */
+  follow(config: GroupConfig): void {
+    const changed = firstChanged(this.#config.resources, config.resources);
+    if (changed === null && this.#next === null) return;
+    const from = changed ?? config.resources.length;
+    this.#next = { config, parts: this.#partsFrom(config, from) };
+    this.#feed({ type: "replace", from, resources: this.#forRunner(config) });
+  }
+
+  /** The ids of the addresses that answer and of the processes that run. */
+  get active(): string[] {
+    const { resources } = this.#config;
+    return resources.filter(({ kind }, index) =>
+      this.#service(index)?.answers && (kind === "ip" || !this.#frozen)
+    ).map(({ id }) => id);
   }
 
   /** Whether one of the group's addresses is up; where it has none, whether anything of it is. */
@@ -135,6 +170,7 @@ export class GroupShell {
   /** Starts the resources in order; `part`: only these volumes. */
   start(record: GroupRecord, part?: readonly string[]): void {
     this.#started = record;
+    this.#frozen = false;
     this.#startEpoch = record.epoch;
     const { name } = this.#config;
     if (part === undefined) {
@@ -154,6 +190,7 @@ export class GroupShell {
   /** Stops them in reverse. */
   stop(epoch: number, forced: boolean): void {
     this.#stopEpoch = epoch;
+    this.#frozen ||= forced;
     if (!forced) this.#agent.machine.world.order.stops(this.#agent, this.#config.name);
     if (this.life === "up") this.life = "stopping";
     this.#order({ type: "stop", forced });
@@ -161,11 +198,13 @@ export class GroupShell {
 
   /** The lease is lost. */
   suspend(): void {
+    this.#frozen = true;
     this.#order({ type: "suspend" });
   }
 
   /** The lease is back. */
   resume(): void {
+    this.#frozen = false;
     this.#order({ type: "resume" });
   }
 
@@ -251,6 +290,10 @@ export class GroupShell {
       case "suspend":
       case "resume":
         return this.#service(effect.resource)?.[effect.type]();
+      case "replaced":
+        this.#use(this.#next!.config, this.#next!.parts);
+        this.#next = null;
+        return tell({ type: "mended", group });
       case "started":
         machine.world.order.look();
         return tell({ type: "started", group, epoch: this.#startEpoch });
@@ -263,6 +306,7 @@ export class GroupShell {
       case "failed":
         return tell({ type: "failed", group, reason: effect.reason });
       case "note":
+        machine.world.rules.add(effect.rule);
         return machine.world.say(machine.name, () => `[${effect.rule}] ${effect.text}`);
     }
   }

@@ -20,7 +20,9 @@ import { Agent } from "./agent.ts";
 import type { AgentWorld } from "./agent_host.ts";
 import { receiveAsReleased } from "./first_release.ts";
 import { Guards, type GuardWorld } from "./guards.ts";
+import { Sensors } from "./sensors.ts";
 import type { Ailment } from "./service.ts";
+import { Thread } from "./thread.ts";
 
 /** What a machine needs of its world. */
 export interface MachineWorld extends AgentWorld, GuardWorld {
@@ -36,12 +38,6 @@ const RESTART = 1000;
 
 /** Thrown out of an effect: the agent ends in the middle of what it does. */
 class Killed extends Error {}
-
-/** A thread of the agent: what happens to it waits while it is held up. */
-class Thread {
-  heldUntil = 0;
-  waiting: (() => void)[] = [];
-}
 
 /** One machine with its clock, disks, and agent, if one runs. */
 export class Machine {
@@ -70,6 +66,7 @@ export class Machine {
   /** Durable: milliseconds for which the next run's voter refuses. */
   keptHold = 0;
   readonly guards: Guards = new Guards(this);
+  readonly sensors: Sensors = new Sensors(this);
   /** Its voter is of the past, and has not been told. */
   restored = false;
   #voters = 0;
@@ -84,6 +81,8 @@ export class Machine {
   #boots = 1;
   #thaw: () => void = () => {};
   agent: Agent | null = null;
+  /** The newest run, also after its end. */
+  lastRun: Agent | null = null;
   /** It may be started again by whoever restarts what is down; false while somebody else will. */
   restartAt = 0;
   /** What is wrong with the services here. */
@@ -142,7 +141,7 @@ export class Machine {
     this.main.heldUntil = 0;
     this.worker.heldUntil = 0;
     const agent = this.#newAgent();
-    this.agent = agent;
+    this.agent = this.lastRun = agent;
     this.world.say(this.name, () => `--- agent started, run ${this.incarnation}`);
     this.onMain(() => agent.begin());
     if (this.world.options.newGroup) this.replaceFile(this.variant);
@@ -385,12 +384,16 @@ export class Machine {
   }
 
   /**
-   * Whether it answers for the address of a group. A machine held up answers nothing, and afterwards
-   * the core must have looked at the clock: meanwhile the address's lifetime has run out.
+   * Whether its resources can answer. A machine held up answers nothing, and afterwards the core must
+   * have looked at the clock: meanwhile the lifetime of its addresses has run out.
    */
-  holdsAddress(group: string): boolean {
+  get isAwake(): boolean {
     const { agent, main, world } = this;
-    return agent !== null && world.now >= main.heldUntil && agent.steppedAt >= main.heldUntil &&
-      agent.holdsAddress(group);
+    return agent !== null && world.now >= main.heldUntil && agent.steppedAt >= main.heldUntil;
+  }
+
+  /** Whether it answers for the address of a group. */
+  holdsAddress(group: string): boolean {
+    return this.isAwake && this.agent!.holdsAddress(group);
   }
 }

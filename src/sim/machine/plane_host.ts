@@ -19,6 +19,8 @@ export interface ReplicaObserver {
   promoting(replica: OpenReplica): void;
   /** It became Primary. */
   promoted(replica: OpenReplica, epoch: number): void;
+  /** These values are about to be written to its disk, from block `first` on. */
+  writes(replica: OpenReplica, first: number, values: Int32Array): void;
   /** An operation of its disk failed; `flushes`: one that was to make the cache stable. */
   diskFailed(replica: OpenReplica, flushes: boolean): void;
   /** The state of the replica on this node changed. */

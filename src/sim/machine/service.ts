@@ -83,7 +83,9 @@ export class Service implements Part {
     const fails = action !== "forcedStop" && chance.is(ailment.fails);
     if (action === "start") this.#suspended = false;
     if (!hangs) {
-      this.#later(chance.between(1, 30), () => {
+      const { slowStart, deadtime } = world.options;
+      const slow = action === "start" && !this.#isAddress ? slowStart * deadtime : 0;
+      this.#later(chance.between(1, 30 + slow), () => {
         if (over) return;
         if (lies) return end({});
         if (action === "start") this.#up = !fails || chance.is(0.5);

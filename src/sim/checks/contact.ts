@@ -1,0 +1,58 @@
+/** Which machines can exchange messages and votes, judged by the network and not by what their cores believe. */
+import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import { names } from "../ground/configuration.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { Observed } from "./observed.ts";
+
+/** The newest chosen record of the cluster; undefined: there is none yet. */
+export function clusterOf({ registers }: Observed): ClusterRecord | undefined {
+  return registers.newest("cluster") as ClusterRecord | undefined;
+}
+
+/** Whether both agents run, and the frames of each reach the other. A machine is in contact with itself. */
+export function areInContact({ network }: Observed, one: Machine, other: Machine): boolean {
+  const reaches = (from: Machine, to: Machine) => {
+    if (to.agent === null || !names(to.agent.state.config, from.name)) return false;
+    for (let link = 0; link < network.places.links; link++) {
+      if (network.isOpen(from, to, link, true)) return true;
+    }
+    return false;
+  };
+  return reaches(one, other) && reaches(other, one);
+}
+
+/** Whether a majority of the voters answers this machine, and `counts`. In a pair, that is both nodes. */
+export function hasMajority(
+  world: Observed,
+  machine: Machine,
+  counts: (voter: Machine) => boolean = () => true,
+): boolean {
+  const voters = clusterOf(world)?.voters ?? [];
+  const answering = voters.filter(({ node, voterId }) => {
+    const voter = world.machine(node);
+    return voter.voterId === voterId && areInContact(world, machine, voter) && counts(voter);
+  });
+  return 2 * answering.length > voters.length;
+}
+
+/** Whether nothing is merely slow or unreliable: each thread, disk and route either works or has failed. */
+export function isClearCut({ machines, network, now }: Observed): boolean {
+  return network.isSteady &&
+    machines.every(({ main, worker, voteDisk, ailment, disks }) =>
+      main.heldUntil <= now && worker.heldUntil <= now && voteDisk.latency === null &&
+      ailment.fails + ailment.hangs + ailment.lies === 0 &&
+      [...disks.values()].every(({ hangs, latency }) => !hangs && latency[1] < 1)
+    );
+}
+
+/** Whether a machine's replica of a volume works and holds all that these members acknowledged. */
+export function isGoodReplica(
+  machine: Machine,
+  volume: string,
+  members: readonly string[],
+): boolean {
+  const plane = machine.agent?.volumes.get(volume)?.plane;
+  if (!plane || plane.disk.failing !== 0 || !members.includes(plane.disk.replicaId)) return false;
+  const { disk, unclean } = plane.state;
+  return disk !== "Diskless" && disk !== "Inconsistent" && (!unclean || members.length === 1);
+}

@@ -1,0 +1,89 @@
+/**
+ * Which groups must run while faults last (P4). A group must run if some node could serve it: that node
+ * has a working quorum or may fence, has good replicas, and nothing that the manual names keeps it from
+ * the group. Where the manual promises nothing, as while files differ about a group, nothing is demanded.
+ */
+import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
+import { canonical } from "../../config/canonical.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import { names, volumesOf } from "../ground/configuration.ts";
+import type { Machine } from "../machine/machine.ts";
+import { clusterOf, hasMajority, isGoodReplica } from "./contact.ts";
+import type { PairWatch } from "./pair_watch.ts";
+import type { Judged } from "./survivors.ts";
+
+/** A world whose liveness is judged. */
+export interface Watched extends Judged {
+  readonly pair: PairWatch;
+  /** The nodes whose services or disks have had a fault. */
+  readonly harmed: ReadonlySet<string>;
+}
+
+/** Versions of an era begin above its number times this. */
+const ERA_VERSIONS = 2 ** 28;
+
+/** A node that could serve the group now; undefined: the group need not run. */
+export function ableToRun(world: Watched, group: GroupConfig): Machine | undefined {
+  // There may be no room for it beside a more important group.
+  if (group.neverWith !== undefined || !isAgreedOn(world, group)) return undefined;
+  const partners = world.file.groups.filter(({ name, togetherWith }) =>
+    name === group.name || group.togetherWith?.includes(name) ||
+    (togetherWith !== undefined && group.togetherWith !== undefined)
+  );
+  return world.machines.find((machine) =>
+    canDecide(world, machine) && partners.every((each) => canServe(world, machine, each))
+  );
+}
+
+/** Whether every node has the same resources for the group, in its file and in its agent. */
+function isAgreedOn(world: Watched, { name, resources }: GroupConfig): boolean {
+  const agrees = ({ groups }: Config) =>
+    canonical(groups.find((each) => each.name === name)?.resources) === canonical(resources);
+  const pushed = world.variants.find(({ hash }) => hash === clusterOf(world)?.config);
+  return agrees(pushed ?? world.variants[0]!) &&
+    world.machines.filter((each) => names(world.file, each.name)).every(({ variant, lastRun }) =>
+      agrees(world.variants[variant]!) && (lastRun === null || agrees(lastRun.state.pushed))
+    );
+}
+
+function canDecide(world: Watched, machine: Machine): boolean {
+  const { agent, name, voterId } = machine;
+  const voters = clusterOf(world)?.voters ?? [];
+  if (agent === null || agent.state.shutdown) return false;
+  if (!voters.some((voter) => voter.node === name && voter.voterId === voterId)) return false;
+  if (hasMajority(world, machine, (voter) => isFilled(world, voter))) return true;
+  // A survivor that knows of decisions that it has missed takes nothing.
+  return world.options.mode !== "majority" && world.pair.mayGoOnAlone(machine) &&
+    !agent.state.pair.behind;
+}
+
+/** A voter that has just been admitted cannot stand in for another before it holds every record. */
+function isFilled(world: Watched, { agent }: Machine): boolean {
+  const { accepted } = agent!.state.acceptor;
+  const cluster = accepted.get("cluster")?.proposal.value as ClusterRecord | undefined;
+  const { votersVersion, era = 0 } = clusterOf(world)!;
+  if (votersVersion === 1 && era === 0) return true;
+  return cluster?.votersVersion === votersVersion && (cluster.era ?? 0) === era &&
+    world.file.groups.map(({ name }) => `group:${name}` as const).every((register) =>
+      accepted.has(register) || world.registers.newest(register) === undefined
+    );
+}
+
+function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean {
+  const { state } = machine.agent!;
+  const cluster = clusterOf(world)!;
+  const record = world.registers.newest(`group:${group.name}`) as GroupRecord | undefined;
+  const own = state.groups.get(group.name);
+  // A first record needs every replica, also the first one of an era.
+  if (record === undefined || record.version <= (cluster.era ?? 0) * ERA_VERSIONS) return false;
+  if (own === undefined || !group.candidates.includes(machine.name) || record.stopped) return false;
+  if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
+  // A failure without a cause is no excuse.
+  if (own.failed !== null && world.harmed.has(machine.name)) return false;
+  // In maintenance nothing is started, but what runs must go on.
+  if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
+  if (cluster.maintenance && (own.part !== null || own.heldFailure !== null)) return false;
+  const volumes = volumesOf(group);
+  return volumes.length === Object.keys(record.volumes).length &&
+    volumes.every((name) => isGoodReplica(machine, name, record.volumes[name]?.upToDate ?? []));
+}

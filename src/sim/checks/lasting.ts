@@ -1,0 +1,147 @@
+/**
+ * Liveness under faults that are not repaired, after TigerBeetle's liveness mode. Time passes until the
+ * cluster has come to rest. Meanwhile every group that can run must run, take writes and stay where it is,
+ * and at the end no node may claim a quorum that it cannot use.
+ */
+import { view } from "../../cluster/view.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import { volumesOf } from "../ground/configuration.ts";
+import { Violation } from "../ground/violation.ts";
+import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
+import { ableToRun, type Watched } from "./duty.ts";
+import { ownerOf } from "./health.ts";
+
+/** Deadtimes that a group may be down while it could run: `initdead`, a fence and timeouts add up. */
+const PATIENCE = 25;
+/** A group that stands `after` others also waits for their timeouts on each node. */
+const PATIENCE_IN_ORDER = 100;
+/** The cluster is at rest when nothing has changed for so many deadtimes. */
+const REST = 6;
+/** A group flaps if it is started or resumed more often than this under the same faults. */
+const MOST_STARTS = 5;
+/** Deadtimes after which faults that were meant to end have ended, and the cluster must be at rest. */
+const LIMIT = 200;
+
+/** Lets time pass until the cluster is at rest. Throws a `Violation` if it does not behave meanwhile. */
+export function checkUnderLastingFaults(world: Watched): void {
+  const { schedule, options: { deadtime } } = world;
+  const began = world.now;
+  const watches = world.file.groups.map((group) => new GroupWatch(world, group));
+  let [faults, places, changedAt] = ["", "", began];
+  while (world.now - changedAt < REST * deadtime) {
+    schedule.run(world.now + deadtime / 8);
+    const [faultsNow, placesNow] = [
+      describeFaults(world),
+      watches.map(({ place }) => place).join(),
+    ];
+    const isNew = faultsNow !== faults || !isClearCut(world);
+    const waiting = watches.filter((watch) => !watch.look(isNew));
+    if (isNew || placesNow !== places || waiting.length > 0) changedAt = world.now;
+    [faults, places] = [faultsNow, placesNow];
+    if (world.now - began < LIMIT * deadtime) continue;
+    throw new Violation("flapping", `the cluster does not come to rest in ${LIMIT} deadtimes`);
+  }
+  checkQuorumClaims(world);
+}
+
+/** Changes whenever an agent begins or ends, or a route or a disk fails or is repaired. */
+function describeFaults(world: Watched): string {
+  const { machines } = world;
+  return JSON.stringify(machines.map((machine) => [
+    machine.agent?.state.self.incarnation,
+    machine.sensors.readings,
+    machines.map((other) => areInContact(world, machine, other)),
+    [...machine.disks.values()].map(({ failing }) => failing),
+  ]));
+}
+
+/** Follows one group. */
+class GroupWatch {
+  readonly #world: Watched;
+  readonly #group: GroupConfig;
+  /** Since when it has been down although it could run. */
+  #downSince: number | null = null;
+  /** Since when it has had its place, under the present faults. */
+  #placedAt = 0;
+  #place = "";
+  #starts = 0;
+
+  constructor(world: Watched, group: GroupConfig) {
+    this.#world = world;
+    this.#group = group;
+  }
+
+  /** The nodes that have started the group, each with its epoch and whether it is frozen. */
+  get place(): string {
+    return this.#world.machines.flatMap(({ agent, name }) => {
+      const group = agent?.state.groups.get(this.#group.name);
+      const isActive = group !== undefined && group.phase !== "idle" && group.frozenSince === null;
+      return isActive ? [`${name} in epoch ${group.epoch}`] : [];
+    }).join(" and ");
+  }
+
+  /** Returns whether the group is as it must be. `isNew`: the faults have changed since the last look. */
+  look(isNew: boolean): boolean {
+    const { now, options: { deadtime } } = this.#world;
+    const { name, after } = this.#group;
+    this.#countStarts(isNew);
+    const able = ableToRun(this.#world, this.#group);
+    const problem = able === undefined ? null : this.#problem();
+    if (problem === null || isNew) this.#downSince = null;
+    if (problem === null) return true;
+    this.#downSince ??= now;
+    const patience = after === undefined ? PATIENCE : PATIENCE_IN_ORDER;
+    if (now - this.#downSince < patience * deadtime) return false;
+    const shown = view(able!.agent!.state, able!.now).groups.find((each) => each.name === name)!;
+    throw new Violation(
+      "P4",
+      `${problem} from ${this.#downSince.toFixed(0)} to ${now.toFixed(0)} ms, although ` +
+        `${able!.name} could serve it; ${able!.name} shows ${shown.state}: ${shown.why.why.text}`,
+    );
+  }
+
+  #countStarts(isNew: boolean): void {
+    const { place } = this;
+    const { now } = this.#world;
+    if (isNew) this.#starts = 0;
+    if (isNew || place !== this.#place) this.#placedAt = now;
+    if (place !== this.#place && place !== "") this.#starts++;
+    this.#place = place;
+    if (this.#starts <= MOST_STARTS) return;
+    throw new Violation(
+      "flapping",
+      `${this.#group.name} has started ${this.#starts} times under the same faults, last on ` +
+        `${place} at ${now.toFixed(0)} ms`,
+    );
+  }
+
+  #problem(): string | null {
+    const world = this.#world;
+    const { name } = this.#group;
+    const owner = ownerOf(world, name);
+    if (owner === null) return `no node runs ${name}`;
+    const stuck = volumesOf(this.#group).find((volume) => {
+      const { disk } = owner.agent!.volumes.get(volume)?.plane?.state ?? {};
+      // A Primary without a disk waits for its peer while it does not hear it.
+      return disk !== "Diskless" && world.history(volume).lastWrite < this.#placedAt;
+    });
+    return stuck === undefined ? null : `${name} on ${owner.name} takes no write to ${stuck}`;
+  }
+}
+
+/** A node that shows a quorum must be able to get a decision from it. */
+function checkQuorumClaims(world: Watched): void {
+  // A survivor decides alone, and so does a node in an era that the others have not heard of.
+  if (world.survivors !== null) return;
+  for (const machine of world.machines) {
+    const { agent, name, now } = machine;
+    if (agent === null || hasMajority(world, machine) || clusterOf(world)?.solo === name) continue;
+    const { have, votes, expected } = view(agent.state, now).quorum;
+    if (!have) continue;
+    throw new Violation(
+      "status",
+      `${name} shows a quorum with ${votes} of ${expected} votes at ${world.now.toFixed(0)} ms, ` +
+        `although no majority answers it`,
+    );
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * Follows the two nodes of a pair: which run may go on without its peer, as `docs/quorum.md` promises, and
+ * whether a fence removes the last good replica.
+ */
+import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
+import { view } from "../../cluster/view.ts";
+import { volumesOf } from "../ground/configuration.ts";
+import { Violation } from "../ground/violation.ts";
+import type { Agent } from "../machine/agent.ts";
+import type { Machine } from "../machine/machine.ts";
+import { areInContact, clusterOf, isClearCut, isGoodReplica } from "./contact.ts";
+import type { Judged } from "./survivors.ts";
+
+/** A planned stop that began while both nodes were in contact. */
+interface Departure {
+  readonly leaver: Agent;
+  readonly heir: Agent;
+}
+
+/** One for a world. */
+export class PairWatch {
+  readonly #world: Judged;
+  /** Runs that have read every record together with their peer, whatever they believe now. */
+  readonly #joint = new WeakSet<Agent>();
+  #departure: Departure | null = null;
+  /** When something last was slow, or an agent began. A race for the fence is not fair soon after that. */
+  #unsettledAt = 0;
+
+  constructor(world: Judged) {
+    this.#world = world;
+  }
+
+  /** A core has noted something. */
+  noted(who: string, { rule }: Note): void {
+    const world = this.#world;
+    const machine = world.machine(who);
+    const peer = world.machines.find((each) => each !== machine);
+    if (world.options.mode === "majority" || machine.agent === null || peer === undefined) return;
+    const isSettled = isClearCut(world);
+    if (!isSettled || rule === "joint" || rule === "fence-failed") this.#unsettledAt = world.now;
+    if (!isSettled || !world.network.whole) this.#forgetDeparture();
+    if (rule === "joint") this.#joint.add(machine.agent);
+    if (rule === "shutdown") this.#departs(machine, peer);
+    if (rule === "fence") this.#checkFence(machine, peer);
+  }
+
+  /** Whether the present run of a machine has been joint, and its peer has not decided alone since. */
+  isJoint({ agent, name }: Machine): boolean {
+    const solo = clusterOf(this.#world)?.solo ?? name;
+    return agent !== null && solo === name && this.#joint.has(agent);
+  }
+
+  /** Whether a machine may go on without its peer: it may fence, or a planned stop left it the vote. */
+  mayGoOnAlone(machine: Machine): boolean {
+    const { leaver, heir } = this.#departure ?? {};
+    const inherits = heir === machine.agent && leaver?.machine.agent === null &&
+      leaver.endedInOrder && this.#world.options.mode === "fencing";
+    return inherits || this.isJoint(machine);
+  }
+
+  /** A stop that is disturbed before its end promises nothing. */
+  #forgetDeparture(): void {
+    if (!this.#departure?.leaver.endedInOrder) this.#departure = null;
+  }
+
+  #departs(machine: Machine, peer: Machine): void {
+    const world = this.#world;
+    const leaver = machine.agent!;
+    const isPlanned = this.isJoint(machine) && areInContact(world, machine, peer) &&
+      isClearCut(world) && view(leaver.state, machine.now).quorum.votes === 2;
+    this.#departure = isPlanned ? { leaver, heir: peer.agent! } : null;
+  }
+
+  /**
+   * A node whose data depend on its peer must leave that peer the time to fence first. The order is a
+   * violation only if the peer was able to do so, and to run the group afterwards.
+   */
+  #checkFence(machine: Machine, target: Machine): void {
+    const world = this.#world;
+    const { deadtime, fenceTrouble } = world.options;
+    const cluster = clusterOf(world);
+    if (fenceTrouble > 0 || world.now - this.#unsettledAt < 4 * deadtime) return;
+    if (!this.isJoint(target) || target.agent!.state.shutdown || world.survivors !== null) return;
+    if (cluster?.maintenance || cluster?.standby.includes(target.name)) return;
+    const holds = (holder: Machine, volumes: GroupRecord["volumes"]) =>
+      Object.entries(volumes).every(([name, { upToDate }]) =>
+        isGoodReplica(holder, name, upToDate)
+      );
+    const records = world.file.groups.filter((group) => volumesOf(group).length > 0)
+      .map(({ name }) => [name, world.registers.newest(`group:${name}`) as GroupRecord] as const);
+    // If each node has the only good replica of something, either fence loses one.
+    if (records.some(([, record]) => record === undefined || !holds(target, record.volumes))) {
+      return;
+    }
+    const { replicas } = machine.agent!.state;
+    for (const [group, { volumes, stopped }] of records) {
+      if (stopped || target.agent!.state.groups.get(group)?.failed !== null) continue;
+      const lost = Object.keys(volumes).find((name) => replicas.get(name)?.disk === "Diskless");
+      if (lost === undefined) continue;
+      throw new Violation(
+        "fence",
+        `${machine.name} fences ${target.name}, which has the last good replica of ${lost}, at ` +
+          `${world.now.toFixed(0)} ms`,
+      );
+    }
+  }
+}

@@ -1,0 +1,23 @@
+/** Checks that no address or process runs twice, whichever group it belongs to in each node's file. */
+import { Violation } from "../ground/violation.ts";
+import type { Observed } from "./observed.ts";
+
+/** Throws a `Violation` of P3 if a resource is active on two machines, or in two groups. */
+export function checkResourcesRunOnce({ machines, now }: Observed): void {
+  const places = new Map<string, string>();
+  for (const machine of machines) {
+    if (!machine.isAwake || machine.stale) continue;
+    for (const [group, shell] of machine.agent!.groups) {
+      for (const id of shell.active) {
+        const [first, second] = [places.get(id), `${machine.name} (group ${group})`];
+        if (first !== undefined) {
+          throw new Violation(
+            "P3",
+            `${id} runs on ${first} and on ${second} at ${now.toFixed(1)} ms`,
+          );
+        }
+        places.set(id, second);
+      }
+    }
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * An operator who edits the file: adds, removes, moves and renames groups, volumes and addresses. The
+ * operator copies the file, pushes it, restarts the agents in turn, and sometimes rolls the change back.
+ * Whether a push is applied at once, needs restarts or is refused is decided by the real `diffConfigs`.
+ */
+import { diffConfigs } from "../../config/diff.ts";
+import { Chance } from "../ground/chance.ts";
+import { fileOf } from "../ground/configuration.ts";
+import {
+  formatLayout,
+  type LaidGroup,
+  type Layout,
+  parseLayout,
+  VOLUMES,
+} from "../ground/layout.ts";
+import { EDIT_TIME } from "../ground/themes.ts";
+import type { World } from "../world.ts";
+import type { Later } from "./drawn_faults.ts";
+
+const GROUP_NAMES = ["web", "app", "www", "db"];
+
+/** What an edit chooses from. */
+interface Desk {
+  readonly chance: Chance;
+  readonly groups: readonly LaidGroup[];
+  /** One of the groups, and another one if there is any. */
+  readonly group: LaidGroup;
+  readonly other: LaidGroup | undefined;
+  /** Names that the layout does not use. */
+  readonly name: string | undefined;
+  readonly volume: string | undefined;
+  readonly address: string;
+}
+
+/** Returns the edited groups, or null if the edit does not apply to this layout. */
+type Edit = (desk: Desk) => readonly LaidGroup[] | null;
+
+const isVolume = (word: string) => VOLUMES.includes(word);
+const isAddress = (word: string) => word.startsWith("ip");
+
+function changed(groups: readonly LaidGroup[], group: LaidGroup, change: Partial<LaidGroup>) {
+  return groups.map((each) => each.name === group.name ? { ...each, ...change } : each);
+}
+
+function adding(groups: readonly LaidGroup[], group: LaidGroup, word: string) {
+  const resources = isVolume(word) ? [word, ...group.resources] : [...group.resources, word];
+  return changed(groups, group, { resources });
+}
+
+/** Takes a resource of some kind out of the group; `moves`: and puts it into the other group. */
+function taking(isOfKind: (word: string) => boolean, moves: boolean): Edit {
+  return ({ groups, group, other }) => {
+    const word = group.resources.findLast(isOfKind);
+    if (word === undefined || group.resources.length === 1) return null;
+    const resources = group.resources.filter((each) => each !== word);
+    const rest = changed(groups, group, { resources });
+    return !moves ? rest : other === undefined ? null : adding(rest, other, word);
+  };
+}
+
+const addGroup: Edit = ({ groups, name, volume, address, chance }) => {
+  if (name === undefined || groups.length === 3) return null;
+  const resources = volume !== undefined && chance.is(0.3) ? [volume, address] : [address];
+  return [...groups, { name, prefer: chance.pick(["n1", "n2"]), resources }];
+};
+
+const renameGroup: Edit = ({ groups, group, name }) =>
+  name === undefined ? null : changed(groups, group, { name });
+
+const EDITS: readonly Edit[] = [
+  addGroup,
+  addGroup,
+  renameGroup,
+  renameGroup,
+  ({ groups, group, other }) => other === undefined ? null : groups.filter((it) => it !== group),
+  ({ groups, group }) => changed(groups, group, { prefer: group.prefer === "n1" ? "n2" : "n1" }),
+  ({ groups, group, volume }) => volume === undefined ? null : adding(groups, group, volume),
+  ({ groups, group, address }) => adding(groups, group, address),
+  taking(isVolume, false),
+  taking(isVolume, false),
+  taking(isVolume, true),
+  taking(isAddress, false),
+  taking(isAddress, true),
+  taking((word) => word.startsWith("job"), true),
+];
+
+function edited(layout: Layout, chance: Chance, edits: readonly Edit[]): Layout {
+  const { groups } = layout;
+  const used = groups.flatMap(({ resources }) => resources);
+  let host = 1;
+  while (used.includes(`ip${host}`)) host++;
+  for (;;) {
+    const group = chance.pick(groups);
+    const next = chance.pick(edits)({
+      chance,
+      groups,
+      group,
+      other: groups.find((each) => each !== group),
+      name: GROUP_NAMES.find((name) => groups.every((each) => each.name !== name)),
+      volume: VOLUMES.find((volume) => !used.includes(volume)),
+      address: `ip${host}`,
+    });
+    if (next !== null) return { ...layout, groups: next };
+    edits = EDITS;
+  }
+}
+
+/** Plans all edits of a world, so that the last one begins shortly before its last faults. */
+export function planEdits(world: World, later: Later): void {
+  const { seed, edits, deadtime, duration, layout, spare, mode } = world.options;
+  const chance = Chance.named(seed, "edits");
+  let [before, current] = [parseLayout(layout), parseLayout(layout)];
+  for (let left = edits; left > 0; left--) {
+    const rollsBack = left < edits && chance.is(0.4);
+    const next = {
+      ...(rollsBack
+        ? before
+        : edited(current, chance, mode === "fencing" && chance.is(0.4) ? [addGroup] : EDITS)),
+      // A former voter is not taken back without new state.
+      spare: current.spare || (spare && left === 1),
+    };
+    const at = duration - left * EDIT_TIME * deadtime + chance.between(0, deadtime);
+    planRollout(world, chance, current, next, (delay, fault) => later(at + delay, fault));
+    [before, current] = [current, next];
+  }
+}
+
+/** Copies, pushes and restarts. One node may be away meanwhile, and the restarts may stop halfway. */
+function planRollout(world: World, chance: Chance, from: Layout, to: Layout, later: Later): void {
+  const { config, options } = world;
+  const during = (least: number, most: number) => options.deadtime * chance.between(least, most);
+  const layout = formatLayout(to);
+  const [before, file] = [formatLayout(from), layout].map((it) => fileOf(config, it, options));
+  const all = file!.nodes.map(({ name }) => name);
+  const away = chance.is(options.mode === "fencing" ? 0.6 : 0.3) ? chance.pick(all) : null;
+  const nodes = all.filter((node) => node !== away || chance.is(0.3));
+  if (away !== null) later(0, { fault: "shutdown", node: away, down: during(3, 5), reboot: false });
+  if (to.spare && !from.spare) {
+    later(during(0, 0.1), { fault: "kill", node: before!.nodes.at(-1)!.name, down: null });
+  }
+  let at = during(1.2, 1.5);
+  later(at, { fault: "edit", nodes, layout });
+  const node = all.find((each) => each !== away)!;
+  later(at += during(0.1, 0.5), {
+    fault: "command",
+    node,
+    command: { type: "push", hash: layout },
+  });
+  // The manual asks for the owner to go last. Reboots come in any order.
+  const order = chance.is(0.7) ? nodes.toReversed() : nodes;
+  const restarted = chance.is(0.65) ? order : order.slice(0, -1);
+  for (const node of restarted) {
+    const { restart, refused } = diffConfigs(before!, file!, node);
+    if (restart.length + refused.length === 0) continue;
+    later(at += during(1.5, 2.8), {
+      fault: "shutdown",
+      node,
+      down: during(0.1, 0.5),
+      reboot: false,
+    });
+  }
+}

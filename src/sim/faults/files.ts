@@ -1,0 +1,65 @@
+/** What an operator does with the files of the nodes: copies an edited one, and in the end makes all agree. */
+import { diffConfigs } from "../../config/diff.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import { planesOf } from "../checks/health.ts";
+import { recordOf } from "../checks/observed.ts";
+import { names, volumesOf } from "../ground/configuration.ts";
+import type { Agent } from "../machine/agent.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { World } from "../world.ts";
+import type { Fault } from "./faults.ts";
+
+/** Copies a file to nodes, whether their agents run or not. */
+export function copyFile(world: World, { nodes, layout }: Extract<Fault, { fault: "edit" }>): void {
+  const variant = world.write(layout);
+  for (const node of nodes) world.machine(node).replaceFile(variant);
+}
+
+/** Why the daemon refuses a push before it asks its core; null: it does not. */
+export function refusalOfPush({ state, machine }: Agent, hash: string): string | null {
+  if (state.file?.config.hash !== hash) return null;
+  const { refused } = diffConfigs(state.pushed, state.file.config, machine.name);
+  return refused.length === 0 ? null : `nothing is pushed: ${refused.join("; ")}`;
+}
+
+/** Stops every agent that cannot apply the last file while it runs. They are started again later. */
+export function restartForFile({ machines, file, options }: World): void {
+  if (options.layout === "") return;
+  for (const machine of machines) {
+    const { agent, name } = machine;
+    if (agent === null || !names(file, name)) continue;
+    const { restart, refused } = diffConfigs(agent.state.pushed, file, name);
+    if (restart.length + refused.length === 0) continue;
+    machine.onMain(() => agent.dispatch({ type: "shutdown" }));
+  }
+}
+
+/**
+ * No rule chooses between replicas that differ when their volume enters a group. Returns the node on which
+ * an operator then promotes the group, the one with the newest data; undefined: the group needs no promotion.
+ */
+export function chooseReplica(world: World, group: GroupConfig): Machine | undefined {
+  if (world.options.edits === 0) return undefined;
+  const record = world.registers.newest(`group:${group.name}`);
+  for (const volume of volumesOf(group)) {
+    if (record !== undefined && recordOf(world, volume) === record) continue;
+    const [one, other] = planesOf(world).filter((plane) => plane.volume === volume)
+      .map(({ machine, state }) => ({ node: machine.name, ...state }))
+      .filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
+    if (one === undefined || other === undefined || one.generation === other.generation) continue;
+    const isNewer = one.epoch === other.epoch ? one.sole !== null : one.epoch > other.epoch;
+    return world.machine((isNewer ? one : other).node);
+  }
+  return undefined;
+}
+
+/** Every node gets the file in which the volumes are largest. */
+export function settleSizes({ machines, config }: World): void {
+  for (const { name } of config.volumes) {
+    const holders = machines.filter(({ disks }) => disks.has(name));
+    const size = Math.max(...holders.map(({ disks }) => disks.get(name)!.place.wanted));
+    for (const machine of holders) {
+      if (machine.disks.get(name)!.place.wanted < size) machine.enlarge(name, size);
+    }
+  }
+}

@@ -1,0 +1,48 @@
+/** Faults of a machine's services, and of what its agent measures outside the core. */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { Machine } from "../machine/machine.ts";
+import { GOOD_READINGS } from "../machine/sensors.ts";
+import type { World } from "../world.ts";
+import type { Fault, Undo } from "./faults.ts";
+
+type HostFault = Extract<
+  Fault,
+  { fault: "serviceDies" | "ail" | "readings" | "groupFails" | "selfFence" }
+>;
+
+/** Carries out the fault on a machine whose agent runs. */
+export function harmHost(world: World, machine: Machine, fault: HostFault, undo: Undo): void {
+  const agent = machine.agent!;
+  if (fault.fault !== "readings") world.harmed.add(machine.name);
+  switch (fault.fault) {
+    case "serviceDies": {
+      const service = agent.groups.get(fault.group)?.services[fault.service];
+      return machine.onMain(() => service?.die());
+    }
+    case "ail":
+      machine.ailment[fault.how] = fault.share;
+      return undo(fault.for, () => machine.ailment[fault.how] = 0);
+    case "readings": {
+      const { fault: _fault, node: _node, for: duration, ...readings } = fault;
+      machine.sensors.set(readings);
+      return undo(duration, () => machine.sensors.set(GOOD_READINGS));
+    }
+    case "groupFails": {
+      const { group } = fault;
+      if (!machine.runs(group)) return;
+      machine.onMain(() =>
+        agent.dispatch({ type: "failed", group, reason: "its service is broken" })
+      );
+      const repaired = () => machine.agent?.dispatch({ type: "mended", group });
+      return undo(fault.for, () => machine.onMain(repaired));
+    }
+    case "selfFence": {
+      const { group } = fault;
+      const record = world.registers.newest(`group:${group}`) as GroupRecord | undefined;
+      const cleanups = record?.cleanups ?? 0;
+      machine.sensors.barred = { group, reason: "it could not be stopped", failures: 1, cleanups };
+      machine.kill(true);
+      return machine.startAfter(fault.down);
+    }
+  }
+}

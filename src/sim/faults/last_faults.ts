@@ -1,0 +1,159 @@
+/**
+ * How the trouble of a world with lasting faults ends. Three steps follow each other, and each may be
+ * left out: the cluster is weakened, an ordinary operation begins, and something fails at one of the
+ * decisive moments of that operation. Nothing of this is repaired before `checks/lasting.ts` has judged.
+ */
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { Rule } from "../../journal/rules.ts";
+import { ownerOf } from "../checks/health.ts";
+import { Chance } from "../ground/chance.ts";
+import { EIO } from "../hardware/disk.ts";
+import type { World } from "../world.ts";
+import type { Later } from "./drawn_faults.ts";
+import type { Fault } from "./faults.ts";
+
+/** All three steps are over after so many deadtimes. */
+export const LAST_FAULTS_TIME = 8;
+
+interface Scene {
+  readonly world: World;
+  readonly chance: Chance;
+  readonly group: string;
+  /** The server that runs the group, or would, and another one. */
+  readonly owner: string;
+  readonly standby: string;
+  /** One of the two. */
+  readonly node: string;
+}
+
+type Step = (scene: Scene) => Fault | null;
+
+const nothing: Step = () => null;
+const command = (command: OperatorCommand): Fault => ({ fault: "command", command });
+const cut = (...routes: string[]): Fault => ({ fault: "cut", routes, for: null });
+
+const failDisk: Step = ({ world, chance, node }) => {
+  const { volumes } = world.file;
+  if (volumes.length === 0) return null;
+  return { fault: "diskError", node, volume: chance.pick(volumes).name, errno: EIO, for: null };
+};
+
+const cutReplication: Step = ({ world }) => world.config.volumes.length > 0 ? cut("*-*/r") : null;
+
+const WEAKENINGS: readonly Step[] = [
+  nothing,
+  nothing,
+  nothing,
+  nothing,
+  nothing,
+  ({ standby }) => command({ type: "standby", node: standby, on: true }),
+  () => command({ type: "maintenance", on: true }),
+  failDisk,
+  failDisk,
+  cutReplication,
+  ({ world, node }) =>
+    world.options.ping > 0 ? { fault: "readings", node, unreachable: 1, for: null } : null,
+];
+
+/** An operation, and the journal rules that mark its decisive moments. */
+interface Operation {
+  readonly begin: Step;
+  readonly moments: readonly Rule[];
+}
+
+const HANDOVER: readonly Rule[] = ["stop", "stop", "released", "take", "start"];
+
+const RESTART: Operation = {
+  begin: ({ world, chance, node }) => {
+    const down = world.options.deadtime * chance.between(0.3, 1);
+    return { fault: "shutdown", node, down, reboot: false };
+  },
+  moments: ["peer-restarted", "solo-over", "solo-over", "joint", "grow", "start"],
+};
+
+const OPERATIONS: readonly Operation[] = [
+  { begin: nothing, moments: [] },
+  { begin: nothing, moments: [] },
+  { begin: nothing, moments: [] },
+  { begin: ({ group }) => command({ type: "move", group }), moments: HANDOVER },
+  {
+    begin: ({ owner: node, group }) => ({ fault: "groupFails", node, group, for: null }),
+    moments: HANDOVER,
+  },
+  RESTART,
+  RESTART,
+];
+
+/** Each direction between any two nodes may be cut. */
+const cutSomeWays: Step = ({ world, chance }) => {
+  const nodes = world.file.nodes.map(({ name }) => name);
+  const ways = nodes.flatMap((from) => nodes.flatMap((to) => from === to ? [] : `${from}>${to}`));
+  const first = chance.pick(ways);
+  const second = chance.pick(ways.filter((way) => way !== first));
+  const routes = [first, second, ...ways.filter(() => chance.is(0.08))];
+  return cut(...new Set(routes));
+};
+
+const killStandby: Step = ({ standby }) => ({ fault: "kill", node: standby, down: null });
+const stopOwner: Step = ({ owner }) => ({
+  fault: "shutdown",
+  node: owner,
+  down: null,
+  reboot: false,
+});
+
+const FAILURES: readonly Step[] = [
+  ({ node }) => ({ fault: "kill", node, down: null }),
+  killStandby,
+  ({ node }) => ({ fault: "shutdown", node, down: null, reboot: false }),
+  stopOwner,
+  ({ node }) => cut(`${node}-*`),
+  ({ owner, standby }) => cut(`${owner}-${standby}`),
+  ({ node }) => cut(`*>${node}`),
+  // A firewall rule drops the heartbeats, while replication goes on.
+  ({ world, node }) =>
+    cut(...Array.from({ length: world.options.links }, (_, link) => `*>${node}/${link}`)),
+  cutSomeWays,
+  cutSomeWays,
+];
+
+/** By theme: the failures that end half of its worlds. */
+const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
+  pair: [killStandby, stopOwner],
+  ties: [cutSomeWays],
+  volumes: [stopOwner],
+};
+
+/** Begins the three steps now. */
+export function drawLastFaults(world: World, later: Later): void {
+  const { schedule, options: { seed, theme, deadtime } } = world;
+  const chance = Chance.named(seed, `last faults of ${theme}`);
+  const take = (step: Step, delay = 0) => {
+    const fault = step(sceneOf(world, chance));
+    // Never at the very moment of anything else: a list of faults is replayed by its times.
+    if (fault !== null) later(delay + chance.between(1e-6, 1e-3), fault);
+  };
+  take(chance.pick(WEAKENINGS));
+  const { begin, moments } = chance.pick(OPERATIONS);
+  const moment = moments.length > 0 && chance.is(0.8) ? chance.pick(moments) : null;
+  const failure = chance.pick((chance.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);
+  let isDone = false;
+  const fail = (delay: number) => {
+    if (!isDone) take(failure, delay);
+    isDone = true;
+  };
+  schedule.after(deadtime * chance.between(2, 3), () => {
+    take(begin);
+    // A vote takes a few milliseconds.
+    world.onNote = (_, { rule }) =>
+      rule === moment ? fail(chance.around(chance.pick([2, 2, 30]))) : undefined;
+    schedule.after(deadtime * (moment === null ? chance.between(0, 3) : 4), () => fail(0));
+  });
+}
+
+function sceneOf(world: World, chance: Chance): Scene {
+  const group = world.file.groups[0]!.name;
+  const owner = ownerOf(world, group)?.name ?? "n1";
+  const standby = owner === "n1" ? "n2" : "n1";
+  return { world, chance, group, owner, standby, node: chance.pick([owner, standby]) };
+}

@@ -1,0 +1,156 @@
+/**
+ * Short worlds about one subject each. Where every feature has its own small chance, the combinations
+ * that matter are almost never drawn. A theme therefore fixes the features of its subject, and the seed
+ * draws the rest. Every themed world ends with faults that last.
+ */
+import { Chance } from "./chance.ts";
+import { drawOptions, type FaultName, type Options, PLAIN } from "./options.ts";
+
+/** Every {@linkcode Theme}. */
+export const THEMES = ["era", "pair", "push", "ties", "placement", "log", "volumes"] as const;
+
+/** The subject of a world. */
+export type Theme = typeof THEMES[number];
+
+/** The options that a theme fixes, and the faults of which its worlds have some. */
+interface Sketch extends Partial<Options> {
+  readonly always?: readonly FaultName[];
+  readonly sometimes: readonly FaultName[];
+}
+
+/** A new cluster has so many deadtimes to start before anything goes wrong. */
+export const QUIET_START = 4;
+/** An edit of the file with its restarts takes at most so many deadtimes. */
+export const EDIT_TIME = 12;
+/** Deadtimes of trouble in a world without edits. */
+const TROUBLE = 12;
+
+const OUTAGES: readonly FaultName[] = ["kill", "fuse", "shutdown", "isolate", "pairCut", "oneWay"];
+const WEB = "web@n1=data,job1,ip1";
+const WEB_AND_APP = [`${WEB};app@n1=job2,ip2`, `${WEB};app@n2=job2,ip2`];
+const TWO_VOLUMES = "web@n1=data,job1,logs,ip1";
+const TWO_GROUPS = [`${WEB};files@n1=logs,ip2`, `${WEB};files@n2=logs,ip2`];
+const NO_VOLUME = "web@n1=job1,ip1";
+
+/** To be fenced is to lose power, at any time. */
+const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
+
+const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
+  era: (chance) => ({
+    layout: chance.pick([WEB, TWO_VOLUMES, ...TWO_GROUPS]),
+    ...(chance.is(0.15) && FENCING),
+    always: ["forcePromotion"],
+    sometimes: [...OUTAGES, "slowVotes", "voterRestore", "reinstallWitness"],
+  }),
+  pair: (chance) => ({
+    layout: chance.pick([WEB, NO_VOLUME, ...WEB_AND_APP]),
+    ...(chance.is(0.8)
+      ? { ...FENCING, fenceTrouble: chance.pick([0, 0, 0, 0.4]), edits: chance.is(0.3) ? 1 : 0 }
+      : survivors(chance)),
+    operator: chance.pick([0, 0, 0.5]),
+    sometimes: [...OUTAGES, "move", "replicationCut", "groupFails"],
+  }),
+  push: (chance) => ({
+    layout: chance.pick([WEB, WEB, TWO_VOLUMES, ...WEB_AND_APP]),
+    ...(chance.is(0.2) ? FENCING : { spare: chance.is(0.2) }),
+    edits: chance.pick([1, 2, 2]),
+    always: chance.is(0.4) ? ["reinstallWitness"] : [],
+    sometimes: ["kill", "isolate", "pairCut", "move"],
+  }),
+  ties: (chance) => ({
+    layout: `${chance.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,
+    ties: chance.pick([
+      "app:togetherWith:web",
+      "app:togetherWith:web,app:after:web",
+      "app:after:web,batch:neverWith:web",
+      "app:togetherWith:web,batch:after:app",
+    ]),
+    runners: chance.pick([2, 2, 2, 3]),
+    guards: chance.is(0.3),
+    sometimes: [...OUTAGES, "move", "standby", "stopGroup", "groupFails", "restart"],
+  }),
+  placement: (chance) => ({
+    layout: chance.pick([WEB, NO_VOLUME]),
+    failback: "now",
+    failbackAfter: chance.pick([0, 3]),
+    ping: chance.pick([0, 2]),
+    replicas: chance.is(0.15) ? 1 : 2,
+    power: "many",
+    sometimes: [...OUTAGES, "move", "reach", "unfit", "unready", "groupFails", "selfFence"],
+  }),
+  // The activity log has 12 slots, and the volume 20 extents.
+  log: (chance) => ({
+    layout: WEB,
+    blocks: 20 * 1024,
+    hotBlocks: 200,
+    clients: 2,
+    depth: 4,
+    writes: 0.9,
+    power: chance.pick(["none", "none", "many"] as const),
+    always: ["fuse"],
+    sometimes: ["kill", "power", "replicationCut", "sessionReset", "slowDisk", "move"],
+  }),
+  volumes: (chance) => ({
+    layout: chance.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
+    slowStart: chance.pick([0, 2, 2]),
+    sometimes: [...OUTAGES, "move", "replicationCut", "sessionReset", "maintenance", "standby"],
+  }),
+};
+
+function survivors(chance: Chance): Partial<Options> {
+  return {
+    mode: "survivor",
+    witnesses: 0,
+    bootAlone: chance.is(0.3),
+    afterSplitBrain: chance.pick(
+      [
+        "disconnect",
+        "discard-zero-changes",
+        "discard-younger-primary",
+        "discard-least-changes",
+      ] as const,
+    ),
+  };
+}
+
+/** Draws a world of a theme. */
+export function drawThemed(theme: Theme, seed: number): Options {
+  const chance = Chance.named(seed, `theme ${theme}`);
+  const { always = [], sometimes, ...sketch } = SKETCHES[theme](chance);
+  const { edits = 0, layout = "" } = sketch;
+  const [keepalive, deadtime] = [500, chance.pick([2000, 2000, 2500])];
+  const weights = { ...PLAIN.weights };
+  // In some worlds the last faults meet a cluster to which nothing else has happened.
+  const share = chance.pick([0, 0.3, 0.6]);
+  for (const name of sometimes) weights[name] = chance.is(share) ? chance.between(0.2, 1) : 0;
+  for (const name of always) weights[name] = 2;
+  const isCalm = Object.values(weights).every((weight) => weight === 0);
+  const trouble = edits > 0 ? edits * EDIT_TIME : isCalm ? 0 : TROUBLE;
+  return {
+    ...PLAIN,
+    seed,
+    keepalive,
+    deadtime,
+    duration: (QUIET_START + trouble) * deadtime,
+    theme,
+    lasting: true,
+    volumes: edits > 0 || layout.includes("logs") ? 2 : layout.includes("data") ? 1 : 0,
+    links: chance.pick([1, 1, 2]),
+    drift: chance.pick([0, 0.1]),
+    onIoError: chance.is(0.8) ? "detach" : "hand-over",
+    failureTimeout: chance.pick([5, 60]),
+    faultInterval: deadtime * chance.pick([2, 4]),
+    ambush: chance.pick([0, 0.05, 0.2]),
+    weights,
+    clients: 1,
+    think: deadtime / 4,
+    // A client that has asked a frozen Primary soon tries the other one.
+    patience: 0.3,
+    ...sketch,
+  };
+}
+
+/** Draws a world of a theme or, without one, a world with `duration` milliseconds of any trouble. */
+export function drawWorld(seed: number, duration: number, theme?: Theme): Options {
+  return theme === undefined ? drawOptions(seed, duration) : drawThemed(theme, seed);
+}
