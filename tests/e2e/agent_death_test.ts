@@ -183,7 +183,7 @@ e2eTest(
         await must(["xfs_io", "-x", "-c", "shutdown", alpha.state]);
         // Any decision is written down by all voters.
         await beta.bascule("maintenance", "on");
-        await beta.bascule("maintenance", "off");
+        await beta.bascule("maintenance", "off", "--force");
         await cluster.waitForOwner(beta);
         await cluster.until("the agent ends", async () => !await alpha.alive());
         assert.equal(await services(cluster, alpha), 0);
