@@ -267,6 +267,7 @@ export class Agent {
       device: (volume) => this.#volumes.device(volume),
       sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
       vacate: (address) => this.#volumes.vacate(address),
+      runsElsewhere: (group) => this.#shell.runsElsewhere(group),
       selfFence: (group, left) => this.#selfFence(group, left),
       event: (event) => this.#dispatch(event),
       note: this.#init.note,

@@ -7,6 +7,8 @@
  */
 import { type ClusterState, step } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
+import { runsAt } from "../cluster/groups/facts.ts";
+import { isAlive } from "../cluster/state/peer_state.ts";
 import type { ClusterEffect, ClusterEvent } from "../cluster/protocol/events.ts";
 import type {
   Frame,
@@ -89,6 +91,17 @@ export class ClusterShell {
       carryOut: (effect) => this.#timed(effect),
       persist: (records) => void this.#persist(records),
     }, now);
+  }
+
+  /** Whether another node that is online reports that the group runs on it. */
+  runsElsewhere(name: string): boolean {
+    const { state } = this;
+    const group = state.groups.get(name);
+    const node = group && runsAt(state, group);
+    const peer = state.membership.peers.get(node ?? "");
+    if (peer === undefined || !isAlive(peer)) return false;
+    const { failed, volumesOnly } = peer.heartbeat ?? {};
+    return failed?.[name] === undefined && !volumesOnly?.includes(name);
   }
 
   /**

@@ -34,6 +34,8 @@ export interface GroupsPorts {
   sweepDevices(spared: readonly string[]): Promise<void>;
   /** See `ResourceContext.vacate`. */
   vacate(address: string): Promise<() => void>;
+  /** See `ResourceContext.runsElsewhere`. */
+  runsElsewhere?(group: string): boolean;
   /** Has this machine reset, for what did not stop; resolves only if that does not happen. */
   selfFence(group: string, left: string): Promise<void>;
   /** To the cluster core. */
@@ -53,12 +55,8 @@ interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
   /** The record under which the group was started last. */
   started: GroupRecord | null;
-  /**
-   * Newest known-chosen record, and whether somebody else may have the addresses: its epoch was taken from an
-   * owner that did not let go, or is the first, and a server of old had them.
-   */
+  /** Newest known-chosen record. */
   known: GroupRecord | null;
-  tookOver: boolean;
   /** Of CLOCK_BOOTTIME, milliseconds. */
   leaseUntil: number;
   /** To be told when it has stopped, beside the core. */
@@ -136,25 +134,19 @@ export class Groups {
     const managed = this.#expect(group);
     managed.started = record;
     const adopts = managed.leftovers.adopt();
-    managed.runner.start(record, { probeDuplicates: managed.tookOver, part, adopts });
+    managed.runner.start(record, { part, adopts });
     if (adopts) managed.runner.follow(managed.config);
   }
 
-  /** The group is about to be taken, perhaps from an owner that does not let go. */
+  /** The group is about to be taken: its addresses are probed during the vote. */
   warmUp(group: string): void {
-    const managed = this.#expect(group);
-    const owner = managed.known?.owner ?? null;
-    if (owner !== null && owner.node !== this.#node) managed.runner.warmUp();
+    this.#expect(group).runner.warmUp();
   }
 
   /** A newer record is known chosen. Comes before the `start` that follows from it. */
   record(group: string, record: GroupRecord): void {
     const managed = this.#managed.get(group);
     if (!managed) return;
-    if (record.epoch !== managed.known?.epoch) {
-      const last = managed.known?.owner ?? null;
-      managed.tookOver = record.epoch === 1 || (last !== null && last.node !== this.#node);
-    }
     const cleanups = managed.known?.cleanups ?? 0;
     managed.known = record;
     if ((record.cleanups ?? 0) <= cleanups) return;
@@ -307,7 +299,7 @@ export class Groups {
       note: (level, rule, text) =>
         this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
     });
-    const unknown = { started: null, known: null, tookOver: false, leaseUntil: 0 };
+    const unknown = { started: null, known: null, leaseUntil: 0 };
     const managed: Managed = { config, runner, guard, leftovers, ...unknown };
     this.#managed.set(group, managed);
     return managed;
@@ -328,6 +320,7 @@ export class Groups {
         note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
       volumes: (volume) => this.#control(group, volume),
       stopTime: (resource) => stopTimeOf(resource, this.#volumes),
+      runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       vacate,
     };
   }

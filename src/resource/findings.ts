@@ -203,7 +203,6 @@ async function validate(resource: OcfResource, node: string): Promise<string[]> 
     volumes(name) {
       throw new Error(`a check starts no volume ${name}`);
     },
-    probeDuplicates: false,
   });
   const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));
   return why === null ? [] : [why];

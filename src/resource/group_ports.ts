@@ -26,7 +26,7 @@ export interface GroupCallbacks {
 export type GroupContext =
   & Omit<
     ResourceContext,
-    "group" | "mounts" | "probeDuplicates" | "died" | "epoch" | "guard"
+    "group" | "mounts" | "died" | "epoch" | "guard"
   >
   & {
     readonly guard?: GroupGuard | undefined;
@@ -36,8 +36,6 @@ export type GroupContext =
 
 /** How a group is started. */
 export interface StartOptions {
-  /** Nobody knows whether the old owner still has the addresses. */
-  readonly probeDuplicates?: boolean;
   /** An earlier run has left everything running. */
   readonly adopts?: boolean;
   /** Names of the only volumes that are started; undefined: everything is. */

@@ -49,7 +49,6 @@ export class GroupRunner {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
   #stopEpoch = 0;
-  #probeDuplicates = false;
   /** Resolves when the sweep ends, to whether nothing is left; null: none is under way. */
   #sweeping: Promise<boolean> | null = null;
   /** The cluster is in maintenance. */
@@ -88,12 +87,13 @@ export class GroupRunner {
     this.#wanted = true;
     this.#lacks.forget();
     this.#startEpoch = record.epoch;
-    this.#probeDuplicates = options.probeDuplicates ?? false;
     this.#adopts = options.adopts ?? false;
     if (this.#adopts) {
       this.#resources.forEach((_, index) => this.#pass("inherit", index));
       this.#feed({ type: "adopt" });
     }
+    // All addresses are probed at once, while the resources before them start.
+    if (options.part === undefined) this.warmUp();
     this.#feed(startOf(this.#config, options.part));
   }
 
@@ -120,7 +120,7 @@ export class GroupRunner {
     this.#context.guard?.leave();
   }
 
-  /** A takeover from a node that did not let go is under way. Changes nothing. */
+  /** A start is likely. Changes nothing. */
   warmUp(): void {
     for (const resource of this.#resources) resource.warmUp?.();
   }
@@ -289,8 +289,7 @@ export class GroupRunner {
       case "replaced":
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
-        // A new address may be anybody's.
-        [this.#next, this.#adopts, this.#probeDuplicates] = [null, false, true];
+        [this.#next, this.#adopts] = [null, false];
         return this.#callbacks.mended();
       case "started":
         this.#adopts = false;
@@ -372,14 +371,10 @@ export class GroupRunner {
 
   #contextOf({ resources }: GroupConfig, index: number): ResourceContext {
     const { id } = resources[index]!;
-    const probeDuplicates = () => this.#probeDuplicates;
     return {
       ...this.#context,
       group: this.#config.name,
       mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
-      get probeDuplicates() {
-        return probeDuplicates();
-      },
       log: (level, text) => this.#context.log(level, text, id),
       epoch: () => this.#startEpoch,
       died: (reason) => this.#feed({ type: "died", resource: index, reason }),

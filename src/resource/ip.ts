@@ -1,6 +1,7 @@
 /** An address that moves: IPv4 or IPv6, on the interface of its network. */
 
 import type { IpResource } from "../config/types.ts";
+import { formatMac } from "../os/address.ts";
 import { boottimeMs } from "../os/clock.ts";
 import {
   findInterfaceFor,
@@ -32,9 +33,9 @@ const BOOT_SHARE = 1 / 3;
 const INTERFACE_PAUSE = 200;
 
 /**
- * `"ip:ADDRESS/PREFIX"`. When nobody knows whether the old owner still has the address, the network
- * is asked first, and the start waits as long as somebody answers: an address of a dead agent runs
- * out within seconds. On the loopback nothing is announced.
+ * `"ip:ADDRESS/PREFIX"`. Every start probes the network first and waits while another machine answers: the
+ * address of a dead agent expires within seconds. A release is no reason to skip the probe, because a node
+ * that found the address in use releases the group too. On the loopback nothing is probed or announced.
  */
 export class IpKind implements ResourceKind {
   readonly #config: IpResource;
@@ -57,9 +58,10 @@ export class IpKind implements ResourceKind {
 
   /** While the others are asked for the group, the network is asked for the address. */
   warmUp(): void {
+    if (this.#keeper !== null) return;
     if (this.#probe !== null && performance.now() - this.#probe.at < PROBE_VALID) return;
     try {
-      const owner = findDuplicate(this.#findInterface(), this.#config.address, PROBE);
+      const owner = this.#findHolder(this.#findInterface());
       this.#probe = { at: performance.now(), owner };
       // What went wrong is told by the start, which asks again.
       owner.catch(() => this.#probe = null);
@@ -85,7 +87,7 @@ export class IpKind implements ResourceKind {
     if (!on.running && !on.loopback) {
       this.#context.log("warning", `${this.#config.id}: interface ${on.name} has no carrier`);
     }
-    if (this.#context.probeDuplicates) await this.#untilFree(on, signal);
+    await this.#untilFree(on, signal);
     if (signal.aborted) throw new Error(`given up: ${signal.reason}`);
     this.#keep(on);
   }
@@ -105,9 +107,12 @@ export class IpKind implements ResourceKind {
     this.#context.guard?.addAddress(this.#config.id, { address, prefix, on });
   }
 
-  /** Whoever has the address may be the group's next owner: it is asked for at the next start. */
-  ready(): Promise<void> {
-    return Promise.resolve().then(() => void this.#findInterface());
+  /** A node on which the group runs has passed its own probe, so its answer is no conflict. */
+  async ready(): Promise<void> {
+    const on = this.#findInterface();
+    if (this.#context.runsElsewhere?.()) return;
+    const holder = await this.#findHolder(on);
+    if (holder !== undefined) throw this.#conflict(holder, on);
   }
 
   async stop(_signal: AbortSignal, _forced: boolean): Promise<StopResult> {
@@ -179,14 +184,9 @@ export class IpKind implements ResourceKind {
   async #untilFree(on: NetworkInterface, signal: AbortSignal): Promise<void> {
     const { id, address } = this.#config;
     for (let round = 0;; round++) {
-      const owner = await (this.#takeProbe() ?? findDuplicate(on, address, PROBE));
+      const owner = await (this.#takeProbe() ?? this.#findHolder(on));
       if (owner === undefined) return;
-      if (signal.aborted) {
-        throw new Lacking(
-          `${address} is in use by ${owner} on the network of ${on.name}; find that machine, or ` +
-            "wait until it lets go",
-        );
-      }
+      if (signal.aborted) throw this.#conflict(owner, on);
       if (round === 0) {
         this.#context.log(
           "warning",
@@ -196,6 +196,22 @@ export class IpKind implements ResourceKind {
       // An answer that comes at once must not keep the event loop from everything else.
       await pause(PROBE_PAUSE, signal);
     }
+  }
+
+  /** The Ethernet address of another machine that has the address; undefined: none answers. */
+  async #findHolder(on: NetworkInterface): Promise<string | undefined> {
+    const holder = await findDuplicate(on, this.#config.address, PROBE);
+    if (holder === undefined) return undefined;
+    // Linux answers on every interface for an address that this machine has on any, the loopback too.
+    const isOwn = listInterfaces().some(({ mac }) => mac && formatMac(mac) === holder);
+    return isOwn ? undefined : holder;
+  }
+
+  #conflict(holder: string, on: NetworkInterface): Lacking {
+    return new Lacking(
+      `${this.#config.address} is in use by ${holder} on the network of ${on.name}; remove the ` +
+        "address from that machine",
+    );
   }
 
   #takeProbe(): Promise<string | undefined> | null {

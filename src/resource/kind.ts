@@ -110,8 +110,8 @@ export interface ResourceContext {
    * it resolves to is to be called when the address is gone.
    */
   readonly vacate?: (address: string) => Promise<() => void>;
-  /** Whether the old owner may still hold its addresses. Read at each start. */
-  readonly probeDuplicates: boolean;
+  /** Whether another node reports that the whole group runs on it. */
+  readonly runsElsewhere?: () => boolean;
   /** Seconds that an address outlives its agent, 2 or more. Default 3. */
   readonly addressLifetime?: number;
   /** Mount points of the group: what is under them comes with it. */

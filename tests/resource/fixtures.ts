@@ -25,7 +25,6 @@ export function testContext(change: Partial<ResourceContext> = {}): TestContext 
     volumes: (name) => {
       throw new Error(`no volume ${name} in this test`);
     },
-    probeDuplicates: false,
     died: (reason) => {
       deaths.push(reason);
       waiting?.(reason);

@@ -14,6 +14,7 @@ import { PacketSocket } from "../../src/os/packet.ts";
 import { IpKind } from "../../src/resource/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
+import { addressConflict } from "./other_machine.ts";
 
 function config(address: string, prefix: number, change: Partial<IpResource> = {}): IpResource {
   const family = address.includes(":") ? 6 : 4;
@@ -73,7 +74,8 @@ async function heard(
   const frames: Uint8Array[] = [];
   const soFar = () => {
     for (let frame = socket.receive(); frame !== undefined; frame = socket.receive()) {
-      frames.push(frame.slice());
+      const isProbe = etherType === 0x0806 && formatIp(frame.subarray(28, 32)) === "0.0.0.0";
+      if (!isProbe) frames.push(frame.slice());
     }
     return frames;
   };
@@ -356,30 +358,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.stop(never(), false);
   },
 
-  async "waits for the old owner, if that may still be there"() {
-    const other = interfaceByName("v1")!;
-    addAddress(other.index, "10.9.0.5", 24);
-    const context = testContext({ probeDuplicates: true });
-    const limit = new AbortController();
-    const vain = assert.rejects(
-      new IpKind(config("10.9.0.5", 24), context).start(limit.signal),
-      new RegExp(`10\\.9\\.0\\.5 is in use by ${formatMac(other.mac!)}`),
-    );
-    await eventually(
-      "it waits",
-      () => /is in use by .*, waiting for it to go/.test(context.lines.join()),
-    );
-    limit.abort("no end in time");
-    await vain;
-    const kind = new IpKind(config("10.9.0.5", 24), context);
-    const start = kind.start(never());
-    await wait(300);
-    assert.match(where("10.9.0.5"), /^v1/);
-    removeAddress("10.9.0.5");
-    await start;
-    assert.match(where("10.9.0.5"), /^v0/);
-    await kind.stop(never(), false);
-  },
+  "every start waits while another machine has the IPv4 address": () =>
+    addressConflict(config("10.9.0.5", 24)),
+  "every start waits while another machine has the IPv6 address": () =>
+    addressConflict(config("fd00:9::5", 64)),
 
   async "an address that somebody took away comes back, and it is said"() {
     const context = testContext({ addressLifetime: 2 });

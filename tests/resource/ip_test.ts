@@ -71,7 +71,8 @@ scenario("after the interface has got another MAC address, that one is announced
 scenario("IPv6 without a wait, announced by neighbour advertisement");
 scenario("an IPv6 router stays one for its neighbours when it takes an address");
 scenario("the node's own connections never go out from an IPv6 address that moves");
-scenario("waits for the old owner, if that may still be there");
+scenario("every start waits while another machine has the IPv4 address");
+scenario("every start waits while another machine has the IPv6 address");
 scenario("an address that somebody took away comes back, and it is said");
 scenario("the interface: found, named, missing, down, loopback");
 scenario("an interface that comes late after a boot is waited for");

@@ -1,0 +1,63 @@
+/** Another machine on the network of the ip scenarios: a namespace at the far end of the veth pair. */
+
+import assert from "node:assert/strict";
+import type { IpResource } from "../../src/config/types.ts";
+import { formatMac } from "../../src/os/address.ts";
+import { interfaceByName } from "../../src/os/netlink.ts";
+import { IpKind } from "../../src/resource/ip.ts";
+import { addressPresent } from "../../src/resource/service_address.ts";
+import { eventually, never, testContext } from "./fixtures.ts";
+
+async function run(line: string): Promise<void> {
+  const [program = "", ...args] = line.split(" ");
+  const { success, stderr } = await new Deno.Command(program, { args }).output();
+  assert.ok(success, `${line}: ${new TextDecoder().decode(stderr)}`);
+}
+
+/** Moves `v1` into a new namespace, which ends with this process at the latest. `ip` runs a command in it. */
+async function withOtherMachine(
+  use: (ip: (line: string) => Promise<void>) => Promise<void>,
+): Promise<void> {
+  const holder = new Deno.Command("unshare", { args: ["--net", "cat"], stdin: "piped" }).spawn();
+  const namespaceOf = (pid: number) => Deno.readLinkSync(`/proc/${pid}/ns/net`);
+  const ip = (line: string) => run(`nsenter --target ${holder.pid} --net ip ${line}`);
+  try {
+    await eventually("the namespace", () => namespaceOf(holder.pid) !== namespaceOf(Deno.pid));
+    await run(`ip link set v1 netns ${holder.pid}`);
+    await ip("link set v1 up");
+    await use(ip);
+  } finally {
+    await holder.stdin.close();
+    await holder.status;
+  }
+}
+
+/** Breaks when a second start skips the probe, or when a failure ends while the other machine answers. */
+export function addressConflict(config: IpResource): Promise<void> {
+  const { address, prefix, family } = config;
+  const inUse = new RegExp(`${address} is in use by ${formatMac(interfaceByName("v1")!.mac!)}`);
+  const isTaken = () => addressPresent(address, interfaceByName("v0")!.index);
+  return withOtherMachine(async (ip) => {
+    let runsElsewhere = false;
+    const kind = new IpKind(config, testContext({ runsElsewhere: () => runsElsewhere }));
+    await ip(`address add ${address}/${prefix} dev v1${family === 6 ? " nodad" : ""}`);
+    await eventually("the answer", () => kind.ready().then(() => false, () => true));
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await assert.rejects(kind.start(AbortSignal.timeout(150)), inUse);
+      await kind.stop(never(), false);
+      await assert.rejects(kind.ready(), inUse);
+    }
+    runsElsewhere = true;
+    await kind.ready();
+    runsElsewhere = false;
+
+    const start = kind.start(never());
+    await new Promise((resolve) => setTimeout(resolve, 200));
+    assert.equal(isTaken(), false);
+    await ip(`address del ${address}/${prefix} dev v1`);
+    await start;
+    assert.equal(isTaken(), true);
+    await kind.stop(never(), false);
+    await kind.ready();
+  });
+}
