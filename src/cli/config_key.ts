@@ -6,12 +6,14 @@
 import { dirname } from "node:path";
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
-import { optional, withDefault } from "@optique/core/modifiers";
+import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { addKey, createKeyFile } from "../config/key_file.ts";
+import { DEFAULT_CONFIG_FILE, loadConfig } from "../config/load.ts";
 import { defineCommand } from "./command.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { type GlobalOptions, openConfig } from "./options.ts";
 import { printLine } from "./output.ts";
 
 /** Where the annotated configuration expects the key. */
@@ -22,12 +24,10 @@ export const configKeyCommand = defineCommand(
   "key",
   message`Make a key file with a new random key; one that exists is left as it is.`,
   object({
-    file: withDefault(
-      argument(path({ metavar: "FILE" }), {
-        description: message`The file to make; default: ${DEFAULT_KEY_FILE}.`,
-      }),
-      DEFAULT_KEY_FILE,
-    ),
+    file: optional(argument(path({ metavar: "FILE" }), {
+      description:
+        message`The key file; default: key_file of the configuration, or ${DEFAULT_KEY_FILE}.`,
+    })),
     add: optional(option("--add", {
       description:
         message`Put a new key above those that the file has: nodes use it when all have it.`,
@@ -38,9 +38,10 @@ export const configKeyCommand = defineCommand(
 
 /** Exit code 0 when the file was made; otherwise throws a {@link CommandError}. */
 export function runConfigKey(
-  { file, add }: { readonly file: string; readonly add: boolean | undefined },
+  options: GlobalOptions & { readonly file: string | undefined; readonly add: boolean | undefined },
 ): Promise<number> {
-  if (add === true) return Promise.resolve(addTo(file));
+  const file = options.file ?? configuredKeyFile(options);
+  if (options.add === true) return Promise.resolve(addTo(file));
   try {
     createKeyFile(file);
   } catch (error) {
@@ -48,6 +49,12 @@ export function runConfigKey(
   }
   printLine(`${file}: made, mode 0600; copy it to every node and keep it secret`);
   return Promise.resolve(EXIT.done);
+}
+
+/** The first key may be made before the default configuration is usable; one that `-c` names must be. */
+function configuredKeyFile(options: GlobalOptions): string {
+  if (options.config !== DEFAULT_CONFIG_FILE) return openConfig(options).cluster.keyFile;
+  return loadConfig(options.config, options.paths).config?.cluster.keyFile ?? DEFAULT_KEY_FILE;
 }
 
 function addTo(file: string): number {
