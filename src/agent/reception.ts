@@ -32,6 +32,7 @@ export class Reception {
   /** The frame in a datagram; null: there is none for the core. */
   open(datagram: Uint8Array, reply?: Reply): Frame | null {
     const opened = this.#keys.open(datagram);
+    if (opened === null) return null;
     if (opened.error === undefined) {
       const { frame } = opened;
       this.#files.hear(frame);
@@ -51,8 +52,10 @@ export class Reception {
   /** A status document with what is known here. */
   described(document: StatusDocument): StatusDocument {
     const unknownTo = this.#outsiders.unknownTo(boottimeMs());
+    const removedKeys = this.#keys.removedKeys();
     return {
       ...document,
+      ...(removedKeys.length > 0 && { removedKeys }),
       keys: this.#keys.holders(document.node),
       files: this.#files.status(document.nodes),
       frames: { ...document.frames, ...this.#refused.counts },

@@ -157,6 +157,14 @@ export const VOTER_RULES = {
     "The key file is not good, and the keys of before go on.",
     "The line says what is wrong with it.",
   ),
+  "key-still-used": soon(
+    "A node still uses a key that was removed from the key file. It is admitted until it goes offline.",
+    "Copy the current key file to that node, or run `bascule restart` on every other node to lock it out.",
+  ),
+  "key-revoked": soon(
+    "A node is refused because it uses a key that was removed from the key file.",
+    "If the node should be a member, copy the current key file to it.",
+  ),
   "key-change": news("Frames to the node are sealed with another key from now on."),
   "register-retry": news("An attempt to decide something did not succeed and is made again."),
 } satisfies Record<string, Explanation>;

@@ -40,6 +40,8 @@ export interface StatusDocument {
   readonly otherKey?: true;
   /** By node that was heard: ids of the keys that its agent holds. */
   readonly keys?: Readonly<Record<string, readonly number[]>>;
+  /** Nodes that use a key which was removed from the key file of the answering node; absent: none. */
+  readonly removedKeys?: readonly RemovedKey[];
   readonly files?: readonly FileStatus[];
   /** Nodes whose configuration does not name the one that answers, as they tell it; absent: none. */
   readonly unknownTo?: readonly string[];
@@ -315,4 +317,13 @@ export interface PeerStatus {
   readonly resync?: WalkProgress;
   /** While a verify runs. */
   readonly verify?: WalkProgress;
+}
+
+/** A node that uses a removed key. */
+export interface RemovedKey {
+  readonly node: string;
+  /** Id of the key. */
+  readonly key: number;
+  /** False: the node has been online since before the removal, and is still admitted. */
+  readonly refused: boolean;
 }

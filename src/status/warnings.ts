@@ -6,6 +6,7 @@
  */
 
 import { formatBytes } from "./amounts.ts";
+import { removedKeyText } from "./removed_keys.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "./types.ts";
 
 /** One thing. */
@@ -46,6 +47,7 @@ export function clusterWarnings(document: StatusDocument): Warning[] {
       : [error(outsideText(document.node, document.unknownTo))]),
     ...(isOutside(document) ? [] : quorumWarnings(document)),
     ...keyWarnings(document),
+    ...(document.removedKeys ?? []).map((each) => warning(removedKeyText(each))),
     ...(document.stateDirectory === undefined ? [] : [error(document.stateDirectory)]),
     ...watchdogWarnings(document),
     ...voteWarnings(document),

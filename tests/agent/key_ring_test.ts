@@ -12,6 +12,7 @@ class Pair {
   readonly notes: string[] = [];
   readonly rings: readonly [KeyRing, KeyRing];
   changes = 0;
+  now = 0;
 
   constructor(readonly directory: string) {
     createKeyFile(`${directory}/a`);
@@ -24,6 +25,7 @@ class Pair {
           changed: () => void this.changes++,
           note: (level, _rule, text) => void this.notes.push(`${node} ${level} ${text}`),
         },
+        () => this.now,
       );
     this.rings = [ring("a"), ring("b")];
   }
@@ -34,14 +36,14 @@ class Pair {
     return [[a, b, "a", "b"] as const, [b, a, "b", "a"] as const].every(
       ([from, to, node, other]) => {
         const frame = { node, incarnation: 1, seq: 1, protocol: 1, body: HEARTBEAT };
-        return to.open(from.sealer(frame)(other)).error === undefined;
+        return to.open(from.sealer(frame)(other))?.frame !== undefined;
       },
     );
   }
 
   /** Ids of the keys that a node holds. */
   held(index: 0 | 1): number[] {
-    return [...this.rings[index].keysFor("").keys.keys()];
+    return [...this.rings[index].keysFor(index === 0 ? "b" : "a").keys.keys()];
   }
 
   close(): void {
@@ -87,12 +89,14 @@ withDirectory(
     for (let i = 0; i < 3; i++) assert.ok(pair.beat());
     assert.match(
       pair.notes.join("\n"),
-      /it holds key 7; key 1 goes on until no node uses it/,
+      /a warning b STILL USES KEY 1, .* run "bascule restart" on every other node/,
     );
+    assert.deepEqual(a.removedKeys(), [{ node: "b", key: 1, refused: false }]);
     Deno.copyFileSync(`${directory}/a`, `${directory}/b`);
     b.read();
     for (let i = 0; i < 3; i++) assert.ok(pair.beat());
     assert.deepEqual([pair.held(0), pair.held(1)], [[7], [7]]);
+    assert.deepEqual([a.removedKeys(), b.removedKeys()], [[], []]);
     pair.close();
     return Promise.resolve();
   },
@@ -127,3 +131,51 @@ withDirectory(
     pair.close();
   },
 );
+
+for (const silence of ["before", "after"]) {
+  withDirectory(
+    `a node that is offline ${silence} the removal of its key is refused`,
+    (directory) => {
+      // Breaks when a removed key is kept for a node that is gone.
+      const pair = new Pair(directory);
+      const [a, b] = pair.rings;
+      assert.ok(pair.beat());
+      if (silence === "before") pair.now += CLUSTER.deadtime;
+      Deno.writeTextFileSync(`${directory}/a`, `7 ${"ab".repeat(32)}\n`);
+      a.read();
+      if (silence === "after") pair.now += CLUSTER.deadtime;
+      for (let i = 0; i < 3; i++) assert.equal(hears(a, b, "b"), false);
+      assert.deepEqual(pair.held(0), [7]);
+      assert.deepEqual(a.removedKeys(), [{ node: "b", key: 1, refused: true }]);
+      assert.equal(pair.notes.filter((note) => /^a warning b IS REFUSED/.test(note)).length, 1);
+
+      Deno.copyFileSync(`${directory}/a`, `${directory}/b`);
+      b.read();
+      assert.ok(pair.beat());
+      assert.deepEqual(a.removedKeys(), []);
+      pair.close();
+      return Promise.resolve();
+    },
+  );
+}
+
+withDirectory("a removed key that one node still uses admits no other node", (directory) => {
+  const pair = new Pair(directory);
+  const [a, old] = pair.rings;
+  assert.ok(hears(a, old, "b"));
+  pair.now += CLUSTER.deadtime;
+  assert.ok(hears(a, old, "w"));
+  Deno.writeTextFileSync(`${directory}/a`, `7 ${"ab".repeat(32)}\n`);
+  a.read();
+  assert.deepEqual([hears(a, old, "w"), hears(a, old, "b")], [true, false]);
+  // Replication links are given these.
+  assert.deepEqual(["w", "b"].map((node) => [...a.keysFor(node).keys.keys()]), [[7, 1], [7]]);
+  pair.close();
+  return Promise.resolve();
+});
+
+/** Whether `a` accepts a heartbeat that `sender` seals under the name `node`. */
+function hears(a: KeyRing, sender: KeyRing, node: string): boolean {
+  const frame = { node, incarnation: 1, seq: 1, protocol: 1, body: HEARTBEAT };
+  return a.open(sender.sealer(frame)("a"))?.frame !== undefined;
+}

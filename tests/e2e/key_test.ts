@@ -1,6 +1,7 @@
 /** The cluster's key is changed while everything runs. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
+import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
@@ -9,7 +10,7 @@ e2eTest(
   () =>
     withCluster({}, async (cluster) => {
       // Breaks when a running agent, or its data plane, goes on with the keys of its start.
-      const { alpha, beta, nodes } = cluster;
+      const { alpha, nodes } = cluster;
       await cluster.start();
       await cluster.waitInSync(alpha);
       const said = (rule: string) =>
@@ -18,6 +19,10 @@ e2eTest(
       const added = await alpha.bascule("config", "key", "--add", cluster.key);
       assert.match(added.stdout, /key 2 added; copy the file to every node/);
       await cluster.until("each uses it for both others", () => said("key-change") === "2,2,2");
+      const [ledger, client] = [new Ledger(), await alpha.nbd()];
+      const load = ledger.load(client, blocks(0, 64));
+      const sessions = () => alpha.journal().filter(({ rule }) => rule === "connected").length;
+      const before = sessions();
       const text = await Deno.readTextFile(cluster.key);
       await Deno.writeTextFile(cluster.key, text.replace(/^1 .*\n/m, ""));
       await cluster.until(
@@ -25,12 +30,16 @@ e2eTest(
         () => said("keys-read") === "2,2,2",
       );
 
-      for (const what of ["disconnect", "connect"]) {
-        assert.equal((await beta.bascule("volume", what, "data")).code, 0);
-      }
+      await cluster.until("the replication link is authenticated again", () => sessions() > before);
+      const written = ledger.acknowledged;
+      await cluster.until("writes continue", () => ledger.acknowledged > written + 100);
+      await client.close();
+      await load;
       await cluster.waitInSync(alpha);
       // On a busy machine a node is late now and then, whatever its keys are.
-      for (const rule of ["peer-dead", "frames-refused"]) {
+      for (
+        const rule of ["peer-dead", "frames-refused", "key-revoked", "key-still-used", "shrink"]
+      ) {
         assert.equal(said(rule), "0,0,0");
       }
     }),

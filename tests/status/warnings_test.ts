@@ -62,6 +62,8 @@ Deno.test("another key and a state directory in trouble are named", () => {
   const nodes = WELL.nodes.map((node, index) =>
     index === 1 ? { ...node, state: "offline" as const } : node
   );
+  const removedKeys = [{ node: "x", key: 1, refused: true }, { node: "y", key: 1, refused: false }];
+  assert.match(told({ removedKeys }).join("\n"), /x IS REFUSED .*\n.*y STILL USES KEY 1/);
   assert.ok(told({ otherKey: true, nodes }).some((text) => text.includes("perhaps serveur-b,")));
 });
 

@@ -3,7 +3,10 @@
  * nodes must change at once.
  *
  * What goes to a node is sealed with the first key of the file that it holds as well, by its own heartbeats.
- * A key that is gone from the file is kept while some node seals with it.
+ *
+ * A key that is removed from the file is revoked. The one exception is a node that is online and still seals
+ * with it: cutting that node off could split the cluster. It keeps the key until it uses another one or is
+ * silent for deadtime, and the operator is warned.
  *
  * @module
  */
@@ -11,12 +14,17 @@ import type { Frame, Note } from "../../cluster/protocol/messages.ts";
 import { checkKeyFile, type ClusterKeys } from "../../config/key_file.ts";
 import { formatProblem } from "../../config/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";
+import { boottimeMs } from "../../os/clock.ts";
 import { stampOf } from "../../os/file_stamp.ts";
+import type { RemovedKey } from "../../status/types.ts";
+import { removedKeyText } from "../../status/removed_keys.ts";
 import { type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** How often the file is looked at, milliseconds. */
 const INTERVAL = 1_000;
+/** For so long after its last frame a refused node is reported, milliseconds. */
+const RECENT = 30_000;
 
 /** What the ring tells the agent. */
 export interface KeyRingPorts {
@@ -29,33 +37,61 @@ export interface KeyRingPorts {
 /** The keys that this node seals and opens frames with. */
 export class KeyRing {
   readonly #cluster: string;
+  readonly #deadtime: number;
   readonly #path: string;
   readonly #ports: KeyRingPorts;
+  readonly #now: () => number;
   readonly #timer = setInterval(() => this.look(), INTERVAL);
   /** What the file held when it was good. */
   #file: ClusterKeys;
+  /** The keys of the file, and removed ones that a node still uses. */
   #all: ReadonlyMap<number, Uint8Array>;
+  /** Keys that were removed during this run. They only identify the node that is refused. */
+  readonly #removed = new Map<number, Uint8Array>();
   /** Ids of the keys that other nodes hold; the one that they seal with is first. */
   readonly #held = new Map<string, readonly number[]>();
+  /** By node: when its last frame was accepted. */
+  readonly #heardAt = new Map<string, number>();
+  /** By node: the removed key that it may still use. */
+  readonly #tolerated = new Map<string, number>();
+  /** By node: the removed key for which its last frame was refused. */
+  readonly #refused = new Map<string, { readonly key: number; readonly at: number }>();
   #taken: string;
   #seen: string;
 
-  /** @param keys what the cluster's key file holds */
-  constructor(cluster: ClusterConfig, keys: ClusterKeys, ports: KeyRingPorts) {
+  /**
+   * @param keys what the cluster's key file holds
+   * @param now monotonic milliseconds
+   */
+  constructor(cluster: ClusterConfig, keys: ClusterKeys, ports: KeyRingPorts, now = boottimeMs) {
     const path = cluster.keyFile;
     this.#cluster = cluster.name;
+    this.#deadtime = cluster.deadtime;
     this.#path = path;
     this.#ports = ports;
+    this.#now = now;
     this.#file = keys;
     this.#all = keys.keys;
     this.#taken = this.#seen = stampOf(path);
   }
 
-  /** All keys that open, and the one that seals for a node. */
+  /** The keys that a node may use, and the one that seals for it. */
   keysFor(node: string): ClusterKeys {
+    const keys = this.#all.size === this.#file.keys.size
+      ? this.#all
+      : new Map([...this.#all].filter(([id]) => this.#admits(node, id)));
     const held = this.#held.get(node);
-    const active = [...this.#all.keys()].find((id) => held?.includes(id)) ?? this.#file.active;
-    return { active, keys: this.#all };
+    const active = [...keys.keys()].find((id) => held?.includes(id)) ?? this.#file.active;
+    return { active, keys };
+  }
+
+  /** Nodes that still use a removed key, or were recently refused for one. */
+  removedKeys(): RemovedKey[] {
+    const refused = [...this.#refused].filter(([, { at }]) => this.#now() - at < RECENT);
+    return [
+      ...[...this.#tolerated].map(([node, key]) => ({ node, key, refused: false })),
+      ...refused.map(([node, { key }]) => ({ node, key, refused: true })),
+    ];
   }
 
   /** By node: ids of the keys that it holds, as it has last said. `self`: the name of this one. */
@@ -64,32 +100,70 @@ export class KeyRing {
     return { ...Object.fromEntries(others), [self]: [...this.#all.keys()] };
   }
 
-  /** The datagram of a frame for any node. Those whose key is the same share one. */
+  /** The datagram of a frame for any node. Nodes with the same keys share one. */
   sealer(frame: Frame): (node: string) => Uint8Array {
     const { body } = frame;
-    // A single key is known by what it seals.
-    const tells = body.type === "HEARTBEAT" && this.#all.size > 1;
-    const whole = tells ? { ...frame, body: { ...body, keys: [...this.#all.keys()] } } : frame;
-    const sealed = new Map<number, Uint8Array>();
+    const sealed = new Map<string, Uint8Array>();
     return (node) => {
       const { active: id, keys } = this.keysFor(node);
-      const datagram = sealed.get(id) ?? sealFrame(id, keys.get(id)!, this.#cluster, whole);
-      sealed.set(id, datagram);
+      const ids = [...keys.keys()];
+      // A single key is known by what it seals.
+      const tells = body.type === "HEARTBEAT" && ids.length > 1;
+      const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
+      const variant = `${id} ${ids}`;
+      const datagram = sealed.get(variant) ?? sealFrame(id, keys.get(id)!, this.#cluster, whole);
+      sealed.set(variant, datagram);
       return datagram;
     };
   }
 
-  /** The frame in a datagram, or why there is none. */
-  open(datagram: Uint8Array): OpenedFrame {
+  /** The frame in a datagram, or why there is none; null: it is refused for a removed key. */
+  open(datagram: Uint8Array): OpenedFrame | null {
+    this.#expire();
     const opened = openFrame(this.#all, this.#cluster, datagram);
-    if (opened.error === undefined && opened.frame.body.type === "HEARTBEAT") {
-      this.#heard(opened.frame.node, [opened.keyId, ...opened.frame.body.keys ?? []]);
+    if (opened.error !== undefined) {
+      const former = opened.error === "key" && openFrame(this.#removed, this.#cluster, datagram);
+      if (former === false || former.error !== undefined) return opened;
+      if (!this.#held.has(former.frame.node)) return opened;
+      return this.#turnAway(former.frame.node, former.keyId);
     }
+    const { frame: { node, body }, keyId } = opened;
+    if (!this.#admits(node, keyId)) return this.#turnAway(node, keyId);
+    this.#refused.delete(node);
+    if (body.type === "HEARTBEAT") this.#heard(node, [keyId, ...body.keys ?? []]);
+    if (this.#held.has(node)) this.#heardAt.set(node, this.#now());
     return opened;
+  }
+
+  #admits(node: string, id: number): boolean {
+    return this.#file.keys.has(id) || this.#tolerated.get(node) === id;
+  }
+
+  #isOnline(node: string): boolean {
+    return this.#now() - (this.#heardAt.get(node) ?? -Infinity) < this.#deadtime;
+  }
+
+  /** A removed key ends with the silence of the node that used it. */
+  #expire(): void {
+    for (const node of this.#tolerated.keys()) {
+      if (!this.#isOnline(node)) this.#change(() => void this.#tolerated.delete(node));
+    }
+  }
+
+  #turnAway(node: string, key: number): null {
+    // A frame of a node that has changed its key may arrive late. Names of strangers are not collected.
+    if (this.#isOnline(node) || !this.#held.has(node)) return null;
+    const at = this.#now();
+    const isNews = at - (this.#refused.get(node)?.at ?? -Infinity) >= RECENT;
+    this.#refused.set(node, { key, at });
+    const text = removedKeyText({ node, key, refused: true });
+    if (isNews) this.#ports.note("warning", "key-revoked", text);
+    return null;
   }
 
   /** Takes a file that has changed, once it is written to no more. */
   look(): void {
+    this.#expire();
     const stamp = stampOf(this.#path);
     const settled = stamp === this.#seen;
     this.#seen = stamp;
@@ -114,13 +188,23 @@ export class KeyRing {
       return this.#refuse(`${this.#path}: key ${other} is not the one that is in use; ${mend}`);
     }
     if (isSame(check.keys.keys, this.#file.keys)) return;
+    const gone = [...this.#file.keys].filter(([id]) => !check.keys.keys.has(id));
+    const text = `the key file has changed: it holds ${listed([...check.keys.keys.keys()])}`;
+    this.#ports.note("info", "keys-read", text);
     this.#change(() => {
       this.#file = check.keys;
+      for (const [id, key] of gone) this.#remove(id, key);
     });
-    const kept = [...this.#all.keys()].filter((id) => !check.keys.keys.has(id));
-    const text = `the key file has changed: it holds ${listed([...check.keys.keys.keys()])}` +
-      (kept.length === 0 ? "" : `; ${listed(kept)} goes on until no node uses it`);
-    this.#ports.note("info", "keys-read", text);
+  }
+
+  #remove(id: number, key: Uint8Array): void {
+    this.#removed.set(id, key);
+    for (const [node, [sealedWith]] of this.#held) {
+      if (sealedWith !== id || !this.#isOnline(node)) continue;
+      this.#tolerated.set(node, id);
+      const text = removedKeyText({ node, key: id, refused: false });
+      this.#ports.note("warning", "key-still-used", text);
+    }
   }
 
   #refuse(why: string): void {
@@ -150,11 +234,14 @@ export class KeyRing {
   #change(change: () => void): void {
     const [before, nodes] = [this.#all, [...this.#held.keys()]];
     const sealed = nodes.map((node) => this.keysFor(node).active);
+    const tolerated = [...this.#tolerated].join();
     change();
     const { keys } = this.#file;
-    const used = new Set([...this.#held.values()].map(([sealedWith]) => sealedWith));
-    const kept = [...this.#all].filter(([id]) => !keys.has(id) && used.has(id));
-    this.#all = new Map([...keys, ...kept]);
+    for (const [node, id] of this.#tolerated) {
+      if (keys.has(id) || this.#held.get(node)?.[0] !== id) this.#tolerated.delete(node);
+    }
+    const used = [...this.#tolerated.values()];
+    this.#all = new Map([...keys, ...[...before].filter(([id]) => used.includes(id))]);
     const other = nodes.filter((node, index) => this.keysFor(node).active !== sealed[index]);
     for (const node of other) {
       const { active } = this.keysFor(node);
@@ -164,7 +251,8 @@ export class KeyRing {
         `key ${active} seals what goes to ${node} from now on`,
       );
     }
-    if (other.length > 0 || !isSame(before, this.#all)) this.#ports.changed();
+    const isChanged = !isSame(before, this.#all) || tolerated !== [...this.#tolerated].join();
+    if (other.length > 0 || isChanged) this.#ports.changed();
   }
 }
 

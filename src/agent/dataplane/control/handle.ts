@@ -142,7 +142,7 @@ export class VolumeWorker {
     if (!this.#over) this.#pipe.send({ type: "exports", exports });
   }
 
-  /** Other keys of the cluster, for links that begin from now on. */
+  /** Other keys of the cluster. The removal of a key ends the links. */
   useKeys({ active, keys }: ClusterKeys): void {
     const texts = Object.fromEntries([...keys].map(([id, key]) => [id, key.toHex()]));
     if (!this.#over) this.#pipe.send({ type: "keys", active, keys: texts });

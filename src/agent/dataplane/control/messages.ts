@@ -122,7 +122,7 @@ export type WorkerOrder =
   | { readonly type: "wake" }
   /** A listening socket that several volumes share; the Worker closes it. */
   | { readonly type: "listen"; readonly fd: number }
-  /** The cluster's keys, in hex by id: for links that begin from now on. */
+  /** The cluster's keys, in hex by id. The removal of a key ends the links. */
   | {
     readonly type: "keys";
     readonly active: number;

@@ -90,12 +90,18 @@ export class Replication implements Completion, ReplicationHost {
     return localEndpoint(this.#listeners[0]!)!.port;
   }
 
-  /** Other keys, in hex by id: links that are open keep theirs. */
+  /** Other keys, in hex by id: if one was removed, links end, since they may rest on it. */
   useKeys(active: number, keys: Readonly<Record<string, string>>): void {
     const bytes = Object.entries(keys).map(([id, hex]) =>
       [Number(id), Uint8Array.fromHex(hex)] as const
     );
+    const isRevoked = [...this.keys.keys.keys()].some((id) => !Object.hasOwn(keys, id));
     this.keys = { active, keys: new Map(bytes) };
+    for (const link of isRevoked ? this.#links : []) {
+      const wasOpen = link?.open ?? false;
+      link?.close();
+      if (link) this.failed(link, "a cluster key was removed, so the link reconnects", wasOpen);
+    }
   }
 
   /** A peer is another node from now on, or has other addresses. */
