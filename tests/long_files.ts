@@ -27,7 +27,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/cluster/takeover_test.ts": 430,
   "tests/dataplane/disk_failure_test.ts": 410,
   "tests/os/engine_socket_test.ts": 460,
-  "tests/resource/ip_scenarios.ts": 480,
+  "tests/resource/ip_scenarios.ts": 455,
   "tests/sim/seeds.ts": 490,
   "tests/volume/disk_errors_test.ts": 460,
   "tests/volume/harness.ts": 476,
