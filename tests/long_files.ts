@@ -23,7 +23,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/volume/target/target_link.ts": 490,
   "src/volume/volume.ts": 432,
   "tests/cli/cli_test.ts": 430,
-  "tests/cluster/push_test.ts": 500,
+  "tests/cluster/push_test.ts": 486,
   "tests/cluster/takeover_test.ts": 430,
   "tests/dataplane/disk_failure_test.ts": 410,
   "tests/os/engine_socket_test.ts": 460,

@@ -11,7 +11,13 @@ import { LazyFile } from "./lazy_file.ts";
 const FILE = "seen-votes.json";
 const shape = map(
   text(1, 255),
-  object({ voterId: text(1, 128), run: count, votes: count, era: optional(count) }, "drop"),
+  object({
+    voterId: text(1, 128),
+    run: count,
+    votes: count,
+    era: optional(count),
+    filled: optional(object({ votersVersion: count, registers: count }, "drop")),
+  }, "drop"),
 );
 
 /** The file, written behind the agent's back. */

@@ -161,10 +161,8 @@ function createRegisters({ config, now, left = {} }: ClusterInit, pause: number)
 function createVoters(): ClusterState["voters"] {
   return {
     alternate: false,
-    laggardSince: null,
     aheadSince: null,
     repairedAt: -Infinity,
-    replacing: null,
   };
 }
 
@@ -317,10 +315,7 @@ function settle(state: ClusterState): void {
 
 function handleOutcome(state: ClusterState, outcome: Outcome): void {
   if (outcome.register === "cluster") {
-    const { purpose } = outcome;
-    if (outcome.result === "chosen" && (purpose === "admit-voter" || purpose === "change-voter")) {
-      fillVoters(state);
-    }
+    if (outcome.result === "chosen" && outcome.purpose === "change-voter") fillVoters(state);
     if (outcome.result !== "failed") return spreadFirstReads(state);
     if (outcome.why === "votersVersion") state.voters.alternate = !state.voters.alternate;
     return;

@@ -17,7 +17,7 @@ import type {
   ReplicaHealth,
 } from "./protocol/messages.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
-import { eraProblem } from "./register/silent_voters.ts";
+import { silentVotersProblem } from "./register/silent_voters.ts";
 import { awaitedAtFirst, awaitedToAdmit, mendOf, strangeState } from "./register/strange_state.ts";
 import {
   type ClusterState,
@@ -160,7 +160,7 @@ export function view(state: ClusterState, now: number): ClusterView {
   const strange = strangeState(state);
   const problem = strange !== null
     ? mendOf(strange)
-    : eraProblem(state) ?? awaitedAtFirst(state) ?? (have ? null : awaitedToAdmit(state));
+    : silentVotersProblem(state) ?? awaitedAtFirst(state) ?? (have ? null : awaitedToAdmit(state));
   const records: Record<string, GroupRecord | null> = {};
   for (const [name, group] of groups) records[name] = knownGroup(state, group);
   return {

@@ -44,16 +44,21 @@ function upgrade(world: World, name: string): void {
 
 const SWAPPED = makeConfig({ hash: "swapped", nodes: ["a", "b", "v"], witnesses: ["v"] });
 
+/** Starts the witness v, and pushes the file in which it replaces w as command 1. */
+function pushSwap(world: World): void {
+  world.addNode("v", SWAPPED);
+  world.start("v");
+  world.copy(SWAPPED, ["a", "b"]);
+  push(world, SWAPPED, 1);
+}
+
 Deno.test("a witness is replaced while the group runs, and the new one's vote counts", () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
-    world.addNode("v", SWAPPED);
-    world.start("v");
-    world.copy(SWAPPED, ["a", "b"]);
-    push(world, SWAPPED, 1);
+    pushSwap(world);
     assert.equal(answer(world, 1), null);
     assert.equal(voters(world), "a b v");
-    assert.equal(world.view("a").records.cluster?.votersVersion, 2);
+    assert.equal(world.view("a").records.cluster?.votersVersion, 3, "v joins, then w leaves");
     world.crash("w");
     world.run(4 * DEADTIME);
     world.crash("a");
@@ -115,10 +120,7 @@ Deno.test("the old witness stays until the new one is up, and the push goes on b
 Deno.test("a crash of any node in the middle of a push leaves a push that ends", () => {
   for (let seed = 1; seed <= 30; seed++) {
     const world = settled({}, seed);
-    world.addNode("v", SWAPPED);
-    world.start("v");
-    world.copy(SWAPPED, ["a", "b"]);
-    push(world, SWAPPED, 1);
+    pushSwap(world);
     world.run(world.random() * 4 * DEADTIME);
     const victim = ["a", "b", "v"][Math.floor(world.random() * 3)]!;
     world.crash(victim);
@@ -138,10 +140,7 @@ Deno.test("a new voter holds what the registers hold within a few round trips", 
   // Until then the loss of one voter more stops the cluster.
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
-    world.addNode("v", SWAPPED);
-    world.start("v");
-    world.copy(SWAPPED, ["a", "b"]);
-    push(world, SWAPPED, 1);
+    pushSwap(world);
     world.until("the voters changed", () => voters(world) === "a b v", 20 * DEADTIME);
     world.crash("w");
     world.run(60);
@@ -155,10 +154,7 @@ Deno.test("what a, and the witness that leaves, alone knew is not forgotten for 
   for (let seed = 1; seed <= 20; seed++) {
     const world = settled({}, seed);
     const newest = () => world.newest("group:web");
-    world.addNode("v", SWAPPED);
-    world.start("v");
-    world.copy(SWAPPED, ["a", "b"]);
-    push(world, SWAPPED, 1);
+    pushSwap(world);
     world.until("the voters changed", () => voters(world) === "a b v", 20 * DEADTIME);
     const before = newest();
     world.crash("a");
@@ -172,10 +168,7 @@ Deno.test("what a, and the witness that leaves, alone knew is not forgotten for 
 Deno.test("who was a voter before does not join with what it held then", () => {
   // Its old records count as if they were new: with another that lags they would outvote the newest.
   const world = settled();
-  world.addNode("v", SWAPPED);
-  world.start("v");
-  world.copy(SWAPPED, ["a", "b"]);
-  push(world, SWAPPED, 1);
+  pushSwap(world);
   assert.equal(answer(world, 1), null);
   const back = makeConfig({ hash: "back" });
   world.node("w").file = back;
@@ -349,11 +342,9 @@ Deno.test("a swap that only one of the voters before holds is decided by nobody 
     });
     world.startAll();
     world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+    world.cut("a", ["w"]);
     world.run(4 * DEADTIME);
-    world.addNode("v", SWAPPED);
-    world.start("v");
-    world.copy(SWAPPED, ["a", "b"]);
-    push(world, SWAPPED, 1);
+    pushSwap(world);
     world.until("a proposes the swap", () => cut, 20 * DEADTIME);
     world.event("b", { type: "command", id: 2, command: { type: "standby", node: "a", on: true } });
     world.run(4 * DEADTIME);
@@ -381,11 +372,9 @@ Deno.test("nobody takes a voter's place before enough of those that stay hold wh
   });
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.crash("w");
   world.run(4 * DEADTIME);
-  world.addNode("v", SWAPPED);
-  world.start("v");
-  world.copy(SWAPPED, ["a", "b"]);
-  push(world, SWAPPED, 1);
+  pushSwap(world);
   world.run(8 * DEADTIME);
   assert.equal(voters(world), "a b w");
   blank = false;
@@ -414,10 +403,7 @@ Deno.test("a node whose program is too old for the protocol in force does not be
   const world = settled();
   for (const name of ["w", "b", "a"]) upgrade(world, name);
   world.until("3 is in force", () => world.view("a").protocol.inForce === 3, 4 * DEADTIME);
-  world.addNode("v", SWAPPED);
-  world.start("v");
-  world.copy(SWAPPED, ["a", "b"]);
-  push(world, SWAPPED, 1);
+  pushSwap(world);
   world.run(10 * DEADTIME);
   assert.equal(voters(world), "a b w");
   world.node("v").speaks = { least: 1, newest: 3 };
@@ -473,6 +459,7 @@ Deno.test("an owner that missed a change of voters holds no lease by the grants 
   });
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.cut("b", ["w"]);
   world.run(4 * DEADTIME);
   world.client.stop();
   world.addNode("v", config);

@@ -1,9 +1,12 @@
 /**
- * Every interleaving of a change of voters with a takeover, in a model apart from the code. Voters are
- * a, b and w; v takes w's place. a owns the group, b wants to take it. Whatever a message could delay is
- * a step that may come at any time, or never.
+ * Changes of the voters, in three models apart from the code: a swap with a takeover, an addition and a
+ * removal with a takeover, and any sequence of steps with the value of a register. In the first two the
+ * voters are a, b and w, and v replaces w; a owns the group, and b wants to take it. Whatever a message
+ * could delay is a step that may come at any time, or never.
  */
 import assert from "node:assert/strict";
+import { answersNeeded } from "../../src/cluster/register/blank_voters.ts";
+import { majorityOf } from "../../src/cluster/register/quorum.ts";
 
 /** Ticks that a voter refuses a take from whom it granted; a lease is one shorter. */
 const WINDOW = 3;
@@ -108,22 +111,31 @@ function* steps(
   }
 }
 
-/** The shortest way to two owners; null: there is none. */
-function toTwoOwners(rules: Rules): string[] | null {
-  const ways = new Map<string, readonly string[]>([[JSON.stringify(START), []]]);
-  const queue = [START];
+/** The shortest way to a state that is wrong; null: there is none. */
+function shortestWay<S>(
+  start: S,
+  stepsFrom: (state: S) => Iterable<readonly [string, S]>,
+  isWrong: (state: S) => boolean,
+): string[] | null {
+  const ways = new Map<string, readonly string[]>([[JSON.stringify(start), []]]);
+  const queue = [start];
   for (const state of queue) {
     const way = ways.get(JSON.stringify(state))!;
-    if (isTaken(state) && isLeased(state, rules)) return [...way];
-    for (const [name, next] of steps(state, rules)) {
+    if (isWrong(state)) return [...way];
+    for (const [name, next] of stepsFrom(state)) {
       const key = JSON.stringify(next);
       if (ways.has(key)) continue;
       ways.set(key, [...way, name]);
       queue.push(next);
     }
   }
-  assert.ok(ways.size > 1000, "the model hardly moves");
+  assert.ok(ways.size > 150, `the model has only ${ways.size} states`);
   return null;
+}
+
+function toTwoOwners(rules: Rules): string[] | null {
+  const isWrong = (state: State) => isTaken(state) && isLeased(state, rules);
+  return shortestWay(START, (state) => steps(state, rules), isWrong);
 }
 
 const RULES: Rules = { statesVersion: true, formerFirst: true, newcomerWaits: true };
@@ -135,5 +147,144 @@ Deno.test("a change of voters and a takeover never make two owners", () => {
 for (const rule of ["statesVersion", "formerFirst", "newcomerWaits"] as const) {
   Deno.test(`a change of voters needs the rule ${rule}`, () => {
     assert.notEqual(toTwoOwners({ ...RULES, [rule]: false }), null);
+  });
+}
+
+/** v joins and then w leaves, while a is cut off from b and v and knows only the first list. */
+interface TwoSteps {
+  /** By voter, the list that it holds: 0 is a, b, w; 1 is a, b, w, v; 2 is a, b, v. */
+  readonly list: Readonly<Record<Other, number>>;
+  /** Ticks of refusal left: after a grant under list 0, or at v after it joined. */
+  readonly refuses: Readonly<Record<Other, number>>;
+  /** The list under which it accepted b's take; -1: it has not. */
+  readonly takes: Readonly<Record<Other, number>>;
+  /** Ticks since list 1 was chosen, up to one window. */
+  readonly age: number;
+}
+
+type Other = "b" | "w" | "v";
+
+function* twoSteps(state: TwoSteps, removalWaits: boolean): Generator<readonly [string, TwoSteps]> {
+  const { list, refuses, takes, age } = state;
+  const isAdded = list.b > 0 && list.w > 0 && list.v > 0;
+  const less = (voter: Other) => Math.max(0, refuses[voter] - 1);
+  yield ["time passes", {
+    ...state,
+    refuses: { b: less("b"), w: less("w"), v: less("v") },
+    age: isAdded ? Math.min(WINDOW, age + 1) : 0,
+  }];
+  for (const voter of ["b", "w", "v"] as const) {
+    const held = list[voter];
+    const refusing = { ...refuses, [voter]: WINDOW };
+    if (held === 0 || held === 1 && isAdded && (age === WINDOW || !removalWaits)) {
+      const next = { ...state, list: { ...list, [voter]: held + 1 } };
+      const joins = voter === "v" && held === 0;
+      yield [`${voter} accepts list ${held + 1}`, joins ? { ...next, refuses: refusing } : next];
+    }
+    if (voter !== "v" && held === 0 && takes[voter] < 0) {
+      yield [`${voter} grants`, { ...state, refuses: refusing }];
+    }
+    if (refuses[voter] === 0) {
+      yield [`${voter} accepts b's take`, { ...state, takes: { ...takes, [voter]: held } }];
+    }
+  }
+}
+
+function toTwoOwnersInTwoSteps(removalWaits: boolean): string[] | null {
+  const none = { b: 0, w: 0, v: 0 };
+  const start: TwoSteps = { list: none, refuses: none, takes: { b: -1, w: -1, v: -1 }, age: 0 };
+  const quorums: Other[][] = [["b", "w"], ["b", "w", "v"], ["b", "v"]];
+  const isWrong = ({ refuses, takes }: TwoSteps) =>
+    (refuses.b > 1 || refuses.w > 1) &&
+    quorums.some((quorum, list) => quorum.every((voter) => takes[voter] === list));
+  return shortestWay(start, (state) => twoSteps(state, removalWaits), isWrong);
+}
+
+Deno.test("an addition and a removal make two owners only if the removal does not wait", () => {
+  assert.deepEqual(toTwoOwnersInTwoSteps(true), null);
+  assert.notEqual(toTwoOwnersInTwoSteps(false), null);
+});
+
+/** What a voter holds of one register. A `filled` voter holds nothing, and says so by a promise. */
+type Held = "blank" | "filled" | "older" | "newest";
+
+/** Voters are interchangeable, so the sorted list stands for any number of steps. */
+interface RegisterModel {
+  readonly voters: readonly Held[];
+  readonly isChosen: boolean;
+  /** The register was read under the present list. */
+  readonly isRead: boolean;
+}
+
+const REGISTER_RULES = {
+  /** A step waits for a read under the present list. */
+  readsFirst: true,
+  /** Blank answers count only from `answersNeeded` on, not from a majority on. */
+  discountsNewcomer: true,
+  /** A voter that holds nothing is filled only if no other voter holds the register. */
+  fillsFromAll: true,
+  /** A step changes one voter. */
+  oneAtATime: true,
+};
+
+const MOST_VOTERS = 7;
+
+function subsets(size: number): number[][] {
+  const all = Array.from({ length: size }, (_, index) => index);
+  return Array.from({ length: 2 ** size }, (_, bits) => all.filter((index) => bits >> index & 1));
+}
+
+function* registerSteps(
+  state: RegisterModel,
+  rules: typeof REGISTER_RULES,
+): Generator<readonly [string, RegisterModel]> {
+  const { voters, isChosen, isRead } = state;
+  const next = (held: Held[], rest = {}) => ({ ...state, voters: held.sort(), ...rest });
+  const isEmpty = (held: Held) => held === "blank" || held === "filled";
+  for (const some of subsets(voters.length)) {
+    const write = (others: (held: Held) => Held) =>
+      voters.map((held, index) => some.includes(index) ? "newest" : others(held));
+    if (isChosen) yield ["voters get a copy", next(write((held) => held))];
+    if (some.length < majorityOf(voters.length)) continue;
+    const aged = write((held) => held === "newest" ? "older" : held);
+    yield ["a value is chosen", next(aged, { isChosen: true })];
+    yield ["it is read", next(isChosen ? write((held) => held) : [...voters], { isRead: true })];
+  }
+  if (voters.includes("blank") && (voters.every(isEmpty) || !rules.fillsFromAll)) {
+    yield ["a voter is filled", next(voters.with(voters.indexOf("blank"), "filled"))];
+  }
+  if (rules.readsFirst && !isRead) return;
+  const most = rules.oneAtATime ? 1 : 2;
+  for (const going of subsets(voters.length).filter(({ length }) => length <= most)) {
+    const stay = voters.filter((_, index) => !going.includes(index))
+      .map((held) => held === "filled" ? "blank" : held);
+    for (let coming = 0; coming <= most; coming++) {
+      // `staysReadable` never lets the only voter go.
+      if (stay.length === 0 || stay.length + coming > MOST_VOTERS) continue;
+      const list = [...stay, ...Array<Held>(coming).fill("blank")];
+      yield [`${going.length} go, ${coming} come`, next(list, { isRead: false })];
+    }
+  }
+}
+
+/** The shortest way to answers that are enough for a proposer and hide the newest value. */
+function toHiddenValue(rules: typeof REGISTER_RULES): string[] | null {
+  const isWrong = ({ voters, isChosen }: RegisterModel) => {
+    const answers = voters.filter((held) => held !== "newest");
+    const promises = answers.filter((held) => held !== "blank");
+    const enough = (rules.discountsNewcomer ? answersNeeded : majorityOf)(voters.length);
+    return isChosen && (promises.length >= majorityOf(voters.length) || answers.length >= enough);
+  };
+  const start: RegisterModel = { voters: ["blank"], isChosen: false, isRead: false };
+  return shortestWay(start, (state) => registerSteps(state, rules), isWrong);
+}
+
+Deno.test("no sequence of steps among up to seven voters hides a chosen value", () => {
+  assert.deepEqual(toHiddenValue(REGISTER_RULES), null);
+});
+
+for (const rule of Object.keys(REGISTER_RULES)) {
+  Deno.test(`a chosen value is hidden without the rule ${rule}`, () => {
+    assert.notEqual(toHiddenValue({ ...REGISTER_RULES, [rule]: false }), null);
   });
 }

@@ -110,7 +110,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     },
     patches: [{
       file: "src/cluster/voters/voters.ts",
-      before: "    if (known < record.version) continue;\n",
+      before: "      if (known < record.version && !isNews) continue;\n",
       after: "",
     }],
   },

@@ -51,7 +51,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
       after: `  if (register !== "cluster") return true;`,
     }, {
       file: ACCEPTOR,
-      before: `  if (!accepted && !news && message.votersVersion > 1) return refuse("noState");\n`,
+      before: `  if (mayBeNew) return refuse("noState");\n`,
       after: "",
     }],
   },
@@ -60,14 +60,13 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     name: "voter-readmitted-by-copy",
     seeds: 300,
     patches: [{
-      file: "src/cluster/voters/voters.ts",
-      before: `    votersVersion: record.votersVersion + 1,
-    voters: record.voters.map(`,
-      after: `    votersVersion: record.votersVersion,
-    voters: record.voters.map(`,
+      file: "src/cluster/voters/voter_change.ts",
+      before: "    votersVersion: record.votersVersion + 1,\n    voters,",
+      after:
+        "    votersVersion: record.votersVersion + Number(comes?.node !== goes?.node),\n    voters,",
     }, {
       file: ACCEPTOR,
-      before: `  if (!accepted && !news && message.votersVersion > 1) return refuse("noState");\n`,
+      before: `  if (mayBeNew) return refuse("noState");\n`,
       after: "",
     }],
   },

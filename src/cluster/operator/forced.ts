@@ -11,7 +11,12 @@ import { takeChange } from "../groups/record_changes.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import { hasQuorum } from "../register/quorum.ts";
-import { canDecide, hasJustStarted, isEraIncomplete } from "../register/silent_voters.ts";
+import {
+  canDecide,
+  hasJustStarted,
+  isEraIncomplete,
+  unreadableGroup,
+} from "../register/silent_voters.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
@@ -67,9 +72,10 @@ export function confirmOff(state: ClusterState, node: string): Progress {
 /** Begins an era without promoting any replica. Refused while the voters can decide. */
 export function forceQuorum(state: ClusterState, pending: PendingCommand): Progress {
   if (pending.recorded) return canDecide(state) ? { done: true } : "waiting";
-  if (canDecide(state)) {
+  if (canDecide(state) && unreadableGroup(state) === null) {
     // Voters that failed a moment ago still count as heard: only a new read proves the quorum.
-    if (!isCurrent(state, "cluster", pending)) return "waiting";
+    const unread = [...state.registers.keys()].filter((name) => !isCurrent(state, name, pending));
+    if (unread.length > 0) return "waiting";
     return refuse(`${state.self.node} has a quorum, so nothing was changed; see "bascule status"`);
   }
   const obstacle = obstacleToEra(state, pending);

@@ -163,6 +163,8 @@ export interface SeenVotes {
   readonly votes: number;
   /** Absent: the first one. */
   readonly era?: number;
+  /** Only for the own voter, and never sent: see `isFilled` in `register/blank_voters.ts`. */
+  readonly filled?: { readonly votersVersion: number; readonly registers: number };
 }
 
 /** HEARTBEAT. Sent every keepalive on every link, and at once when something changed. */
@@ -255,7 +257,7 @@ export interface Accepted {
  *
  * `noState` answers a PREPARE only: the promise is kept, but this voter holds nothing in the register
  * and, since a voter has been replaced in this cluster, cannot tell whether it should. Such answers
- * make no quorum before every voter has answered.
+ * count only by the rules in `register/blank_voters.ts`.
  */
 export interface Refused {
   readonly type: "REFUSED";

@@ -31,6 +31,7 @@ import {
   sendingTime,
   sendTo,
 } from "../state/cluster_state.ts";
+import { isFilled } from "./blank_voters.ts";
 import { forgetEra, isPast, ownEra } from "./era.ts";
 import { noteAccepted } from "./learner.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
@@ -165,7 +166,8 @@ export function handlePrepare(state: ClusterState, from: string, message: Prepar
   // Of a newer era this voter holds nothing, and knows that it does not.
   const news = isNews(state, message);
   const accepted = news ? undefined : acceptor.accepted.get(register);
-  if (!accepted && !news && message.votersVersion > 1) return refuse("noState");
+  const mayBeNew = !accepted && !news && message.votersVersion > 1 && !isFilled(state);
+  if (mayBeNew) return refuse("noState");
   sendTo(state, from, {
     type: "PROMISE",
     register,

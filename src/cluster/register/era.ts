@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
+import type { RegisterName } from "../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import { createRegister } from "../state/register_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
@@ -75,39 +75,4 @@ export function forgetEra(state: ClusterState): void {
   state.fencing.pending = null;
   state.fencing.lent = false;
   state.urgent = true;
-}
-
-/**
- * A node that an era left behind and that is heard now: it is to be admitted as a voter. Its admission
- * needs its own vote, and until then nothing else is decided. So what was heard before the era had a
- * quorum does not count: the node may have fallen silent since, like those for whom the era began.
- */
-export function nextDropped(state: ClusterState, record: ClusterRecord): {
-  readonly node: string;
-  readonly voterId: string;
-} | null {
-  for (const node of awaitedIn(state, record)) {
-    const peer = state.membership.peers.get(node);
-    if (peer?.liveness !== "alive" || peer.heartbeat === null) continue;
-    const since = Math.max(peer.aliveSince, state.quorumSince ?? state.now);
-    if (state.now - since < state.timing.deadtime) continue;
-    // Who is in a higher era does not come back into this one: this one is past.
-    if ((peer.heartbeat.era ?? 0) <= (record.era ?? 0)) {
-      return { node, voterId: peer.heartbeat.voterId };
-    }
-  }
-  return null;
-}
-
-/**
- * Who is to join an era. A push adds no voter to a single one, nor any to a pair: so the node that
- * was pushed in the place of a lost one comes in the way in which that would have.
- */
-function awaitedIn({ pushed, membership }: ClusterState, record: ClusterRecord): string[] {
-  const { dropped, voters, config } = record;
-  if (dropped === undefined) return [];
-  const newcomers = voters.length > 1 || config !== pushed.hash ? [] : pushed.nodes
-    .map(({ name }) => name)
-    .filter((name) => membership.peers.get(name)?.heartbeat?.configHash === config);
-  return [...dropped, ...newcomers].filter((name) => !voters.some(({ node }) => node === name));
 }

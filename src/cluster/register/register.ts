@@ -24,6 +24,8 @@ export type Shown =
 
 /** What changes from one quorum to another. */
 export interface Strategy {
+  /** Whether too few promises are enough together with the blank answers. Default: if all answered. */
+  hasEnoughAnswers?(attempt: Attempt): boolean;
   /** The promises to go by; null: better ones may still come. */
   counted(attempt: Attempt): readonly Found[] | null;
   /** What these show. */
@@ -63,7 +65,9 @@ const NO_STATE: Next = { next: "fail", why: "noState" };
 export function afterPromise(attempt: Attempt, empty: number, strategy: Strategy): Next {
   const { change, promises, blank, refused, electorate: { needed, voters } } = attempt;
   // Who holds nothing adds nothing: but once everybody has answered, nothing can be hidden any more.
-  if (promises.size < needed && promises.size + blank.size < voters.length) {
+  const isEnough = promises.size >= needed ||
+    (strategy.hasEnoughAnswers?.(attempt) ?? promises.size + blank.size === voters.length);
+  if (!isEnough) {
     return promises.size + blank.size + refused.size === voters.length ? NO_STATE : WAIT;
   }
   const counted = strategy.counted(attempt);

@@ -3,11 +3,12 @@
  * be chosen, which is not enough while a change of the voters is incomplete.
  */
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
+import { holders } from "./blank_voters.ts";
 import { canReach, saidVoterId } from "./electorate.ts";
 import { isPast } from "./era.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone } from "./pair_quorum.ts";
-import { hasQuorum, majorityIn } from "./quorum.ts";
+import { hasQuorum, majorityIn, majorityOf } from "./quorum.ts";
 
 /** Whether the heard voters are a quorum, also of a new list that the own voter has accepted. */
 export function canDecide(state: ClusterState): boolean {
@@ -31,15 +32,34 @@ export function isEraIncomplete(state: ClusterState): boolean {
   );
 }
 
-/** For `status`: the voters without which an incomplete era cannot decide. Null: there are none. */
-export function eraProblem(state: ClusterState): string | null {
-  if (!isEraIncomplete(state) || canDecide(state) || hasJustStarted(state) || isPast(state)) {
-    return null;
+/** A group whose register the heard voters cannot read, because too few of them hold it. */
+export function unreadableGroup(state: ClusterState): string | null {
+  const voters = knownCluster(state)?.voters ?? [];
+  if (!hasQuorum(state) || silentVoters(state).length === 0) return null;
+  if (holders(state, voters) >= majorityOf(voters.length)) return null;
+  for (const [name, group] of state.groups) {
+    if (state.registers.get(group.register)!.failures > 1) return name;
   }
-  const silent = (acceptedCluster(state.acceptor)?.voters ?? [])
+  return null;
+}
+
+function silentVoters(state: ClusterState): string[] {
+  return (acceptedCluster(state.acceptor)?.voters ?? [])
     .filter(({ node, voterId }) => saidVoterId(state, node) !== voterId)
-    .map(({ node }) => node).join(", ");
-  if (silent === "") return null;
-  return `not all nodes have rejoined since the quorum was forced, and the cluster needs the vote ` +
-    `of ${silent}. If that vote is permanently lost, run "bascule quorum force" on ${state.self.node}`;
+    .map(({ node }) => node);
+}
+
+/** For `status`: what cannot be decided without the silent voters, where the votes do not show it. */
+export function silentVotersProblem(state: ClusterState): string | null {
+  const silent = silentVoters(state).join(", ");
+  if (silent === "" || hasJustStarted(state) || isPast(state)) return null;
+  const force = `run "bascule quorum force" on ${state.self.node}`;
+  if (!canDecide(state) && (isEraIncomplete(state) || hasQuorum(state))) {
+    return `a change of the voters is incomplete, and the cluster needs the vote of ${silent}. ` +
+      `If that vote is permanently lost, ${force}`;
+  }
+  const group = unreadableGroup(state);
+  if (group === null) return null;
+  return `the state of group ${group} cannot be read without ${silent}, because the voters have ` +
+    `changed. Restore or replace ${silent}; if that does not help, ${force}`;
 }

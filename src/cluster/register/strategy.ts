@@ -5,6 +5,7 @@
 import type { Proposal } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
+import { hasEnoughAnswers } from "./blank_voters.ts";
 import { isOfOthers, majorityOf, voteOf } from "./quorum.ts";
 import { changesVoters, recipients, waitsForOwnVote } from "./recipients.ts";
 import type { Shown, Strategy } from "./register.ts";
@@ -19,6 +20,7 @@ export function strategyFor(state: ClusterState, register: Register): Strategy {
       const counted = countedPromises(state, register, attempt);
       return counted !== null && awaitsClaims(state, register.name, counted) ? null : counted;
     },
+    hasEnoughAnswers: (attempt) => hasEnoughAnswers(state, attempt),
     shown: (attempt, counted) => show(state, register, attempt, counted),
     // A record of other voters is chosen by them, too: that these voters hold it proves nothing.
     isProven: (attempt, { proposal }) =>
@@ -40,7 +42,18 @@ function show(
   const instead = reunite(state, register.name, counted);
   if (instead !== null) return { instead };
   const voters = votersAfter(electorate, newest);
-  return voters === null ? { newest } : { voters };
+  return voters === null ? { newest: asCopy(state, register, newest) } : { voters };
+}
+
+/**
+ * A take that is known to be chosen has had its effect. Its copy for a new voter does not state
+ * `takes`, which that voter would refuse for a whole window, granting no lease in the meantime.
+ */
+function asCopy(state: ClusterState, { forceWriteBack, known }: Register, found: Found): Found {
+  const isChosen = state.config.cluster.quorum === "majority" &&
+    found?.proposal.value.version === known?.record?.version;
+  if (!forceWriteBack || !found?.proposal.takes || !isChosen) return found;
+  return { ballot: found.ballot, proposal: { value: found.proposal.value } };
 }
 
 /** The voters of the operation count, those that the value adds, and those before a swap. */

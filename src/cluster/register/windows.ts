@@ -62,10 +62,15 @@ export function windowFor(state: ClusterState, asked = 0): number {
   return hold.file === "durable" ? length : deadtime;
 }
 
+/** Milliseconds after which every lease has ended that rests on an earlier list of voters. */
+export function newcomerWindow({ timing: { deadtime }, config }: ClusterState): number {
+  return config.cluster.quorum === "majority" ? Math.max(deadtime, HOLD) : deadtime;
+}
+
 /** A voter that is new in the list does not know whom its predecessor granted what, nor for how long. */
 export function refuseAsNewcomer(state: ClusterState): void {
-  const { acceptor, now, timing: { deadtime }, config: { cluster } } = state;
-  const length = cluster.quorum === "majority" ? Math.max(deadtime, HOLD) : deadtime;
+  const { acceptor, now, timing: { deadtime } } = state;
+  const length = newcomerWindow(state);
   acceptor.restartedUntil = Math.max(acceptor.restartedUntil, now + length);
   if (length > deadtime) keepHold(state);
 }

@@ -98,7 +98,7 @@ export interface ClusterState {
   voteTime: number;
   /** How far the own voter was when this run began. */
   readonly votesBegun: number;
-  /** How far each other voter was at most. */
+  /** How far each other voter was at most; under the own name, when the own voter was filled. */
   readonly seenVotes: Map<string, SeenVotes>;
   readonly registers: Map<RegisterName, Register>;
   readonly outcomes: Outcome[];
@@ -127,9 +127,7 @@ export interface ClusterState {
     alternate: boolean;
     /** Since when the own voter holds other voters than are known; null: it does not. */
     aheadSince: number | null;
-    laggardSince: number | null;
     repairedAt: number;
-    replacing: string | null;
   };
   /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
   /** As last told by a `maintenance` effect. */

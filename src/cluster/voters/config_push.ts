@@ -3,14 +3,10 @@
  *
  * `config push` puts the hash of a configuration into the cluster's record. Every agent that has it on
  * its disk then runs it, wholly or, where something in it needs a restart, not at all before that.
- * Voters follow one at a time, each change accepted by a majority of those before and of those after
- * it (`register/voter_swap.ts`), and none before enough of those that stay hold what the registers hold.
+ * The voters follow by the rule in `voter_change.ts`.
  */
 import { changeMembers } from "../liveness.ts";
-import type { ClusterRecord, Voter } from "../protocol/messages.ts";
-import { unfitFor } from "../protocol/versions.ts";
-import { acceptedCluster } from "../register/own_voter.ts";
-import { majorityOf } from "../register/quorum.ts";
+import type { ClusterRecord } from "../protocol/messages.ts";
 import {
   type ClusterState,
   configureGroups,
@@ -79,84 +75,6 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
   configureGroups(state, config);
   state.urgent = true;
   emit(state, { type: "config", config: state.config });
-}
-
-/** The voters after the next single change towards those of the pushed configuration; null: none now. */
-export function nextVoters(
-  state: ClusterState,
-  record: ClusterRecord,
-): { readonly voters: readonly Voter[]; readonly text: string } | null {
-  if (record.config !== state.pushed.hash || !leads(state, record)) return null;
-  // Two voters, or one that decides alone, stay as they are. A pair that had a witness lets it go.
-  const isPair = state.pushed.cluster.quorum !== "majority" && record.voters.length <= 2;
-  if (isPair || record.solo !== undefined) return null;
-  const wanted = state.pushed.nodes.map(({ name }) => name);
-  const extra = record.voters.find(({ node }) => !wanted.includes(node));
-  const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));
-  const ready = absent.map((name) => state.membership.peers.get(name)).find((peer) =>
-    // Whom an era left behind joins by the rule of eras, which replaces nobody.
-    peer !== undefined && (extra !== undefined || !record.dropped?.includes(peer.node)) &&
-    isReady(state, record, peer)
-  );
-  const added: Voter | null = ready
-    ? { node: ready.node, voterId: ready.heartbeat!.voterId }
-    : null;
-  if (added === null && (extra === undefined || absent.length > 0)) return null;
-  const stay = record.voters.filter((voter) => voter !== extra);
-  const voters = added === null ? stay : [...stay, added];
-  if (holders(state, stay) < majorityOf(voters.length)) return null;
-  const change = added === null
-    ? `${extra!.node} leaves the voters`
-    : extra === undefined
-    ? `${added.node} joins the voters`
-    : `${added.node} takes the place of ${extra.node} among the voters`;
-  return { voters, text: `${change}, as the pushed configuration says` };
-}
-
-/** The first voter in file order that runs the pushed configuration makes the changes. */
-function leads(state: ClusterState, record: ClusterRecord): boolean {
-  for (const { name } of state.pushed.nodes) {
-    if (!record.voters.some(({ node }) => node === name)) continue;
-    if (name === state.self.node) return isHolder(state, record.voters, name);
-    const peer = state.membership.peers.get(name);
-    if (peer && isAlive(peer) && peer.heartbeat?.configHash === record.config) return false;
-  }
-  return false;
-}
-
-/**
- * Whether a node may join the voters. What it holds of an earlier time as a voter would count as if it
- * were new, and could outvote what was chosen since; one whose program is too old for the protocol in
- * force would hear nobody.
- */
-function isReady(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
-  const { heartbeat } = peer;
-  return isAlive(peer) && heartbeat !== null && heartbeat.configHash === record.config &&
-    heartbeat.phase !== "stopping" && heartbeat.holds === 0 &&
-    unfitFor(record, heartbeat.speaks) === null &&
-    state.now - peer.aliveSince >= state.timing.deadtime;
-}
-
-/** How many of these voters are heard and hold all that the registers hold. */
-export function holders(state: ClusterState, voters: readonly Voter[]): number {
-  return voters.filter(({ node }) => isHolder(state, voters, node)).length;
-}
-
-function isHolder(state: ClusterState, voters: readonly Voter[], node: string): boolean {
-  const { voterId } = voters.find((voter) => voter.node === node)!;
-  if (node === state.self.node) {
-    const { accepted } = state.acceptor;
-    if (voterId !== state.acceptor.voterId || acceptedCluster(state.acceptor) === null) {
-      return false;
-    }
-    return [...state.groups.values()].every((group) =>
-      accepted.has(group.register) ||
-      state.registers.get(group.register)?.known?.record === null
-    );
-  }
-  const peer = state.membership.peers.get(node);
-  return peer !== undefined && isAlive(peer) && peer.heartbeat?.voterId === voterId &&
-    peer.heartbeat.lacks === 0;
 }
 
 /** Who, heard and to stay, has not got the configuration yet, with the mend; null: nobody. */

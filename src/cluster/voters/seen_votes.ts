@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Heartbeat, SeenVotes } from "../protocol/messages.ts";
+import type { ClusterRecord, Heartbeat, SeenVotes } from "../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
@@ -61,6 +61,19 @@ export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat)
   if (isBehind || isKnown) return;
   const seen = { voterId, run, votes: votes.now };
   state.seenVotes.set(peer.node, era === 0 ? seen : { ...seen, era });
+  emit(state, { type: "remember", seen: Object.fromEntries(state.seenVotes) });
+}
+
+/** Notes durably that the own voter holds everything that was chosen before this list of voters. */
+export function rememberFilled(state: ClusterState, { votersVersion, era }: ClusterRecord): void {
+  const { acceptor, self } = state;
+  state.seenVotes.set(self.node, {
+    voterId: acceptor.voterId,
+    run: self.incarnation,
+    votes: votesOf(acceptor),
+    ...(era !== undefined && { era }),
+    filled: { votersVersion, registers: acceptor.accepted.size },
+  });
   emit(state, { type: "remember", seen: Object.fromEntries(state.seenVotes) });
 }
 

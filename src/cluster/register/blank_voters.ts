@@ -1,0 +1,91 @@
+/**
+ * Voters that hold nothing in a register. Such a voter may have joined after the value was chosen, so
+ * its answer (`noState`) is weaker than a promise. This file has the rules by which it counts.
+ *
+ * They rest on `voters/voter_change.ts`: a list differs from the previous one by at most one new voter,
+ * and every chosen value is held by a majority of the previous list.
+ */
+import type { ClusterRecord, Voter } from "../protocol/messages.ts";
+import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
+import { isAlive } from "../state/peer_state.ts";
+import type { Attempt } from "../state/register_state.ts";
+import { saidVoterId } from "./electorate.ts";
+import { ownEra } from "./era.ts";
+import { acceptedCluster, ownVotersVersion } from "./own_voter.ts";
+import { majorityOf } from "./quorum.ts";
+
+/**
+ * How many of so many voters must answer if blank ones are counted. Without the one that may be new,
+ * the others still meet every majority of the previous list. For an even number it is a majority.
+ */
+export function answersNeeded(voters: number): number {
+  return Math.min(voters, majorityOf(voters + 1));
+}
+
+/** Whether promises and blank answers together show every value that may have been chosen. */
+export function hasEnoughAnswers(state: ClusterState, attempt: Attempt): boolean {
+  const { promises, blank, electorate: { voters, needed } } = attempt;
+  const answers = promises.size + blank.size;
+  if (answers < needed) return false;
+  if (answers >= answersNeeded(voters.length)) return true;
+  // A voter is replaced only after every register was read, so a register that all other voters
+  // find empty must not wait for that voter.
+  return [...promises.values()].every((found) => found === null) &&
+    voters.every((voter) =>
+      promises.has(voter.node) || blank.has(voter.node) || isGone(state, voter)
+    );
+}
+
+/** Whether a voter will never answer: its node has a new id, or is silent and was removed by a push. */
+function isGone(state: ClusterState, { node, voterId }: Voter): boolean {
+  const said = saidVoterId(state, node);
+  if (said !== null) return said !== voterId;
+  const { hash, nodes } = state.pushed;
+  return knownCluster(state)?.config === hash && !nodes.some(({ name }) => name === node);
+}
+
+/** How many of these voters are heard and hold every register that has a record. */
+export function holders(state: ClusterState, voters: readonly Voter[]): number {
+  return voters.filter((voter) => isHolder(state, voter)).length;
+}
+
+function isHolder(state: ClusterState, { node, voterId }: Voter): boolean {
+  if (node !== state.self.node) {
+    const peer = state.membership.peers.get(node);
+    return peer !== undefined && isAlive(peer) && peer.heartbeat?.voterId === voterId &&
+      peer.heartbeat.lacks === 0;
+  }
+  const { acceptor, groups, registers } = state;
+  return voterId === acceptor.voterId && acceptedCluster(acceptor) !== null &&
+    [...groups.values()].every(({ register }) =>
+      acceptor.accepted.has(register) || registers.get(register)?.known?.record === null
+    );
+}
+
+/**
+ * Whether the own voter holds everything that was chosen before the present list, so that it answers an
+ * empty register with an ordinary promise. The note is written independently of the voter's log, and
+ * counts only for a log that is at least as complete as it was then.
+ */
+export function isFilled(state: ClusterState): boolean {
+  const { acceptor, seenVotes, self } = state;
+  const { voterId, era = 0, filled } = seenVotes.get(self.node) ?? {};
+  return filled !== undefined && voterId === acceptor.voterId && era === ownEra(state) &&
+    filled.votersVersion === ownVotersVersion(state) && acceptor.accepted.size >= filled.registers;
+}
+
+/**
+ * Whether the own voter may be noted as filled. Every voter must have moved to this list, and none may
+ * hold more registers: that covers groups which the own configuration does not name.
+ */
+export function hasCaughtUp(state: ClusterState, record: ClusterRecord): boolean {
+  const { voters, votersVersion, era = 0 } = record;
+  if (ownVotersVersion(state) !== votersVersion || ownEra(state) !== era) return false;
+  const held = state.acceptor.accepted.size - 1;
+  return voters.every((voter) => {
+    if (!isHolder(state, voter)) return false;
+    const heartbeat = state.membership.peers.get(voter.node)?.heartbeat;
+    return !heartbeat || heartbeat.votersVersion === votersVersion &&
+        (heartbeat.era ?? 0) === era && heartbeat.holds <= held;
+  });
+}

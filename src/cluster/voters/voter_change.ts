@@ -1,0 +1,155 @@
+/**
+ * The one rule by which voters change. The target is the nodes of the configuration in force, each with
+ * the voter id that it states. The leader makes one step towards it at a time: one voter comes, one goes,
+ * or both. A node that lost its state, one that an era left behind and one that a push added all join
+ * this way. `tests/cluster/voter_change_model_test.ts` checks the conditions of a step.
+ */
+import type { ClusterRecord, Voter } from "../protocol/messages.ts";
+import { unfitFor } from "../protocol/versions.ts";
+import { answersNeeded, holders } from "../register/blank_voters.ts";
+import { saidVoterId } from "../register/electorate.ts";
+import { needsRead } from "../register/proposer.ts";
+import { majorityOf, voteOf } from "../register/quorum.ts";
+import { formerOf } from "../register/voter_swap.ts";
+import { newcomerWindow } from "../register/windows.ts";
+import { type ClusterState, note } from "../state/cluster_state.ts";
+import type { Change } from "../state/register_state.ts";
+
+/** One change of the list. A voter that lost its state is in both, with its old and its new id. */
+interface Step {
+  readonly comes?: Voter | undefined;
+  readonly goes?: Voter | undefined;
+}
+
+/**
+ * The next change of the voters; null: none is needed, or it must wait.
+ *
+ * @param knownAt when the record became known
+ */
+export function changeOfVoters(
+  state: ClusterState,
+  record: ClusterRecord,
+  knownAt: number,
+): Change | null {
+  const step = nextStep(state, record);
+  if (step === null || !staysReadable(state, record, step)) return null;
+  // A lease may rest on the list before the present one. A new voter waits for its end before it lets
+  // a group be taken; without a new voter, the step has to wait.
+  if (step.comes === undefined && state.now - knownAt < newcomerWindow(state)) return null;
+  if (!readGroupsSince(state, knownAt)) return null;
+  const value = recordAfter(record, step);
+  const draft = () => {
+    noteStep(state, record, step);
+    return { proposal: { value }, mints: [] };
+  };
+  return { purpose: "change-voter", baseVersion: record.version, draft };
+}
+
+/** The nodes that are to vote. Only a push changes their names, and none does in a complete pair. */
+function targetNodes({ pushed }: ClusterState, record: ClusterRecord): readonly string[] {
+  const listed = record.voters.map(({ node }) => node);
+  const isPair = pushed.cluster.quorum !== "majority" && listed.length === 2;
+  if (isPair || record.solo !== undefined) return listed;
+  return record.config === pushed.hash
+    ? pushed.nodes.map(({ name }) => name)
+    : [...listed, ...record.dropped ?? []];
+}
+
+function nextStep(state: ClusterState, record: ClusterRecord): Step | null {
+  const { voters } = record;
+  for (const goes of voters) {
+    const comes = newVoterOn(state, record, goes.node);
+    if (comes !== undefined) return { comes, goes };
+  }
+  const target = targetNodes(state, record);
+  const absent = target.filter((name) => !voters.some(({ node }) => node === name));
+  const comes = absent.map((node) => newVoterOn(state, record, node)).find(Boolean);
+  const extra = voters.filter(({ node }) => !target.includes(node));
+  const silent = extra.find(({ node, voterId }) => saidVoterId(state, node) !== voterId);
+  // An odd list that exchanged a working voter for a blank one would not survive one more failure:
+  // the new voter joins first. An even list survives as many failures with one voter less.
+  const isEven = voters.length % 2 === 0 && voters.length > 2;
+  const mayGo = isEven || absent.length === 0;
+  const goes = mayGo ? silent ?? extra[0] : comes && silent;
+  return comes || goes ? { comes, goes } : null;
+}
+
+/** The voter on a node, if it is not listed and may join now. */
+function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): Voter | undefined {
+  const peer = state.membership.peers.get(node);
+  const voterId = saidVoterId(state, node);
+  if (!peer?.heartbeat || voterId === null || voteOf(record.voters, node, voterId)) return;
+  const { era = 0, heard, holds, configHash, phase, speaks } = peer.heartbeat;
+  const isListed = record.voters.some((voter) => voter.node === node);
+  // A longer list may need its vote, so what was heard before the quorum came says too little: the node
+  // may have failed together with those for which an era was forced.
+  const since = Math.max(peer.aliveSince, isListed ? -Infinity : state.quorumSince ?? state.now);
+  const isSteady = peer.liveness === "alive" && state.now - since >= state.timing.deadtime;
+  if (!isSteady || phase === "stopping" || unfitFor(record, speaks) !== null) return;
+  if (era > (record.era ?? 0)) return;
+  // It would miss the record that lists it, and the values that follow.
+  if (heard[state.self.node]?.incarnation !== state.self.incarnation) return;
+  if (isListed) return { node, voterId };
+  // Values from an earlier time as a voter could outvote newer ones. Those of a past era are discarded.
+  const isClean = holds === 0 || era < (record.era ?? 0);
+  const isExpected = record.dropped?.includes(node) || configHash === record.config;
+  return isClean && isExpected ? { node, voterId } : undefined;
+}
+
+/** Whether the voters that are heard can read every register after the step, while the new one is blank. */
+function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Step): boolean {
+  const stay = voters.filter((voter) => voter !== step.goes);
+  const blank = step.comes === undefined ? 0 : 1;
+  const size = stay.length + blank;
+  const filled = holders(state, stay);
+  return filled >= majorityOf(size) || filled + blank >= answersNeeded(size);
+}
+
+/**
+ * Whether every group's register has been read under the present list, so that a majority of this list
+ * holds each value. Asks for the reads that are missing.
+ */
+function readGroupsSince(state: ClusterState, since: number): boolean {
+  const registers = [...state.groups.values()].map(({ register }) =>
+    state.registers.get(register)!
+  );
+  for (const register of registers) if (register.confirmedAt < since) register.wantRead = true;
+  return !registers.some(needsRead);
+}
+
+function recordAfter(record: ClusterRecord, { comes, goes }: Step): ClusterRecord {
+  const { former: _settled, dropped = [], ...rest } = record;
+  const voters = comes !== undefined && comes.node === goes?.node
+    ? record.voters.map((voter) => voter === goes ? comes : voter)
+    : [...record.voters.filter((voter) => voter !== goes), ...comes ? [comes] : []];
+  const former = formerOf(record, voters);
+  const outside = dropped.filter((node) => node !== comes?.node);
+  return {
+    ...rest,
+    version: record.version + 1,
+    votersVersion: record.votersVersion + 1,
+    voters,
+    ...(former !== undefined && { former }),
+    ...(outside.length > 0 && { dropped: outside }),
+  };
+}
+
+function noteStep(state: ClusterState, record: ClusterRecord, { comes, goes }: Step): void {
+  const known = { votersVersion: record.votersVersion + 1 };
+  if (comes !== undefined && comes.node === goes?.node) {
+    const { node, voterId } = comes;
+    const text = `The voter on ${node} lost its state and is admitted anew`;
+    const ids = { before: goes.voterId, now: voterId, ...known };
+    return note(state, "warning", "admit-voter", text, ids, { node });
+  }
+  if (comes !== undefined && goes === undefined && record.dropped?.includes(comes.node)) {
+    const text = `${comes.node} is heard again and joins the era as a voter`;
+    return note(state, "warning", "admit-voter", text, known, { node: comes.node });
+  }
+  const change = comes === undefined
+    ? `${goes!.node} leaves the voters`
+    : goes === undefined
+    ? `${comes.node} joins the voters`
+    : `${comes.node} takes the place of ${goes.node} among the voters`;
+  note(state, "info", "change-voter", `${change}, as the pushed configuration says`, known);
+}
