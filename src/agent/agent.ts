@@ -29,6 +29,7 @@ import { Groups, type GroupsPorts } from "./groups.ts";
 import { KeyRing } from "./links/key_ring.ts";
 import { Links } from "./links/links.ts";
 import { NetworkWatch } from "./network_watch.ts";
+import { KnownFiles } from "./known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { Readiness } from "./readiness.ts";
 import { Reception } from "./reception.ts";
@@ -96,6 +97,7 @@ export class Agent {
   readonly #requests: Requests;
   readonly #reception: Reception;
   readonly #pushes: PushWatch;
+  readonly #files: KnownFiles;
   #readiness: Readiness | undefined;
   #failed = false;
 
@@ -105,8 +107,8 @@ export class Agent {
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
     this.#stateWatch = new StateWatch(config.paths.state, (...said) => this.#note(...said));
+    this.#files = new KnownFiles(config.paths.state);
     this.#pushes = new PushWatch(
-      config.paths.state,
       (it) => this.#requests.pushWaits(it, this.#file.state.differences.restart),
     );
     let serving: StatusApi | null = null;
@@ -300,6 +302,7 @@ export class Agent {
       persist: (records) => this.#store.append(...records),
       failed: (error) => this.#fail(error),
       remember: (seen) => this.#seenVotes.keep(seen),
+      rememberFiles: (memory) => this.#files.keep(memory),
       forget: (reason) => this.#store.forget(reason),
       send: (to, frame) => this.#links.send(to, this.#reception.sealer(frame)),
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
@@ -454,7 +457,7 @@ export class Agent {
     this.#file.close();
     this.#keys.close();
     await this.#volumes.close();
-    const parts = [this.#api, this.#port, this.#pushes, this.#seenVotes, this.#groups.addresses];
+    const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
     await Promise.all(parts.map((part) => part.close()));
     this.#links.close();
     this.#store.close();

@@ -19,6 +19,7 @@ import type {
   VoterLogRecord,
 } from "../cluster/protocol/messages.ts";
 import type { Config } from "../config/types.ts";
+import type { FileMemory } from "../cluster/protocol/config_hints.ts";
 import { AgentError } from "./agent_error.ts";
 
 /** What carries out the effects. Every call returns at once; answers come back as events. */
@@ -29,6 +30,8 @@ export interface ClusterPorts {
   failed(error: unknown): void;
   /** Durable by and by. */
   remember(seen: Readonly<Record<string, SeenVotes>>): void;
+  /** Stores it for the next run, without waiting. */
+  rememberFiles(memory: FileMemory): void;
   /** Durable, then answered by `holdKept`; 0: it may go. */
   keepHold(length: number): void;
   /** Ends what an earlier run left of a group; answered by `swept`. */
@@ -180,6 +183,8 @@ export class ClusterShell {
     switch (effect.type) {
       case "remember":
         return ports.remember(effect.seen);
+      case "rememberFiles":
+        return ports.rememberFiles(effect.memory);
       case "keepHold":
         return ports.keepHold(effect.length);
       case "sweep":

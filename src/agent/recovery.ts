@@ -11,7 +11,7 @@ import type { Config, NodeConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { inDirectory } from "./agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
-import { readSeenPush } from "./push_watch.ts";
+import { KnownFiles } from "./known_files.ts";
 import { readHold } from "./restart/hold_file.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
@@ -58,6 +58,6 @@ export function recoverState(
     seenVotes: seenVotes.read(),
     hold: readHold(state),
     left,
-    seenPush: readSeenPush(config),
+    files: new KnownFiles(state).read(),
   });
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { missedPush } from "../cluster/groups/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
 import { searchingNodes } from "../cluster/groups/search.ts";
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
@@ -88,7 +89,7 @@ export function statusDocument(
       file: file.found?.hash ?? null,
       problem: file.problem,
       ...file.differences,
-      ...(state.lastPush.missed && { missed: true }),
+      ...(missedPush(state) !== null && { missed: true }),
       leaving: seen.config.leaving,
       waitsFor: seen.config.waitsFor,
       voters: seen.config.voters,

@@ -30,7 +30,7 @@ import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease.ts";
 import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
-import { driveMissedPush, seeFirstRecord } from "./groups/missed_push.ts";
+import { driveMissedPush } from "./groups/missed_push.ts";
 import { driveSearch, handleSearched } from "./groups/search.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
@@ -94,6 +94,8 @@ export function createCluster(init: ClusterInit): ClusterState {
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SPOKEN;
   const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
+  acceptor.reservations =
+    init.files?.reservations.map((reservation) => ({ ...reservation, until: 0 })) ?? [];
   const accepted = acceptedCluster(acceptor);
   const unfit = unfitFor(accepted, speaks);
   if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
@@ -137,7 +139,8 @@ export function createCluster(init: ClusterInit): ClusterState {
     pushed: config,
     leaving: [],
     file: null,
-    lastPush: { seen: init.seenPush ?? null, missed: false, changed: null },
+    ran: init.files?.ran ?? [],
+    oldFile: [],
     unready: {},
     reach: {},
     unfit: null,
@@ -284,7 +287,6 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
     case "PREPARE":
       return handlePrepare(state, from, message);
     case "ACCEPT":
-      seeFirstRecord(state, message);
       return handleAccept(state, from, message);
     case "PROMISE":
       return handlePromise(state, from, message);

@@ -22,7 +22,11 @@ export interface EffectPorts {
 }
 
 /** What is carried out while a vote is on its way to the disk: it depends on none. */
-const WAITS_FOR_NONE: ReadonlySet<ClusterEffect["type"]> = new Set(["note", "remember"]);
+const WAITS_FOR_NONE: ReadonlySet<ClusterEffect["type"]> = new Set([
+  "note",
+  "remember",
+  "rememberFiles",
+]);
 /** An owner whose disk does not end a vote within this time, milliseconds, or three times deadtime, ends itself. */
 const PATIENCE = 5000;
 
@@ -150,13 +154,14 @@ export class EffectQueue {
     const isOwner = Object.keys({ ...said.asks, ...body.asks }).length > 0;
     // It is over in a moment, as a rule.
     if (isOwner || this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
-    const { replicas, heard, grants } = body;
+    // A grant must never leave without the reservations that stand against it.
+    const { replicas, heard, grants, reservations = [] } = body;
     // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     this.#ports.carryOut({
       type: "send",
       to,
-      frame: { ...frame, body: { ...said, replicas, heard, grants, voteTime } },
+      frame: { ...frame, body: { ...said, replicas, heard, grants, reservations, voteTime } },
     });
     return true;
   }

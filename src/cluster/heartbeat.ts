@@ -10,6 +10,7 @@ import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messag
 import { nextBetween } from "./protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
 import { statedClaims } from "./register/claims.ts";
+import { statedReservations } from "./register/reservations.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { noteParted } from "./register/reunion.ts";
@@ -45,6 +46,7 @@ export function sendHeartbeat(state: ClusterState): void {
     configHash: state.config.hash,
     ...(state.file === null ? {} : { fileHash: state.file.config.hash }),
     ...statedPush(state),
+    ...statedReservations(state),
     ...statedUnready(state),
     deadtime: state.timing.deadtime,
     voterId: state.acceptor.voterId,

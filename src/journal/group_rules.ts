@@ -37,8 +37,9 @@ export const DECISION_RULES = {
     "Say whose count: `bascule volume promote` with `--force` on that node.",
   ),
   "config-differs": soon(
-    "A new group waits until all nodes run the same configuration.",
-    "Copy the file to every node and say `bascule config push`.",
+    "A group waits until all nodes run the same configuration, because it is new, or because another " +
+      "node has one of its resources in a different group.",
+    "Copy the file to every node and run `bascule config push`.",
   ),
   "booting": news(
     "The node has just started and waits until it has heard the others, or `initdead`.",

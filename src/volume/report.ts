@@ -1,6 +1,7 @@
 /**
  * What a volume reports of itself: only what is durable, for others act upon it.
  */
+import { leftBehind } from "./history/generations.ts";
 import type { DiskState } from "../cluster/protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
@@ -55,6 +56,7 @@ export function volumeReport(
     blank: own.blank,
     ...(context.bound && { bound: true }),
     ...(own.mark !== undefined && { mark: own.mark }),
+    ...(own.generations.bitmap !== "" && { aheadOf: leftBehind(own.generations) }),
     ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
     ...(context.parting.givesWay && { givesWay: true }),
     role: context.role,

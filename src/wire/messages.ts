@@ -6,6 +6,7 @@
  * HEARTBEATs are hints, so unknown fields of a newer agent are dropped. Register messages and log
  * records with unknown fields are refused: a voter must store exactly what it accepts.
  */
+import type { Reservation } from "../cluster/protocol/config_hints.ts";
 import type {
   Accept,
   Accepted,
@@ -120,6 +121,7 @@ const replicaHealth = shapeOf<ReplicaHealth>()(object({
   blank: oneOf("no", "zero", "unknown"),
   bound: optional(flag),
   mark: optional(count),
+  aheadOf: optional(list(id)),
 }, "drop"));
 
 const groupFailure = shapeOf<GroupFailure>()(object({
@@ -135,6 +137,11 @@ const claim = object({
   pending: optional(flag),
   served: optional(flag),
 }, "drop");
+/** The shape of a reservation, in a heartbeat and in the state directory. */
+export const reservation: Shape<Reservation> = object(
+  { group: name, node: name, config: id, resources: list(id) },
+  "drop",
+);
 
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
@@ -150,7 +157,9 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   ),
   configHash: id,
   fileHash: optional(id),
-  pushed: optional(object({ hash: id, groups: list(id) }, "drop")),
+  pushed: optional(object({ hash: id, groups: list(id), supersedes: optional(list(id)) }, "drop")),
+  layout: optional(map(name, list(id))),
+  reservations: optional(list(reservation)),
   oldFile: optional(list(name)),
   unready: optional(map(name, text(0, TEXT_MAX))),
   files: optional(map(name, id)),

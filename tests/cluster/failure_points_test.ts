@@ -1,6 +1,6 @@
 /**
  * Every operator command, in each quorum mode, with one node lost permanently at each of its steps.
- * Nothing is repaired afterwards. A step is a moment at which any node votes or a group changes its
+ * A node loses power or, in a pair that fences, is also stopped cleanly. Nothing is repaired. A step is a moment at which any node votes or a group changes its
  * phase. The operator may then undo on a surviving node whatever keeps the group down on purpose.
  */
 import assert from "node:assert/strict";
@@ -8,7 +8,16 @@ import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
-import { edited, execute, MODES, reason, runsAndStays, started, submit } from "./operator.ts";
+import {
+  edited,
+  execute,
+  MODES,
+  reason,
+  runsAndStays,
+  started,
+  stopAgent,
+  submit,
+} from "./operator.ts";
 import type { World } from "./world.ts";
 
 /** Begins an operation; what it returns is called after every event. */
@@ -17,6 +26,8 @@ type Begin = (world: World) => void | (() => void);
 interface Operation {
   /** Commands that have succeeded before. */
   readonly before?: readonly OperatorCommand[];
+  /** Whatever else has happened before. */
+  readonly prepare?: (world: World) => void;
   readonly begin: Begin;
 }
 
@@ -35,6 +46,17 @@ const push: Begin = (world) => {
   world.copy(next, [...world.nodes.keys()]);
   submit(world, "a", { type: "push", hash: next.hash });
 };
+
+/** While b is stopped, a group is added. */
+function missPush(world: World): void {
+  stopAgent(world, "b");
+  const { groups } = makeConfig({ groups: ["app"] });
+  const next = { ...world.config, hash: "next", groups: [...world.config.groups, groups[1]!] };
+  world.run(1.5 * DEADTIME);
+  world.copy(next, [...world.nodes.keys()].filter((node) => node !== "b"));
+  assert.equal(execute(world, "a", { type: "push", hash: next.hash }), null);
+  world.run(DEADTIME);
+}
 
 const MOVE = { type: "move", group: "web", to: "b" } as const;
 const STANDBY = { type: "standby", node: "a", on: true } as const;
@@ -55,6 +77,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   "volume promote --force": { begin: command("b", { type: "promote", group: "web" }) },
   "restart of the owner": { begin: restart("a") },
   "restart of the standby": { begin: restart("b") },
+  "return of a node that missed a push": { prepare: missPush, begin: (world) => world.start("b") },
   "failure of the service": {
     begin: (world) => world.event("a", { type: "failed", group: "web", reason: "it has died" }),
   },
@@ -64,6 +87,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
 function play(config: Config, operation: Operation, time: number, each?: (world: World) => void) {
   const world = started(config);
   for (const earlier of operation.before ?? []) assert.equal(execute(world, "a", earlier), null);
+  operation.prepare?.(world);
   if (operation.before) world.run(DEADTIME / 2);
   const began = world.now;
   const follow = operation.begin(world);
@@ -92,10 +116,16 @@ function stepsOf(config: Config, operation: Operation): number[] {
   return [...times].map((time) => time - began + 1e-6);
 }
 
+type Loss = "loses power" | "is stopped";
+
 /** Whether the manual promises that a node can go on without the other server. */
-function mayGoOn(world: World, node: string): boolean {
+function mayGoOn(world: World, node: string, victim: string, loss: Loss): boolean {
   const { state, notes } = world.node(node);
   if (state === null || state.shutdown !== null) return false;
+  // A node that stops cleanly leaves its vote to a peer that it hears.
+  if (loss === "is stopped") {
+    return world.node(victim).state?.shutdown === null && world.view(victim).quorum.votes === 2;
+  }
   const lastStop = notes.findLastIndex(({ rule }) => rule === "shutdown");
   return world.config.cluster.quorum === "majority" ||
     notes.slice(lastStop + 1).some(({ rule }) => rule === "joint");
@@ -124,10 +154,11 @@ function undo(world: World, node: string): void {
 }
 
 /** What is wrong after a node is lost at one step; null: nothing; undefined: nothing is promised. */
-function loseNode(world: World, victim: string): string | null | undefined {
+function loseNode(world: World, victim: string, loss: Loss): string | null | undefined {
   const servers = ["a", "b"].filter((node) => node !== victim);
-  if (!servers.every((node) => mayGoOn(world, node))) return undefined;
-  if (world.node(victim).agent !== null) world.node(victim).kill(true);
+  if (!servers.every((node) => mayGoOn(world, node, victim, loss))) return undefined;
+  if (loss === "is stopped") stopAgent(world, victim);
+  else if (world.node(victim).agent !== null) world.node(victim).kill(true);
   const left = servers[0]!;
   world.run(1.5 * DEADTIME);
   undo(world, left);
@@ -140,15 +171,17 @@ function loseNode(world: World, victim: string): string | null | undefined {
 
 for (const [mode, shape] of Object.entries(MODES)) {
   const config = makeConfig({ ...shape, failureTimeout: DEADTIME });
+  const kinds: Loss[] = mode === "fencing" ? ["loses power", "is stopped"] : ["loses power"];
+  const losses = config.nodes.flatMap(({ name }) => kinds.map((loss) => [name, loss] as const));
   for (const [name, operation] of Object.entries(OPERATIONS)) {
     Deno.test(`${mode}: the group survives the loss of any node at any step of: ${name}`, () => {
       const problems: string[] = [];
       let judged = 0;
       for (const time of stepsOf(config, operation)) {
-        for (const { name: victim } of config.nodes) {
-          const problem = loseNode(play(config, operation, time).world, victim);
+        for (const [victim, loss] of losses) {
+          const problem = loseNode(play(config, operation, time).world, victim, loss);
           if (problem !== undefined) judged++;
-          if (problem) problems.push(`${victim} is lost after ${time.toFixed(1)} ms: ${problem}`);
+          if (problem) problems.push(`${victim} ${loss} after ${time.toFixed(1)} ms: ${problem}`);
         }
       }
       assert.deepEqual(problems, []);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { FENCE_FAILS, FENCE_WORKS } from "./devices.ts";
+import { execute } from "./operator.ts";
 import { World } from "./world.ts";
 
 const PAIR: Shape = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" };
@@ -286,4 +287,28 @@ Deno.test("fencing: an owner's planned stop ends soon after its group has moved"
     world.event("a", { type: "shutdown" });
     world.until("a has ended", () => world.node("a").shutdownDone, DEADTIME);
   }
+});
+
+Deno.test("fencing: a sole owner fences its dead peer as soon as it must restart the group", () => {
+  // Breaks when a group that waits for its release is no reason to fence.
+  const world = settled({ failureTimeout: 3 * DEADTIME });
+  for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
+  world.run(5 * DEADTIME);
+  world.crash("b");
+  world.run(10 * DEADTIME);
+  assert.deepEqual([world.owner(), noted(world, "a", "fence")], ["a", 0]);
+  world.event("a", { type: "failed", group: "web", reason: "the service has died" });
+  world.run(DEADTIME);
+  world.until("a serves again", () => world.owner() === "a", 10 * DEADTIME);
+});
+
+Deno.test("fencing: no command fences a peer that serves the only good replica", () => {
+  const world = settled();
+  for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
+  world.run(5 * DEADTIME);
+  world.cut("a", ["b"]);
+  world.run(20 * DEADTIME);
+  const refusal = execute(world, "b", { type: "cleanup", group: "web" });
+  assert.match(refusal ?? "", /If a is powered off, run "bascule confirm-off a" on b/);
+  assert.deepEqual([world.owner(), noted(world, "b", "fence")], ["a", 0]);
 });

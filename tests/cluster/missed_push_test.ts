@@ -1,6 +1,5 @@
 /** A node that was away during a push, and one that comes by it. */
 import assert from "node:assert/strict";
-import { seeFirstRecord } from "../../src/cluster/groups/missed_push.ts";
 import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import type { Config } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
@@ -64,7 +63,6 @@ Deno.test("who missed a push takes the groups whose addresses stayed, the others
   world.run(6 * DEADTIME);
   assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
   takesOver(world, "mail");
-  world.copy(NEW, ["b"], false);
   world.run(5 * DEADTIME);
   assert.equal(world.owner(), null);
   assert.match(world.view("w").groups[0]!.why.why.text, /b has an old file/);
@@ -183,17 +181,24 @@ Deno.test("who voted for the first record and left before it read that has misse
   assert.deepEqual(world.view("a").groups.map(({ oldFile }) => oldFile), [["b"], []]);
 });
 
-Deno.test("a late frame of before the first push does not make a newer file old", () => {
-  // Breaks when the group stays down for a push that its node has not missed.
+Deno.test("a node that started with a pushed file and was cut off at once has missed the next push", () => {
+  // Breaks when the age of a file rests on what its own node has read.
   const world = settled();
-  const { acceptor } = world.node("b").state!;
-  const late = { type: "ACCEPT", register: "cluster", votersVersion: 0 } as const;
-  const first = acceptor.accepted.get("cluster")!;
-  push(world, at("192.0.2.52"), ["a", "b", "w"], false);
+  const middle = at("192.0.2.52");
+  push(world, middle, ["a", "b", "w"]);
   world.crash("b");
-  world.copy(NEW, ["b"]);
+  world.cut("b", ["a", "w"]);
   world.start("b");
-  seeFirstRecord(world.node("b").state!, { ...late, ...first });
+  world.run(3 * DEADTIME);
+  push(world, NEW, ["a", "w"]);
+  for (const node of ["w", "a"]) restart(world, node, NEW);
+  world.heal();
   world.run(6 * DEADTIME);
+  assert.deepEqual(world.view("a").groups[0]!.oldFile, ["b"]);
+});
+
+Deno.test("a node that missed a push takes over once the pushed file is on its disk", () => {
+  const world = missedByB(NEW);
+  world.copy(NEW, ["b"], false);
   takesOver(world);
 });

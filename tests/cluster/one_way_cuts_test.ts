@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
+import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { edited, execute, MODES, runsAndStays, started } from "./operator.ts";
 import type { World } from "./world.ts";
@@ -76,6 +77,50 @@ for (const mode of ["fencing", "survivor"] as const) {
       assert.deepEqual(failingCuts(makeConfig(MODES[mode]), prepare), []);
     });
   }
+}
+
+const TARGET = "192.0.2.254";
+
+/** What can be wrong with one node of a pair, so that the other one must win the race to fence. */
+const HANDICAPS: Readonly<Record<string, (world: World, node: string) => void>> = {
+  "its disk": (world, node) => {
+    world.node(node).disk.failing = EIO;
+    world.run(4 * DEADTIME);
+  },
+  "its ping target": (world, node) =>
+    world.event(node, { type: "reach", targets: { [TARGET]: false } }),
+  "its carrier": (world, node) => world.event(node, { type: "carrier", present: false }),
+};
+
+for (const [name, harm] of Object.entries(HANDICAPS)) {
+  Deno.test(`fencing: a node that has lost ${name} never wins a partition, and still outlives its peer`, () => {
+    const base = makeConfig({ ...MODES.fencing, groups: ["app"], ping: [TARGET] });
+    for (const [web, app] of ["aa", "ab", "ba", "bb"]) {
+      for (const [weak, strong] of ["ab", "ba"]) {
+        const config = edited(
+          base,
+          "hash",
+          ({ name }) => ({ prefer: [name === "web" ? web : app] }),
+        );
+        const [cut, crashed] = [0, 1].map(() => {
+          const world = started(config);
+          for (const node of "ab") {
+            world.event(node, { type: "reach", targets: { [TARGET]: true } });
+          }
+          world.run(DEADTIME / 2);
+          harm(world, weak);
+          return world;
+        });
+        const story = `web on ${web}, app on ${app}, ${weak} has lost ${name}`;
+        cut.cut("a", ["b"]);
+        cut.until(story, () => cut.owner("web") === strong && !cut.node(weak).agent, 9 * DEADTIME);
+        assert.ok(runsAndStays(cut, ["web", "app"], 5 * DEADTIME), story);
+        crashed.crash(strong);
+        crashed.run(DEADTIME);
+        assert.ok(runsAndStays(crashed, ["app"], 9 * DEADTIME), story);
+      }
+    }
+  });
 }
 
 Deno.test("a node reports a quorum only if frames pass both ways to enough voters", () => {

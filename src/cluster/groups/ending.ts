@@ -3,6 +3,7 @@ import { formatRun } from "../protocol/ballot.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
+import { conflictAt } from "./conflicts.ts";
 import { markFailed } from "./failures.ts";
 import { dropLease, withdrawLease } from "./lease.ts";
 import type { Rule } from "../../journal/rules.ts";
@@ -41,6 +42,16 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
   note(state, "warning", "deposed", text, known, { group: name });
   withdrawLease(state, group);
   endByForce(state, group);
+}
+
+/** Ends a life that is held back by a conflict, so that a node with another file can run the group. */
+export function yieldToConflict(state: ClusterState, group: Group): void {
+  const { name } = group.config;
+  const { node } = state.self;
+  const text = `${node} gives up ${name}: it ${conflictAt(state, node, name)}`;
+  note(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
+  if (group.phase === "taken" && group.left === null) beginStop(state, group, text);
+  else endByForce(state, group);
 }
 
 /** Nothing of this life of the group may go on: what it started is stopped without asking anybody. */

@@ -14,6 +14,7 @@ import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_st
 import { type Group, isAdoptable, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, reachOf } from "./calm.ts";
+import { conflictAt } from "./conflicts.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
@@ -56,7 +57,7 @@ export function replicaHealth(
   volume: string,
   report: ReplicaReport,
 ): ReplicaHealth {
-  const { replicaId, disk, epoch, unclean, blank, bound, mark, pending } = report;
+  const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, pending } = report;
   let { generation } = report;
   for (const group of state.groups.values()) {
     const named = knownGroup(state, group)?.volumes[volume]?.generation;
@@ -71,6 +72,7 @@ export function replicaHealth(
     blank,
     ...(bound && { bound }),
     ...(mark !== undefined && { mark }),
+    ...(aheadOf && { aheadOf }),
   };
 }
 
@@ -144,9 +146,11 @@ export function gatherFacts(state: ClusterState, group: Group): OwnershipInput {
 /** What is known of every node as well, which costs more. */
 export function withNodes(state: ClusterState, group: Group, standing: Standing): OwnershipInput {
   const standby = knownCluster(state)?.standby ?? [];
-  const nodes = state.config.nodes.map(({ name }) =>
-    nodeFacts(state, group, name, standby.includes(name))
-  );
+  const nodes = state.config.nodes.map(({ name }) => {
+    const facts = nodeFacts(state, group, name, standby.includes(name));
+    const conflict = conflictAt(state, name, group.config.name);
+    return conflict === null ? facts : { ...facts, conflict };
+  });
   return { ...standing, nodes };
 }
 
@@ -225,7 +229,7 @@ function nodeFacts(
       reaches: reachOf(group.config.ping, state.reach),
       betterFor: 0,
       sameConfig: true,
-      oldFile: state.lastPush.changed?.groups.includes(group.config.name) ?? false,
+      oldFile: state.oldFile.includes(group.config.name),
       replicas: ownReplicas(state),
     };
   }

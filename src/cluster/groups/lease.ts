@@ -25,6 +25,7 @@ import {
 import { type Group, isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 import { HOLD, windowFor } from "../register/windows.ts";
+import { isHeldBack } from "./conflicts.ts";
 import { isSuperseded } from "./superseded.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
@@ -147,13 +148,13 @@ function isWithdrawn(state: ClusterState, group: Group, until: number): boolean 
   // What is being stopped by force stays as it was.
   if (!isServing(group)) return group.withdrawn;
   if (until > state.now) return false;
-  return isSuperseded(state, group) ||
+  return isSuperseded(state, group) || isHeldBack(state, group) ||
     state.config.cluster.quorum === "survivor" && peerServes(state, group);
 }
 
 /** Until when the group may be served now. 0: not at all. */
 function heldUntil(state: ClusterState, group: Group): number {
-  if (!isServing(group) || isSuperseded(state, group)) return 0;
+  if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
   if (!voters || group.awaitingRead || group.underMark || state.fencing.pending) return 0;

@@ -7,6 +7,7 @@ import type { Decision } from "../protocol/decision.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { refusalEnds } from "../register/windows.ts";
+import { filesDiffer } from "../register/reservations.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { abandonGathering, goOn, isFree, needsRead, startChange } from "../register/proposer.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
@@ -14,6 +15,7 @@ import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_st
 import type { Change, Outcome, Register } from "../state/register_state.ts";
 import { canMoveOn, giveWay, needsLaterEpoch } from "./after_reunion.ts";
 import { watchNodes } from "./calm.ts";
+import { mustGiveWay } from "./conflicts.ts";
 import { disownCopies } from "./disown_copies.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
 import { clearFailure, markFailed } from "./failures.ts";
@@ -23,7 +25,14 @@ import { holdFailure } from "./maintenance.ts";
 import { recallTake } from "./recall_take.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
 import { reviewLeft, sweepLeft } from "./adoption.ts";
-import { beginStop, depose, endByForce, endLife, handleStopped } from "./ending.ts";
+import {
+  beginStop,
+  depose,
+  endByForce,
+  endLife,
+  handleStopped,
+  yieldToConflict,
+} from "./ending.ts";
 import { hasRivalHere, isPlaced } from "./places.ts";
 import { noteStartWithout, retryWithEarlier } from "./start_order.ts";
 import { leave } from "./stop_order.ts";
@@ -45,6 +54,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   watchNodes(state, group);
   updateLease(state, group);
   if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
+  if (mustGiveWay(state, group)) yieldToConflict(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
   if (state.shutdown) leave(state, group, "the agent shuts down");
   const register = state.registers.get(group.register)!;
@@ -363,6 +373,8 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
   // An ACCEPTED take is a grant, dated at the sending of the ACCEPT.
   followRecord(state, group);
   if (group.epoch !== record.epoch || !isServing(group)) return;
+  // Only a grant in a heartbeat comes with the reservations that stand against it.
+  if (filesDiffer(state)) return;
   for (const node of outcome.acceptedBy ?? []) {
     addVote(state, group, node, outcome.acceptSentAt!, 0);
   }

@@ -3,15 +3,18 @@
  * would serve where no client looks, at an address that may be somebody else's by now. Any other group it takes,
  * since old timeouts or arguments are better than no service.
  *
- * Hashes have no order, and a file that is not the pushed one may as well be newer. So a node remembers which
- * push was in force while it had its file: only a later one makes the file old.
+ * Hashes have no order, and a file that is not the pushed one may as well be newer. So the nodes
+ * that have the pushed file list the files that they ran before it. The node that was away needs no
+ * memory of its own.
  */
 import { createHash } from "node:crypto";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import type { ConfigHints } from "../protocol/config_hints.ts";
-import type { Accept } from "../protocol/messages.ts";
-import { type ClusterState, isClusterRecord, knownCluster, note } from "../state/cluster_state.ts";
+import type { ConfigHints, PushedGroups } from "../protocol/config_hints.ts";
+import { type ClusterState, knownCluster, note, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
+
+/** So many files a node remembers having run. */
+const FILES_KEPT = 16;
 
 /** What was pushed last, where it runs here or waits in the file. */
 export function pushedConfig(state: ClusterState): Config | null {
@@ -20,58 +23,41 @@ export function pushedConfig(state: ClusterState): Config | null {
   return state.file !== null && state.file.config.hash === hash ? state.file.config : null;
 }
 
-/**
- * Who votes for the first record may be gone before it has read that: its file is older than any push. A voter
- * that holds a record already gets a late frame, which says nothing of its file.
- */
-export function seeFirstRecord(state: ClusterState, { proposal: { value } }: Accept): void {
-  const isFirst = isClusterRecord(value) && value.version === 1;
-  if (isFirst && !state.acceptor.accepted.has("cluster")) state.lastPush.seen ??= "";
-}
-
-/** Finds out whether a push was missed, and which groups it has changed. */
-export function driveMissedPush(state: ClusterState): void {
-  const record = knownCluster(state);
-  if (record === null) return;
-  const { lastPush } = state;
-  const hash = record.config ?? "";
-  const wasHarmless = lastPush.changed?.groups.length === 0 && lastPush.changed.hash !== hash;
-  // A file that comes afterwards counts once it runs.
-  const isInTime = (!lastPush.missed || wasHarmless) && state.file?.config.hash === hash;
-  if (lastPush.seen === null || state.pushed.hash === hash || isInTime) lastPush.seen = hash;
-  lastPush.missed = lastPush.seen !== hash;
-  if (!lastPush.missed || isTakenBack(state)) lastPush.changed = null;
-  else if (lastPush.changed?.hash !== hash) compare(state, hash);
-}
-
-/** Whether all others, when last heard, ran what runs here and had the pushed file no more. */
-function isTakenBack({ membership, pushed }: ClusterState): boolean {
-  return [...membership.peers.values()].every(({ heartbeat }) =>
-    heartbeat?.configHash === pushed.hash && heartbeat.fileHash === undefined
-  );
-}
-
-function compare(state: ClusterState, hash: string): void {
-  const told = [...state.membership.peers.values()].map(({ heartbeat }) => heartbeat?.pushed)
-    .find((pushed) => pushed?.hash === hash);
-  if (told === undefined) return;
-  const { node } = state.self;
-  const groups = state.pushed.groups
-    .filter((group) => group.candidates.includes(node) && !told.groups.includes(digestOf(group)))
-    .map(({ name }) => name);
-  state.lastPush.changed = { hash, groups };
-  state.urgent = true;
-  for (const group of groups) {
-    const text =
-      `${node} missed a push that changed the group's addresses or volumes, and does not ` +
-      "take it: copy the pushed file here, and restart the agent";
-    note(state, "error", "old-file", text, { pushed: hash.slice(0, 12) }, { group });
+/** The last push, if a peer lists this node's file as superseded by it; null: none was missed. */
+export function missedPush(state: ClusterState): PushedGroups | null {
+  const hash = knownCluster(state)?.config;
+  if (hash === undefined || pushedConfig(state) !== null) return null;
+  for (const { heartbeat } of state.membership.peers.values()) {
+    const pushed = heartbeat?.pushed;
+    if (pushed?.hash === hash && pushed.supersedes?.includes(state.pushed.hash)) return pushed;
   }
+  return null;
+}
+
+/** Remembers the file that runs, and finds the groups that a missed push has changed. */
+export function driveMissedPush(state: ClusterState): void {
+  const { pushed: { hash, groups }, self: { node } } = state;
+  if (state.ran.at(-1) !== hash) {
+    state.ran = [...state.ran.filter((each) => each !== hash), hash].slice(-FILES_KEPT);
+    rememberFiles(state);
+  }
+  const missed = missedPush(state);
+  const changed = missed === null ? [] : groups
+    .filter((group) => group.candidates.includes(node) && !missed.groups.includes(digestOf(group)))
+    .map(({ name }) => name);
+  if (changed.join() === state.oldFile.join()) return;
+  for (const group of changed.filter((name) => !state.oldFile.includes(name))) {
+    const text = `${node} missed a push that changed the addresses or volumes of ${group}, so it ` +
+      `will not take over. Copy the pushed file to ${node} and restart its agent`;
+    note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
+  }
+  state.oldFile = changed;
+  state.urgent = true;
 }
 
 /** What a heartbeat says of it. Those that are not heard are told, too: they may take as soon as they are. */
 export function statedPush(state: ClusterState): Pick<ConfigHints, "pushed" | "oldFile"> {
-  const oldFile = state.lastPush.changed?.groups ?? [];
+  const { oldFile, ran } = state;
   if (oldFile.length > 0) return { oldFile };
   const config = pushedConfig(state);
   if (config === null) return {};
@@ -79,7 +65,9 @@ export function statedPush(state: ClusterState): Pick<ConfigHints, "pushed" | "o
   const allRunIt = [...state.membership.peers.values()].every((peer) =>
     isAlive(peer) && peer.heartbeat?.configHash === hash
   );
-  return allRunIt ? {} : { pushed: { hash, groups: groups.map(digestOf) } };
+  if (allRunIt) return {};
+  const supersedes = ran.filter((each) => each !== hash);
+  return { pushed: { hash, groups: groups.map(digestOf), supersedes } };
 }
 
 /** Part of the protocol: other releases compare it with their own. */

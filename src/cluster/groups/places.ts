@@ -46,8 +46,9 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
     return { ...claim, nodes: [at], at, isFixed: true };
   }
   const leaves = says(state, at, "leaving", group);
-  // An owner needs no replica that could take, and no newer file.
-  const mayStay = !leaves && nodeObjection({ ...facts, oldFile: false }) === null;
+  // An owner needs no replica that could take, and no other file.
+  const { conflict: _conflict, ...asOwner } = facts;
+  const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false }) === null;
   const wanted = claim.wanted === at ? undefined : claim.wanted;
   return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
 }

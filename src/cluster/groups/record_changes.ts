@@ -73,6 +73,18 @@ function borneLineage(state: ClusterState, group: Group): string | undefined {
   return borne.find((lineage) => lineage !== knownCluster(state)?.lineage);
 }
 
+/** The group's volumes that the record names, and that have not served another group since. */
+function describedVolumes(
+  state: ClusterState,
+  group: Group,
+  base: GroupRecord | null,
+): Set<string> {
+  const isDescribed = (name: string) =>
+    base !== null && Object.hasOwn(base.volumes, name) &&
+    (state.replicas.get(name)?.epoch ?? 0) <= base.epoch;
+  return new Set(group.volumes.map(({ name }) => name).filter(isDescribed));
+}
+
 /** What is not as in every take. */
 export interface Unusual {
   /** Lineage of the data from now on, where a person forces it. */
@@ -95,7 +107,9 @@ export function takeChange(
 ): Change {
   const takes: Takes | undefined = base?.owner ? { ...base.owner, epoch: base.epoch } : undefined;
   const keeps = base !== null && base.owner === null && forced === undefined;
-  const lineage = forced ?? (base === null ? borneLineage(state, group) : base.lineage);
+  const described = describedVolumes(state, group, base);
+  const isAllGained = described.size === 0 && group.volumes.length > 0;
+  const lineage = forced ?? (isAllGained ? borneLineage(state, group) : base?.lineage);
   const baseVersion = base?.version ?? emptyVersion(state);
   // What is adopted can be stopped in order, and then goes where it was moved meanwhile.
   const keepsWish = base?.wanted !== undefined &&
@@ -116,7 +130,7 @@ export function takeChange(
         volumes[name] = { generation: kept.generation, upToDate: [keeper] };
         continue;
       }
-      if (keeps && kept !== undefined) {
+      if (keeps && kept !== undefined && described.has(name)) {
         volumes[name] = kept;
         // The peer may serve it at this moment, and begin to write to the replica here.
         if (decidesApart(state)) mints.push({ volume: name, generation: kept.generation, epoch });

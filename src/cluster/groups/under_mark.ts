@@ -6,6 +6,7 @@ import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, markedRecord } from "../state/group_state.ts";
 import { sweepLeft } from "./adoption.ts";
+import { hasGainedResource } from "./conflicts.ts";
 import { updateLease } from "./lease.ts";
 import { hasRivalHere } from "./places.ts";
 import { groupsNamed } from "./whereabouts.ts";
@@ -35,7 +36,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
     // Whoever raised its epoch has written to it since.
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
-  if (!marked || !isBorneOut(state, group, epoch)) return false;
+  if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
   if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
   if (adopts) group.left = null;
   else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);

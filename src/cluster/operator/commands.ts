@@ -2,6 +2,7 @@
  * What operators ask for: standby, move, cleanup, maintenance, push. Each is a change of a record, so it may be asked of
  * any node, survives restarts, and the node that it concerns acts on what was chosen.
  */
+import { reservationAgainst } from "../groups/conflicts.ts";
 import { stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
@@ -263,8 +264,13 @@ function push(state: ClusterState, pending: PendingCommand, hash: string): Progr
     return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };
   }
   pending.recorded = true;
-  // What needs a restart cannot be waited for.
-  if (state.pushed !== config) return state.file?.live ? "waiting" : { done: true };
+  if (state.pushed !== config) {
+    const reservation = reservationAgainst(state, config);
+    pending.waitsFor = reservation &&
+      `${reservation.node} to run it, because a resource is still part of group ${reservation.group} on that node`;
+    // What needs a restart cannot be waited for.
+    return state.file?.live ? "waiting" : { done: true };
+  }
   pending.waitsFor = pushWaitsFor(state, record);
   if (pending.waitsFor !== null) {
     // A server with a replica is set up after the push, as a rule.

@@ -2,8 +2,7 @@
 import type { GroupRecord } from "../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { newVolumeFitness } from "./new_volume.ts";
-import { replicaFitness } from "./replica_fitness.ts";
+import { volumesObjection } from "./record_volumes.ts";
 
 /** What stands against a node that the list of voters lacks. */
 export const JOINING = "has not joined the voters yet";
@@ -70,13 +69,7 @@ export function factsOf({ nodes }: OwnershipInput, node: string): NodeFacts | un
 export function objection(input: OwnershipInput, facts: NodeFacts): string | null {
   const against = nodeObjection(facts);
   if (against !== null || input.record === null) return against;
-  for (const volume of input.volumes) {
-    const unfit = Object.hasOwn(input.record.volumes, volume.name)
-      ? replicaFitness(input, input.record, volume, facts)
-      : newVolumeFitness(input, volume, facts.node);
-    if (unfit !== null) return unfit;
-  }
-  return facts.joining ? JOINING : null;
+  return volumesObjection(input, input.record, facts) ?? (facts.joining ? JOINING : null);
 }
 
 /** Why the node itself may not run the group, whatever its replicas hold; null: it may. */
@@ -89,6 +82,7 @@ export function nodeObjection(facts: NodeFacts): string | null {
   if (facts.oldFile) {
     return "has an old file, with other addresses or volumes (copy the pushed one there, restart its agent)";
   }
+  if (facts.conflict !== undefined) return facts.conflict;
   if (facts.failed !== null) {
     const { reason, count, againIn } = facts.failed;
     const times = count > 1 ? ` ${count} times` : "";

@@ -18,6 +18,7 @@ import {
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
 import type { NodeFacts, OwnershipInput, Standing } from "./input.ts";
+import { ownerLives } from "./record_volumes.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
@@ -197,7 +198,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const ranked = byReach(input, againFirst(rankCandidates(input), record));
   // An owner that lives but lost its lease cannot serve: somebody else has to.
   const others = ranked.filter(({ node }) =>
-    !(record.owner?.node === node && node !== self.node && lives(input, record))
+    !(record.owner?.node === node && node !== self.node && ownerLives(input, record))
   );
   const able = others.filter(({ against }) => against === null).map(({ node }) => node);
   // What is found only where nobody is able.
@@ -271,11 +272,4 @@ function againFirst(ranked: Ranked[], record: GroupRecord): Ranked[] {
   return ranked.map((each, index) => ({ each, index }))
     .sort((a, b) => place(a.each.node) - place(b.each.node) || a.index - b.index)
     .map(({ each }) => each);
-}
-
-function lives(input: OwnershipInput, record: GroupRecord): boolean {
-  return input.nodes.some((facts) =>
-    facts.alive && record.owner !== null && facts.node === record.owner.node &&
-    facts.incarnation === record.owner.incarnation
-  );
 }

@@ -2,14 +2,14 @@
  * The first record of a group: nobody knows yet who holds the data, so every replica has to be heard.
  *
  * A replica that carries data takes before blank ones; carriers of different generations are never
- * chosen between. The record names only the taker as up to date. That is the simplest safe start:
+ * chosen between, unless one went on from the other. The record names only the taker as up to date. That is the simplest safe start:
  * the other replicas join by a resync, which finds nothing to copy where both read as zeroes.
  */
 import type { Decision } from "../protocol/decision.ts";
 import { noCandidate, rankCandidates } from "./candidates.ts";
 import { wait } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";
-import { holdersOf, missingReplica } from "./new_volume.ts";
+import { holdersOf, missingReplica } from "./gained_volume.ts";
 
 /** Decides whether this node makes the first record of the group. */
 export function firstTake(input: OwnershipInput): Decision {

@@ -32,6 +32,8 @@ export interface NodeFacts {
   readonly sameConfig: boolean;
   /** It missed a push that changed the group's addresses or volumes. */
   readonly oldFile: boolean;
+  /** Why it would run a resource that another node has in another group. */
+  readonly conflict?: string;
   /** A peer that is heard, but has no quorum or receives nothing from this node. */
   readonly cutOff?: boolean;
   /** A peer that is not among the voters: it learns late of a release, or not at all. */

@@ -5,6 +5,27 @@ export interface PushedGroups {
   readonly hash: string;
   /** A digest for each group, see `groups/missed_push.ts`. */
   readonly groups: readonly string[];
+  /** Hashes of the files that the sender ran before. */
+  readonly supersedes?: readonly string[];
+}
+
+/** By group: a digest of each of its resources, see `layout.ts`. */
+export type Layout = Readonly<Record<string, readonly string[]>>;
+
+/** Resources that a voter has granted to a node as part of a group, see `register/reservations.ts`. */
+export interface Reservation {
+  readonly group: string;
+  readonly node: string;
+  /** Hash of the file in which the group has these resources. */
+  readonly config: string;
+  readonly resources: readonly string[];
+}
+
+/** What a node keeps about files from one run to the next. */
+export interface FileMemory {
+  /** Hashes of the files that it has run, the newest last. */
+  readonly ran: readonly string[];
+  readonly reservations: readonly Reservation[];
 }
 
 /** Those keys of a HEARTBEAT. */
@@ -17,6 +38,10 @@ export interface ConfigHints {
   readonly pushed?: PushedGroups;
   /** Groups that this node does not take, since it missed a push that changed them. */
   readonly oldFile?: readonly string[];
+  /** Of the configuration that runs, while a node is heard that runs another one. */
+  readonly layout?: Layout;
+  /** This voter's reservations that conflict with the file of a node that it hears. */
+  readonly reservations?: readonly Reservation[];
   /** By group: what the machine lacks to start it. For people: it keeps no group away. */
   readonly unready?: Readonly<Record<string, string>>;
   /** Digests of some scripts and certificates, for people: see `agent/links/file_digests.ts`. */

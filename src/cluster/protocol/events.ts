@@ -5,6 +5,7 @@
  * **in order**: whatever stands after a `persist` may only happen once that `persist` is durable.
  */
 import type { Config } from "../../config/types.ts";
+import type { FileMemory } from "./config_hints.ts";
 import type {
   Frame,
   GroupRecord,
@@ -123,6 +124,8 @@ export type ClusterEffect =
   | { readonly type: "persist"; readonly record: VoterLogRecord }
   /** How far the other voters are, to be durable by and by. */
   | { readonly type: "remember"; readonly seen: Readonly<Record<string, SeenVotes>> }
+  /** To be stored for the next run; nothing waits for it. */
+  | { readonly type: "rememberFiles"; readonly memory: FileMemory }
   /** The next run's voter is to refuse takes for so many milliseconds, answered by `holdKept`; 0: no longer. */
   | { readonly type: "keepHold"; readonly length: number }
   /** What an earlier run left of the group is not adopted: it is to go. Answered by `swept`. */

@@ -140,6 +140,8 @@ export interface ReplicaHealth {
   readonly bound?: boolean;
   /** Grows on all members while they are written to: an old copy of a disk shows by an older one. */
   readonly mark?: number;
+  /** While the other replica is absent: the generations that it may have been left with. */
+  readonly aheadOf?: readonly string[];
 }
 
 /** What keeps a group off a node that failed it, as that node tells the others. */

@@ -90,6 +90,7 @@ export function createAcceptor(
     hold: hadHold ? { file: "durable", until: restartedUntil } : { file: "absent", until: 0 },
     granted: new Map(),
     windows: new Map(),
+    reservations: [],
   };
 }
 

@@ -4,6 +4,7 @@
  */
 import type { NodeRun, RegisterName, Takes } from "../protocol/messages.ts";
 import { type ClusterState, emit } from "../state/cluster_state.ts";
+import { reserve } from "./reservations.ts";
 
 /** The longest window that is given beyond deadtime, in milliseconds. */
 export const HOLD = 3750;
@@ -19,6 +20,7 @@ export function openWindow(
   if (!windows.has(group)) windows.set(group, new Map());
   const end = Math.max(windowEnd(state, group, owner), now + length);
   windows.get(group)!.set(owner.node, end);
+  reserve(state, group, owner.node, now + length);
 }
 
 /** The window is the node's, whichever run is named: what an earlier one started runs until its lease ends. */

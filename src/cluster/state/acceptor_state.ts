@@ -1,4 +1,5 @@
 /** State of the own voter. */
+import type { Reservation } from "../protocol/config_hints.ts";
 import type { Ballot, Grant, Proposal, RegisterName } from "../protocol/messages.ts";
 
 /** State of the voter: the first three are durable, the rest is lost in a restart. */
@@ -15,6 +16,13 @@ export interface Acceptor {
   readonly granted: Map<string, Granted>;
   /** By group and node: until when no other node may take the group from that one. */
   readonly windows: Map<string, Map<string, number>>;
+  /** The newest last. They are remembered over a restart, without their times. */
+  reservations: readonly KeptReservation[];
+}
+
+/** A reservation with the end of the last window that it was made for. */
+export interface KeptReservation extends Reservation {
+  until: number;
 }
 
 /** The newest grant for a group and when it was given, by the own clock. */

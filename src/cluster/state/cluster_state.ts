@@ -1,5 +1,6 @@
 /** State of the core as one tree of plain objects, and the few ways every part may act on it. */
 import { tiesOf } from "../../config/ties/ties.ts";
+import type { FileMemory } from "../protocol/config_hints.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
 import type {
   AgentPhase,
@@ -45,8 +46,8 @@ export interface ClusterInit {
   readonly log: readonly VoterLogRecord[];
   /** How far the other voters were, as earlier runs have seen. */
   readonly seenVotes?: Readonly<Record<string, SeenVotes>>;
-  /** `lastPush.seen` of an earlier run with the same configuration. */
-  readonly seenPush?: string | null;
+  /** Of the last `rememberFiles` effect of an earlier run. */
+  readonly files?: FileMemory;
   /** Milliseconds of the last `keepHold`. */
   readonly hold?: number;
   /** By group: the epoch in which an earlier run started what it has left running. */
@@ -138,14 +139,10 @@ export interface ClusterState {
   leaving: readonly NodeConfig[];
   /** What the configuration file holds, where that is not what runs. */
   file: { readonly config: Config; readonly live: boolean } | null;
-  /** See `groups/missed_push.ts`. */
-  readonly lastPush: {
-    /** Hash of the last push that this node did not miss; empty: before any; null: not known yet. */
-    seen: string | null;
-    missed: boolean;
-    /** Names of the groups that a missed push has changed; null: there is none, or nobody has told. */
-    changed: { readonly hash: string; readonly groups: readonly string[] } | null;
-  };
+  /** Hashes of the files that this node has run, the newest last, see `groups/missed_push.ts`. */
+  ran: readonly string[];
+  /** Groups that this node does not take, because it has missed a push that changed them. */
+  oldFile: readonly string[];
   /** By group: what this machine lacks to start it. */
   unready: Readonly<Record<string, string>>;
   /** Which ping targets answer this node. */
@@ -159,6 +156,14 @@ export interface ClusterState {
 /** Puts an effect behind those of this step. */
 export function emit(state: ClusterState, effect: ClusterEffect): void {
   state.effects.push(effect);
+}
+
+/** Has the agent store what the next run must know about configuration files. */
+export function rememberFiles(state: ClusterState): void {
+  const reservations = state.acceptor.reservations.map(({ until: _until, ...reservation }) =>
+    reservation
+  );
+  emit(state, { type: "rememberFiles", memory: { ran: state.ran, reservations } });
 }
 
 /** Says what was decided or seen. */

@@ -5,6 +5,7 @@
  * its disk then runs it, wholly or, where something in it needs a restart, not at all before that.
  * The voters follow by the rule in `voter_change.ts`.
  */
+import { reservationAgainst } from "../groups/conflicts.ts";
 import { changeMembers } from "../liveness.ts";
 import type { ClusterRecord } from "../protocol/messages.ts";
 import {
@@ -41,6 +42,7 @@ export function followPush(state: ClusterState): void {
   }
   if (file?.live && file.config.hash === record.config && !state.shutdown) {
     const { config } = file;
+    if (reservationAgainst(state, config) !== null) return;
     state.file = null;
     const left = state.config.nodes.filter(({ name }) => !config.nodes.some(sameName(name)));
     const text = `The pushed configuration runs here from now: ${config.hash.slice(0, 12)}`;

@@ -59,6 +59,7 @@ export class Agent {
       seed: world.chance.below(2 ** 32),
       log: machine.voterLog,
       seenVotes: machine.seenVotes,
+      files: machine.knownFiles,
       hold: machine.keptHold,
       left: machine.guards.left,
       speaks,
@@ -209,6 +210,9 @@ export class Agent {
     switch (effect.type) {
       case "remember":
         machine.seenVotes = effect.seen;
+        return;
+      case "rememberFiles":
+        machine.knownFiles = effect.memory;
         return;
       case "keepHold":
         return this.#keepHold(effect.length);

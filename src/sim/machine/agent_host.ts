@@ -1,4 +1,5 @@
 /** What a simulated agent needs around it, beyond what its groups and volumes do. */
+import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { Message, SeenVotes, VoterLogRecord } from "../../cluster/protocol/messages.ts";
 import type { Chance } from "../ground/chance.ts";
@@ -52,6 +53,8 @@ export interface AgentHost extends GroupHost, PlaneHost {
     readonly chance: Chance;
   };
   seenVotes: Readonly<Record<string, SeenVotes>>;
+  /** What its agents remember of configuration files. */
+  knownFiles: FileMemory;
   keptHold: number;
   /** Whether its voter is that of the first release. */
   readonly isReleased: boolean;

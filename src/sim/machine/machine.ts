@@ -3,6 +3,7 @@
  * two threads, the main one and the volume's; both can be held up, together or one by one, and
  * both end when the agent is killed, which may be between any two effects of either.
  */
+import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
 import type {
   Frame,
   ProtocolRange,
@@ -63,6 +64,7 @@ export class Machine {
   readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: Chance };
   /** What its agents have seen of the other voters. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
+  knownFiles: FileMemory = { ran: [], reservations: [] };
   /** Durable: milliseconds for which the next run's voter refuses. */
   keptHold = 0;
   readonly guards: Guards = new Guards(this);

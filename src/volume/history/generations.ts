@@ -41,6 +41,12 @@ export function trackedFrom(tuple: Generations, peerCurrent: string): Generation
   return { ...tuple, bitmap: peerCurrent };
 }
 
+/** The past generations that an absent peer may bear: the last shared one, and the one after it. */
+export function leftBehind({ bitmap, history }: Generations): readonly string[] {
+  const next = history[history.indexOf(bitmap) - 1];
+  return next === undefined ? [bitmap] : [bitmap, next];
+}
+
 /**
  * `since`: the generation that an absent peer last shared. It may bear the next one, too, if it heard of its
  * own exclusion, so what is forgotten lies in the middle between then and now.

@@ -1,5 +1,6 @@
 /** Who holds the data of a volume that no record names: that of a new group, or one that a group has gained. */
 import type { VolumeConfig } from "../../config/types.ts";
+import type { ReplicaHealth } from "../protocol/messages.ts";
 import { twinOf } from "./copies.ts";
 import type { OwnershipInput } from "./input.ts";
 
@@ -9,7 +10,7 @@ export type Holders =
   | { readonly conflict: string; readonly known?: Readonly<Record<string, string>> };
 
 /** What keeps a node from taking a volume that its group has gained, as the end of a sentence about it; null: nothing. */
-export function newVolumeFitness(
+export function gainedVolumeFitness(
   input: OwnershipInput,
   volume: VolumeConfig,
   node: string,
@@ -71,7 +72,8 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
 }
 
 /**
- * Nodes whose replica carries data, with its generation; a half copy or a lost disk is no carrier.
+ * Nodes whose replica carries data, with its generation; a half copy, a lost disk and a replica
+ * that the other one has left behind are no carriers.
  * `members`: those that knew themselves in the in-sync set last.
  */
 function carriersOf(
@@ -85,9 +87,13 @@ function carriersOf(
   const carriers = new Map<string, string>();
   const members: string[] = [];
   const halves: string[] = [];
-  for (const { node } of volume.replicas) {
-    const replica = input.nodes.find((each) => each.node === node)!.replicas[volume.name]!;
-    if (replica.disk === "Diskless") halves.push(node);
+  const all = volume.replicas.map(({ node }) => ({
+    node,
+    replica: input.nodes.find((each) => each.node === node)!.replicas[volume.name]!,
+  }));
+  for (const { node, replica } of all) {
+    const isBehind = all.some((other) => isAhead(other.replica, replica));
+    if (replica.disk === "Diskless" || isBehind) halves.push(node);
     else if (replica.blank === "no") {
       if (replica.disk === "Inconsistent") halves.push(node);
       else {
@@ -97,4 +103,10 @@ function carriersOf(
     }
   }
   return { carriers, halves, members };
+}
+
+/** Whether a replica went on from the other one's generation while that replica was absent. */
+function isAhead(replica: ReplicaHealth, other: ReplicaHealth): boolean {
+  return replica.generation !== other.generation && replica.epoch >= other.epoch &&
+    (replica.aheadOf?.includes(other.generation) ?? false);
 }

@@ -1,0 +1,65 @@
+/**
+ * What a take makes of each volume. The record decides that, not the file, because another node
+ * may be serving the group by an older file.
+ *
+ * - Kept: record and file name the volume. Only a member of its in-sync set may take.
+ * - Gained: only the file names it, or it has served another group since the record was written.
+ *   Every replica must be heard, as for a group's first record.
+ * - Dropped: only the record names it. Its owner may be serving under the `sole` mark.
+ */
+import type { VolumeConfig } from "../../config/types.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import { gainedVolumeFitness } from "./gained_volume.ts";
+import type { NodeFacts, OwnershipInput } from "./input.ts";
+import { replicaFitness } from "./replica_fitness.ts";
+
+/** What the volumes have against a node, as the end of a sentence about it; null: nothing. */
+export function volumesObjection(
+  input: OwnershipInput,
+  record: GroupRecord,
+  facts: NodeFacts,
+): string | null {
+  for (const volume of input.volumes) {
+    const unfit = isKept(input, record, volume)
+      ? replicaFitness(input, record, volume, facts)
+      : gainedVolumeFitness(input, volume, facts.node);
+    if (unfit !== null) return unfit;
+  }
+  return droppedObjection(input, record, facts.node);
+}
+
+/** Whether the record's in-sync set still describes the volume. */
+function isKept(input: OwnershipInput, record: GroupRecord, volume: VolumeConfig): boolean {
+  if (!Object.hasOwn(record.volumes, volume.name)) return false;
+  return ownerLives(input, record) || volume.replicas.some(({ node }) => {
+    const replica = input.nodes.find((facts) => facts.node === node)?.replicas[volume.name];
+    return (replica?.epoch ?? 0) <= record.epoch;
+  });
+}
+
+/** A kept volume keeps other nodes out through its in-sync set. A dropped one has to do so here. */
+function droppedObjection(input: OwnershipInput, record: GroupRecord, node: string): string | null {
+  const { owner, volumes } = record;
+  if (owner === null || owner.node === node || !mayBeSole(record)) return null;
+  const names = Object.keys(volumes);
+  if (input.volumes.some(({ name }) => names.includes(name))) return null;
+  // An owner that runs this node's file has no such volume any more, and so no mark.
+  const facts = input.nodes.find((each) => each.node === owner.node);
+  if (facts === undefined || facts.alive && facts.phase !== null && facts.sameConfig) return null;
+  return `cannot rule out that ${owner.node} still serves the group without a quorum, as the ` +
+    `only node with the data of ${names.join(", ")} (restart the agent on ${owner.node} with the ` +
+    `current configuration file)`;
+}
+
+/** Whether the owner may serve under the `sole` mark, which needs no lease. */
+export function mayBeSole({ volumes }: GroupRecord): boolean {
+  const sets = Object.values(volumes);
+  return sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1);
+}
+
+/** Whether the run that the record names as the owner is heard. */
+export function ownerLives({ nodes }: OwnershipInput, { owner }: GroupRecord): boolean {
+  return nodes.some(({ alive, node, incarnation }) =>
+    alive && node === owner?.node && incarnation === owner.incarnation
+  );
+}

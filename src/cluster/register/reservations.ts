@@ -1,0 +1,147 @@
+/**
+ * Which resources a voter has granted to which node.
+ *
+ * A lease protects a group's name. While nodes run different files, one address, service or mount
+ * may belong to different groups on them. So every grant also reserves the resources that the group
+ * has in its owner's file. Voters report conflicting reservations in their heartbeats, and a node gains
+ * no lease for a group while it knows of one. Two majorities share a voter, which tells at least
+ * the later of two owners.
+ */
+import { mayBeSole } from "../ownership/record_volumes.ts";
+import type { ConfigHints, Layout, Reservation } from "../protocol/config_hints.ts";
+import { layoutOf } from "../protocol/layout.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import type { KeptReservation } from "../state/acceptor_state.ts";
+import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
+import { isAlive } from "../state/peer_state.ts";
+import { acceptedCluster } from "./own_voter.ts";
+
+/** A node's configuration, as far as reservations are concerned. */
+export interface NodeFile {
+  readonly node: string;
+  readonly config: string;
+  readonly layout: Layout;
+}
+
+/** The file that a node runs; null: it is not known, as with a program that states no layout. */
+export function fileOf(state: ClusterState, node: string): NodeFile | null {
+  const heartbeat = state.membership.peers.get(node)?.heartbeat;
+  const config = node === state.self.node ? state.config.hash : heartbeat?.configHash;
+  const layout = config === state.config.hash ? layoutOf(state.config) : heartbeat?.layout;
+  return config === undefined || layout === undefined ? null : { node, config, layout };
+}
+
+/** Reserves a group's resources for its owner, for as long as the voter's window is open. */
+export function reserve(state: ClusterState, group: string, node: string, until: number): void {
+  const file = fileOf(state, node);
+  if (file === null || !Object.hasOwn(file.layout, group)) return;
+  const { acceptor } = state;
+  const newest = acceptor.reservations.findLast((each) =>
+    each.group === group && each.node === node
+  );
+  if (newest?.config === file.config) {
+    newest.until = Math.max(newest.until, until);
+    return;
+  }
+  const resources = file.layout[group]!;
+  const others = acceptor.reservations.filter((each) =>
+    isActive(state, each) ||
+    each.group !== group && !each.resources.some((resource) => resources.includes(resource))
+  );
+  acceptor.reservations = [...others, { group, node, config: file.config, resources, until }];
+  rememberFiles(state);
+}
+
+/** Whether the node of a reservation may still be running its resources. */
+function isActive(state: ClusterState, reservation: KeptReservation): boolean {
+  const { acceptor, now } = state;
+  const { group, node } = reservation;
+  if (now < Math.min(reservation.until, acceptor.windows.get(group)?.get(node) ?? 0)) return true;
+  const record = acceptor.accepted.get(groupRegister(group))?.proposal.value as
+    | GroupRecord
+    | undefined;
+  const newestFile = acceptor.reservations.findLast((each) => each.node === node)?.config;
+  if (record?.owner?.node !== node || reservation.config !== newestFile) return false;
+  // After its start the voter has no windows, and does not know what it granted last.
+  return now < acceptor.restartedUntil || mayServeAlone(state, reservation, record);
+}
+
+/** Under the `sole` mark a node needs no grants, so its reservation lasts while it is unreachable. */
+function mayServeAlone(
+  state: ClusterState,
+  { group, node }: Reservation,
+  record: GroupRecord,
+): boolean {
+  const { peers } = state.membership;
+  const peer = peers.get(node);
+  if (peer === undefined || !mayBeSole(record)) return false;
+  if (isAlive(peer)) return peer.heartbeat === null || Object.hasOwn(peer.heartbeat.asks, group);
+  if (acceptedCluster(state.acceptor)?.solo === state.self.node) return false;
+  // A replica in a later epoch shows that this voter has missed the end of that record.
+  return Object.keys(record.volumes).every((volume) =>
+    [state.replicas.get(volume), ...[...peers.values()].map((p) => p.heartbeat?.replicas[volume])]
+      .every((replica) => (replica?.epoch ?? 0) <= record.epoch)
+  );
+}
+
+/** The resource that a reservation shares with another group of a file; undefined: none. */
+export function sharedResource(
+  reservation: Reservation,
+  file: NodeFile,
+  group: string,
+): string | undefined {
+  if (reservation.config === file.config || reservation.group === group) return undefined;
+  // Names that one file may use in two groups do not identify a resource.
+  const [ours, theirs] = [group, reservation.group].map((name) =>
+    Object.hasOwn(file.layout, name) ? file.layout[name]! : []
+  );
+  return ours!.find((each) => reservation.resources.includes(each) && !theirs!.includes(each));
+}
+
+/** A reservation of another node that keeps a node from running a group by its file; null: none. */
+export function conflictingReservation(
+  state: ClusterState,
+  file: NodeFile | null,
+  group: string,
+): Reservation | null {
+  if (file === null) return null;
+  const conflicts = (each: Reservation) =>
+    sharedResource(each, file, group) !== undefined && each.node !== file.node;
+  const own = state.acceptor.reservations.find((each) => conflicts(each) && isActive(state, each));
+  if (own !== undefined) return own;
+  for (const peer of state.membership.peers.values()) {
+    const told = isAlive(peer) ? peer.heartbeat?.reservations?.find(conflicts) : undefined;
+    if (told !== undefined) return told;
+  }
+  return null;
+}
+
+/** Whether this node, or a peer that it hears, knows of a node that runs another file. */
+export function filesDiffer({ config, membership }: ClusterState): boolean {
+  return [...membership.peers.values()].some((peer) =>
+    isAlive(peer) && peer.heartbeat !== null &&
+    (peer.heartbeat.configHash !== config.hash || peer.heartbeat.layout !== undefined)
+  );
+}
+
+/** What a heartbeat states of layout and reservations. Nothing, while all nodes run the same file. */
+export function statedReservations(
+  state: ClusterState,
+): Pick<ConfigHints, "layout" | "reservations"> {
+  const { config, membership, self, acceptor } = state;
+  const heard = [...membership.peers.values()].filter((peer) => isAlive(peer) && peer.heartbeat);
+  const files = [self, ...heard].flatMap(({ node }) => fileOf(state, node) ?? []);
+  const reservations = acceptor.reservations.filter((reservation) =>
+    files.some((file) =>
+      file.node !== reservation.node && file.config !== reservation.config &&
+      Object.keys(file.layout).some((group) =>
+        sharedResource(reservation, file, group) !== undefined
+      )
+    ) && isActive(state, reservation)
+  ).map(({ until: _until, ...reservation }) => reservation);
+  const differs = heard.some(({ heartbeat }) => heartbeat!.configHash !== config.hash);
+  return {
+    ...(differs && { layout: layoutOf(config) }),
+    ...(reservations.length > 0 && { reservations }),
+  };
+}

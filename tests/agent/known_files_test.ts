@@ -1,0 +1,30 @@
+/** What an agent remembers of configuration files from one run to the next. */
+import assert from "node:assert/strict";
+import { KnownFiles } from "../../src/agent/known_files.ts";
+import { withDirectory } from "../status/fixtures.ts";
+
+withDirectory(
+  "the next run reads the files and reservations that were kept last",
+  async (state) => {
+    const reservations = [{ group: "web", node: "a", config: "two", resources: ["0123abcd"] }];
+    const files = new KnownFiles(state);
+    assert.deepEqual(files.read(), { ran: [], reservations: [] });
+    files.keep({ ran: ["one"], reservations: [] });
+    files.keep({ ran: ["one", "two"], reservations });
+    await files.close();
+    assert.deepEqual(new KnownFiles(state).read(), { ran: ["one", "two"], reservations });
+  },
+);
+
+withDirectory("the file that an earlier release ran counts as one that has run", async (state) => {
+  // Breaks when a push right after an upgrade supersedes nothing.
+  await Deno.writeTextFile(`${state}/seen-push`, "ran\npushed\n");
+  assert.deepEqual(new KnownFiles(state).read().ran, ["ran"]);
+});
+
+withDirectory("a damaged file does not keep the agent from starting", async (state) => {
+  for (const text of ["", '{"ran":', '{"ran":[1],"reservations":[]}']) {
+    await Deno.writeTextFile(`${state}/known-files.json`, text);
+    assert.deepEqual(new KnownFiles(state).read(), { ran: [], reservations: [] });
+  }
+});
