@@ -272,3 +272,18 @@ e2eTest(
       }
     }),
 );
+
+e2eTest(
+  "fencing: an owner that has lost its carrier is fenced, although its own fence would work",
+  [],
+  () =>
+    withCluster({ pair: "fencing" }, async (cluster) => {
+      // Breaks when the node that no client can reach switches the healthy one off.
+      const { alpha, beta, network } = cluster;
+      await cluster.start();
+      await joint(cluster, beta);
+      await network.plug("alpha", false);
+      await cluster.waitForOwner(beta);
+      assert.ok(!await alpha.alive());
+    }),
+);

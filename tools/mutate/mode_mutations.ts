@@ -98,8 +98,8 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     test: "tests/cluster/after_promotion_test.ts",
     patches: [{
       file: "src/cluster/groups/record_changes.ts",
-      before: "(base === null ? borneLineage(state, group) : base.lineage)",
-      after: "(base === undefined ? borneLineage(state, group) : base?.lineage)",
+      before: "(isAllGained ? borneLineage(state, group) : base?.lineage)",
+      after: "base?.lineage",
     }],
   },
 ];

@@ -1,6 +1,7 @@
 /** All mutations, in order of their numbers. */
 
 import { DISK_MUTATIONS } from "./disk_mutations.ts";
+import { LASTING_FAULT_MUTATIONS } from "./lasting_fault_mutations.ts";
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MAINTENANCE_MUTATIONS } from "./maintenance_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
@@ -26,6 +27,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OUTAGE_MUTATIONS,
   ...RESTART_MUTATIONS,
   ...ORDER_MUTATIONS,
+  ...LASTING_FAULT_MUTATIONS,
   ...DISK_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,

@@ -266,8 +266,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     focus: ["slowVotes", "kill", "pairCut"],
     patches: [{
       file: "src/cluster/effect_queue.ts",
-      before: `new Set(["note", "remember"])`,
-      after: `new Set(["note", "remember", "send"])`,
+      before: `"rememberFiles"`,
+      after: `"rememberFiles", "send"`,
     }],
   },
   {

@@ -155,8 +155,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     ...STORIES,
     patches: [{
       file: "src/cluster/groups/ending.ts",
-      before: " && group.left === null",
-      after: "",
+      before: " && group.left === null) {",
+      after: ") {",
     }],
   },
   {

@@ -1,0 +1,130 @@
+/** Mutations of the rules for faults that last, and for nodes that run different files. */
+
+import type { Mutation, Patch } from "./mutation.ts";
+
+const CUTS = "tests/cluster/one_way_cuts_test.ts";
+const POINTS = "tests/cluster/failure_points_test.ts";
+const FILES = "tests/cluster/different_files_test.ts";
+
+const FENCE = "src/cluster/voters/fence_time.ts";
+const SOLO = "src/cluster/voters/solo.ts";
+const VOLUMES = "src/cluster/ownership/record_volumes.ts";
+const RESERVATIONS = "src/cluster/register/reservations.ts";
+
+/** The name, the enumeration that has to find it, and the patch. */
+type Row = readonly [name: string, test: string, file: string, before: string, after: string];
+
+const ROWS: readonly Row[] = [
+  [
+    "a-deaf-voter-counts",
+    CUTS,
+    "src/cluster/register/quorum.ts",
+    "if (!answers(peer, state.timing))",
+    "if (!isAlive(peer))",
+  ],
+  [
+    "release-to-a-deaf-node",
+    CUTS,
+    "src/cluster/ownership/decide.ts",
+    "const ranked = rankReceivers(input);",
+    "const ranked = rankCandidates(input);",
+  ],
+  [
+    "a-place-for-a-cut-off-node",
+    CUTS,
+    "src/cluster/groups/whereabouts.ts",
+    "rankReceivers(input).filter",
+    "rankReceivers({ ...input, nodes: input.nodes.map((n) => ({ ...n, cutOff: false })) }).filter",
+  ],
+  ["a-deaf-peer-is-not-fenced", CUTS, FENCE, "|| answers(peer, timing))", "|| isAlive(peer))"],
+  [
+    "a-survivor-waits-for-the-deaf",
+    CUTS,
+    "src/cluster/register/pair_quorum.ts",
+    "!staysDeaf(state, peer)",
+    "true",
+  ],
+  ["fences-the-last-good-replica", CUTS, FENCE, "lacksData: 4", "lacksData: 0"],
+  ["fences-without-a-network", CUTS, FENCE, " || hasLostNetwork(state, peer)", ""],
+  [
+    "no-fence-while-releasing",
+    POINTS,
+    FENCE,
+    "groups.filter((group) => !holdsLease(state, group))",
+    'groups.filter((group) => !holdsLease(state, group) && group.phase !== "releasing")',
+  ],
+  ["no-fence-for-a-command", POINTS, FENCE, "RECORDED.has(type)", "RECORDED.has(type) && false"],
+  [
+    "solo-ends-the-joint",
+    POINTS,
+    "src/cluster/voters/joint.ts",
+    "(record.solo ?? self.node) !== self.node",
+    "record.solo !== undefined",
+  ],
+  ["solo-shares-no-register", POINTS, SOLO, "if (isUnknown && ", "if (false && isUnknown && "],
+  ["solo-is-not-handed-over", POINTS, SOLO, "record.solo === peer.node", "record.solo"],
+  [
+    "a-dropped-volume-is-ignored",
+    FILES,
+    VOLUMES,
+    "return droppedObjection(input, record, facts.node);",
+    "return null;",
+  ],
+  [
+    "an-overtaken-volume-is-kept",
+    FILES,
+    VOLUMES,
+    "return ownerLives(input, record)",
+    "return true",
+  ],
+  [
+    "a-replica-behind-conflicts",
+    FILES,
+    "src/cluster/ownership/gained_volume.ts",
+    " || isBehind)",
+    ")",
+  ],
+  [
+    "no-resource-is-reserved",
+    FILES,
+    "src/cluster/register/windows.ts",
+    "  reserve(state, group, owner.node, now + length);\n",
+    "",
+  ],
+  [
+    "reservations-are-not-told",
+    FILES,
+    RESERVATIONS,
+    "if (told !== undefined) return told;",
+    "",
+  ],
+  [
+    "a-take-grants-among-other-files",
+    FILES,
+    "src/cluster/groups/lifecycle.ts",
+    "  if (filesDiffer(state)) return;\n",
+    "",
+  ],
+  [
+    "a-sole-reservation-ends",
+    FILES,
+    RESERVATIONS,
+    " || mayServeAlone(state, reservation, record)",
+    "",
+  ],
+  [
+    "no-file-is-superseded",
+    "tests/cluster/missed_push_test.ts",
+    "src/cluster/groups/missed_push.ts",
+    "ran.filter((each) => each !== hash);\n  return",
+    "ran.filter(() => false);\n  return",
+  ],
+];
+
+/** In order of their numbers. */
+export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = ROWS.map(
+  ([name, test, file, before, after], index) => {
+    const patch: Patch = { file, before, after };
+    return { number: 251 + index, name, seeds: 1, test, patches: [patch] };
+  },
+);
