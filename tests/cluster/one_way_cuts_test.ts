@@ -95,14 +95,14 @@ const HANDICAPS: Readonly<Record<string, (world: World, node: string) => void>> 
 for (const [name, harm] of Object.entries(HANDICAPS)) {
   Deno.test(`fencing: a node that has lost ${name} never wins a partition, and still outlives its peer`, () => {
     const base = makeConfig({ ...MODES.fencing, groups: ["app"], ping: [TARGET] });
-    for (const [web, app] of ["aa", "ab", "ba", "bb"]) {
-      for (const [weak, strong] of ["ab", "ba"]) {
+    for (const [web, app] of [["a", "a"], ["a", "b"], ["b", "a"], ["b", "b"]] as const) {
+      for (const [weak, strong] of [["a", "b"], ["b", "a"]] as const) {
         const config = edited(
           base,
           "hash",
           ({ name }) => ({ prefer: [name === "web" ? web : app] }),
         );
-        const [cut, crashed] = [0, 1].map(() => {
+        const harmed = () => {
           const world = started(config);
           for (const node of "ab") {
             world.event(node, { type: "reach", targets: { [TARGET]: true } });
@@ -110,7 +110,8 @@ for (const [name, harm] of Object.entries(HANDICAPS)) {
           world.run(DEADTIME / 2);
           harm(world, weak);
           return world;
-        });
+        };
+        const [cut, crashed] = [harmed(), harmed()];
         const story = `web on ${web}, app on ${app}, ${weak} has lost ${name}`;
         cut.cut("a", ["b"]);
         cut.until(story, () => cut.owner("web") === strong && !cut.node(weak).agent, 9 * DEADTIME);

@@ -2,7 +2,6 @@
  * What operators ask for: standby, move, cleanup, maintenance, push. Each is a change of a record, so it may be asked of
  * any node, survives restarts, and the node that it concerns acts on what was chosen.
  */
-import { reservationAgainst } from "../groups/conflicts.ts";
 import { stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
@@ -14,7 +13,7 @@ import {
   type Ranked,
   rankReceivers,
 } from "../ownership/candidates.ts";
-import type { ClusterRecord, GroupRecord } from "../protocol/messages.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
@@ -23,16 +22,13 @@ import { type ClusterState, emit, knownCluster, knownGroup, note } from "../stat
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
-import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
 import { expectsFence } from "../voters/fencing.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { objectionToEnd } from "./maintenance.ts";
-import { isCurrent } from "./progress.ts";
+import { clusterChange, isCurrent } from "./progress.ts";
+import { push } from "./push.ts";
 import { stopOrStart } from "./stop.ts";
-
-/** A file that was copied just before a push is seen within this time, in milliseconds. */
-const COPY_PATIENCE = 3000;
 
 /** An agent that has just started finds its majority within this time, in milliseconds. */
 const QUORUM_PATIENCE = 3000;
@@ -240,56 +236,6 @@ function maintenance(
   // A change that was proposed may be chosen, so it cannot be reported as refused.
   const objection = on || force || pending.proposed ? null : objectionToEnd(state, pending);
   return objection ?? clusterChange("maintenance", record, { maintenance: on });
-}
-
-function push(state: ClusterState, pending: PendingCommand, hash: string): Progress {
-  const config = [state.pushed, state.file?.config].find((each) => each?.hash === hash);
-  if (config === undefined) {
-    return {
-      done: true,
-      error: `the agent on ${state.self.node} has another configuration on its disk; ` +
-        `write the file that it was started with`,
-    };
-  }
-  const record = knownCluster(state);
-  if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
-  if (record.config !== hash) {
-    if (pending.recorded) {
-      return { done: true, error: "another configuration was pushed since: that one counts" };
-    }
-    const missing = lacksFile(state, config);
-    // It may have been copied a moment ago, and is looked at now and then.
-    if (missing !== null && state.now - pending.at < COPY_PATIENCE) return "waiting";
-    const error = missing ?? objectionToPush(state, config);
-    return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };
-  }
-  pending.recorded = true;
-  if (state.pushed !== config) {
-    const reservation = reservationAgainst(state, config);
-    pending.waitsFor = reservation &&
-      `${reservation.node} to run it, because a resource is still part of group ${reservation.group} on that node`;
-    // What needs a restart cannot be waited for.
-    return state.file?.live ? "waiting" : { done: true };
-  }
-  pending.waitsFor = pushWaitsFor(state, record);
-  if (pending.waitsFor !== null) {
-    // A server with a replica is set up after the push, as a rule.
-    const comesLater = config.volumes.flatMap(({ replicas }) => replicas)
-      .some(({ node }) => !record.voters.some((voter) => voter.node === node));
-    return comesLater && state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
-  }
-  // The others look at their files now and then, too; who needs a restart is not waited for.
-  return isRunByAll(state) || state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
-}
-
-function clusterChange(
-  purpose: string,
-  record: ClusterRecord,
-  changed: Partial<ClusterRecord>,
-): Progress {
-  const value: ClusterRecord = { ...record, ...changed, version: record.version + 1 };
-  const draft = () => ({ proposal: { value }, mints: [] });
-  return { register: "cluster", change: { purpose, baseVersion: record.version, draft } };
 }
 
 /** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */

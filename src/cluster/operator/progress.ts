@@ -1,8 +1,8 @@
 /** A command of an operator while it is carried out. */
-import type { RegisterName } from "../protocol/messages.ts";
+import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
 import { needsRead } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
-import type { PendingCommand } from "../state/command_state.ts";
+import type { PendingCommand, Progress } from "../state/command_state.ts";
 
 /** Whether what is known of a register is as new as the command: an older one may answer wrongly. */
 export function isCurrent(
@@ -13,4 +13,15 @@ export function isCurrent(
   const register = state.registers.get(name)!;
   if (register.confirmedAt < at) register.wantRead = true;
   return !needsRead(register);
+}
+
+/** Asks for a change of the cluster's record. */
+export function clusterChange(
+  purpose: string,
+  record: ClusterRecord,
+  changed: Partial<ClusterRecord>,
+): Progress {
+  const value: ClusterRecord = { ...record, ...changed, version: record.version + 1 };
+  const draft = () => ({ proposal: { value }, mints: [] });
+  return { register: "cluster", change: { purpose, baseVersion: record.version, draft } };
 }

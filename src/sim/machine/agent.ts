@@ -212,8 +212,7 @@ export class Agent {
         machine.seenVotes = effect.seen;
         return;
       case "rememberFiles":
-        machine.knownFiles = effect.memory;
-        return;
+        return void (machine.knownFiles = effect.memory);
       case "keepHold":
         return this.#keepHold(effect.length);
       case "sweep":
