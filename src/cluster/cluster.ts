@@ -358,6 +358,7 @@ function drive(state: ClusterState): void {
   followMaintenance(state);
   askNowAndThen(state);
   const have = hasQuorum(state);
+  if (have !== (state.quorumSince !== null)) state.urgent = true;
   state.quorumSince = have ? state.quorumSince ?? state.now : null;
   if (state.phase === "starting" && have) {
     state.phase = "running";

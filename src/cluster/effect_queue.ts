@@ -154,14 +154,15 @@ export class EffectQueue {
     const isOwner = Object.keys({ ...said.asks, ...body.asks }).length > 0;
     // It is over in a moment, as a rule.
     if (isOwner || this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
+    const { replicas, heard, grants, reservations } = body;
     // A grant must never leave without the reservations that stand against it.
-    const { replicas, heard, grants, reservations = [] } = body;
+    const granted = { grants, ...(reservations && { reservations }) };
     // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     this.#ports.carryOut({
       type: "send",
       to,
-      frame: { ...frame, body: { ...said, replicas, heard, grants, reservations, voteTime } },
+      frame: { ...frame, body: { ...said, replicas, heard, ...granted, voteTime } },
     });
     return true;
   }

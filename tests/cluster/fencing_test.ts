@@ -312,3 +312,15 @@ Deno.test("fencing: no command fences a peer that serves the only good replica",
   assert.match(refusal ?? "", /If a is powered off, run "bascule confirm-off a" on b/);
   assert.deepEqual([world.owner(), noted(world, "b", "fence")], ["a", 0]);
 });
+
+Deno.test("fencing: a node that holds a group only for a resync fences to run it again", () => {
+  // Breaks when the sole mark of that epoch counts as a group that is served.
+  const world = settled({ failureTimeout: 8 * DEADTIME });
+  for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
+  world.run(5 * DEADTIME);
+  world.event("a", { type: "failed", group: "web", reason: "the service has died" });
+  world.until("a resynchronizes", () => noted(world, "a", "resync-first") > 0, 4 * DEADTIME);
+  world.run(DEADTIME);
+  world.crash("b");
+  world.until("a serves again", () => world.serving().length > 0, 15 * DEADTIME);
+});

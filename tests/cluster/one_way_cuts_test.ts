@@ -65,6 +65,26 @@ for (const [mode, shape] of Object.entries(MODES)) {
   }
 }
 
+Deno.test("majority: with four voters, the group runs whichever voters its owner is left with", () => {
+  const config = makeConfig({ nodes: ["a", "b", "c", "w"], volume: false });
+  const peers = ["b", "c", "w"];
+  const ofOwner = setsOfCuts(config).filter((cuts) => cuts.every((cut) => cut.startsWith("a>")));
+  // The others lose each other, too, so that a majority may need a voter that still grants to a.
+  for (const more of [[], ...peers.map((node, at) => [`${node}>${peers[(at + 1) % 3]}`])]) {
+    for (const cuts of ofOwner.map((own) => [...own, ...more])) {
+      const works = (x: string, y: string) =>
+        !cuts.includes(`${x}>${y}`) && !cuts.includes(`${y}>${x}`);
+      const hasMajority = (node: string) =>
+        ["a", ...peers].filter((y) => works(node, y)).length >= 3;
+      if (!["a", "b", "c"].some(hasMajority)) continue;
+      const world = started(config);
+      for (const cut of cuts) world.cuts.add(cut);
+      world.run(2 * DEADTIME);
+      assert.ok(runsAndStays(world, ["web"], 15 * DEADTIME), String(cuts));
+    }
+  }
+});
+
 const HOLDS: Readonly<Record<string, OperatorCommand>> = {
   "its peer is in standby": { type: "standby", node: "b", on: true },
   "the cluster is in maintenance": { type: "maintenance", on: true },

@@ -50,8 +50,8 @@ const ROWS: readonly Row[] = [
     "no-fence-while-releasing",
     POINTS,
     FENCE,
-    "groups.filter((group) => !holdsLease(state, group))",
-    'groups.filter((group) => !holdsLease(state, group) && group.phase !== "releasing")',
+    "  const groups = [...state.groups.values()];",
+    '  const groups = [...state.groups.values()].filter(({ phase }) => phase !== "releasing");',
   ],
   ["no-fence-for-a-command", POINTS, FENCE, "RECORDED.has(type)", "RECORDED.has(type) && false"],
   [
@@ -118,6 +118,13 @@ const ROWS: readonly Row[] = [
     "src/cluster/groups/missed_push.ts",
     "ran.filter((each) => each !== hash);\n  return",
     "ran.filter(() => false);\n  return",
+  ],
+  [
+    "a-hopeless-owner-asks",
+    CUTS,
+    "src/cluster/groups/lease.ts",
+    " && !isHopeless(state, group)",
+    "",
   ],
 ];
 

@@ -63,8 +63,8 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
     world: CALM,
     patches: [{
       file: "src/cluster/effect_queue.ts",
-      before: "reservations, voteTime }",
-      after: "reservations }",
+      before: "...granted, voteTime }",
+      after: "...granted }",
     }],
   },
   {

@@ -32,9 +32,19 @@ import { isSuperseded } from "./superseded.ts";
 export function leaseAsks(state: ClusterState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
-    if (isServing(group) && state.now >= group.yieldUntil) asks[group.config.name] = group.epoch;
+    const wants = isServing(group) && state.now >= group.yieldUntil && !isHopeless(state, group);
+    if (wants) asks[group.config.name] = group.epoch;
   }
   return asks;
+}
+
+/**
+ * Whether an owner has had no lease for deadtime and has no quorum. The minority that still grants
+ * its heartbeats would refuse every take, and another node may need those votes for its majority.
+ */
+function isHopeless(state: ClusterState, { frozenSince }: Group): boolean {
+  return state.config.cluster.quorum === "majority" && state.quorumSince === null &&
+    frozenSince !== null && state.now - frozenSince >= state.timing.deadtime;
 }
 
 /** What the next heartbeat asks for beyond the lease. */

@@ -26,10 +26,9 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   const groups = [...state.groups.values()];
   const whole = groups.filter((group) => hasData(state, group));
   const lacksData = whole.length < groups.length;
-  const unleased = groups.filter((group) => !holdsLease(state, group));
-  const held = unleased.filter((group) => group.phase !== "idle" && whole.includes(group));
+  const held = whole.filter((group) => group.phase !== "idle" && !holdsLease(state, group));
   const resumes = held.some((group) => isServing(group) && !isLeaving(group));
-  const serves = resumes || unleased.some((group) => wouldTake(state, group));
+  const serves = resumes || groups.some((group) => wouldTake(state, group));
   // A peer with the only good replica may be serving it, and no command is worth stopping that.
   if (!serves && held.length === 0 && (lacksData || !hasWaitingCommand(state))) return Infinity;
   const place = config.nodes.findIndex(({ name }) => name === self.node);
@@ -53,7 +52,9 @@ function hasData(state: ClusterState, group: Group): boolean {
 
 /** Whether this node would start the group if the peer were off and its vote were this node's. */
 function wouldTake(state: ClusterState, group: Group): boolean {
-  if (isServing(group) && !isLeaving(group)) return false;
+  // A group that was taken only for a resynchronization needs another take before it can run.
+  const isWhole = group.part === null || group.bare;
+  if (isServing(group) && !isLeaving(group) && isWhole) return false;
   const facts = gatherFacts(state, group);
   const nodes = facts.nodes.map((each) => ({ ...each, alive: each.node === state.self.node }));
   const supposed = { ...facts, nodes, serving: false, quorum: true, quorumFor: Infinity };
