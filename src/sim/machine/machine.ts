@@ -3,7 +3,6 @@
  * two threads, the main one and the volume's; both can be held up, together or one by one, and
  * both end when the agent is killed, which may be between any two effects of either.
  */
-import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
 import type {
   Frame,
   ProtocolRange,
@@ -18,7 +17,7 @@ import { Violation } from "../ground/violation.ts";
 import { earlier, rotted } from "../hardware/damaged_logs.ts";
 import type { Disk } from "../hardware/disk.ts";
 import { Agent } from "./agent.ts";
-import type { AgentWorld } from "./agent_host.ts";
+import type { AgentHost, AgentWorld } from "./agent_host.ts";
 import { receiveAsReleased } from "./first_release.ts";
 import { Guards, type GuardWorld } from "./guards.ts";
 import { Sensors } from "./sensors.ts";
@@ -64,7 +63,7 @@ export class Machine {
   readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: Chance };
   /** What its agents have seen of the other voters. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
-  knownFiles: FileMemory = { ran: [], reservations: [] };
+  knownFiles: AgentHost["knownFiles"] = { ran: [], reservations: [] };
   /** Durable: milliseconds for which the next run's voter refuses. */
   keptHold = 0;
   readonly guards: Guards = new Guards(this);
