@@ -1,5 +1,5 @@
 /** Which machines can exchange messages and votes, judged by the network and not by what their cores believe. */
-import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
 import { names } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Observed } from "./observed.ts";
@@ -7,6 +7,15 @@ import type { Observed } from "./observed.ts";
 /** The newest chosen record of the cluster; undefined: there is none yet. */
 export function clusterOf({ registers }: Observed): ClusterRecord | undefined {
   return registers.newest("cluster") as ClusterRecord | undefined;
+}
+
+/** Versions of an era begin above its number times this. */
+const ERA_VERSIONS = 2 ** 28;
+
+/** The newest chosen record of a group; undefined: it has none in the present era. */
+export function groupRecordOf(world: Observed, group: string): GroupRecord | undefined {
+  const record = world.registers.newest(`group:${group}`) as GroupRecord | undefined;
+  return (record?.version ?? 0) > (clusterOf(world)?.era ?? 0) * ERA_VERSIONS ? record : undefined;
 }
 
 /** Whether both agents run, and the frames of each reach the other. A machine is in contact with itself. */

@@ -3,12 +3,12 @@
  * has a working quorum or may fence, has good replicas, and nothing that the manual names keeps it from
  * the group. Where the manual promises nothing, as while files differ about a group, nothing is demanded.
  */
-import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { canonical } from "../../config/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { names, volumesOf } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
-import { clusterOf, hasMajority, isGoodReplica } from "./contact.ts";
+import { clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
 import type { Judged } from "./survivors.ts";
 
@@ -18,9 +18,6 @@ export interface Watched extends Judged {
   /** The nodes whose services or disks have had a fault. */
   readonly harmed: ReadonlySet<string>;
 }
-
-/** Versions of an era begin above its number times this. */
-const ERA_VERSIONS = 2 ** 28;
 
 /** A node that could serve the group now; undefined: the group need not run. */
 export function ableToRun(world: Watched, group: GroupConfig): Machine | undefined {
@@ -72,10 +69,10 @@ function isFilled(world: Watched, { agent }: Machine): boolean {
 function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean {
   const { state } = machine.agent!;
   const cluster = clusterOf(world)!;
-  const record = world.registers.newest(`group:${group.name}`) as GroupRecord | undefined;
+  const record = groupRecordOf(world, group.name);
   const own = state.groups.get(group.name);
   // A first record needs every replica, also the first one of an era.
-  if (record === undefined || record.version <= (cluster.era ?? 0) * ERA_VERSIONS) return false;
+  if (record === undefined) return false;
   if (own === undefined || !group.candidates.includes(machine.name) || record.stopped) return false;
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   // A failure without a cause is no excuse.

@@ -237,7 +237,7 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
     const down = during(0, chance.pick([1, 10]));
     return [{ fault: "voterLoss", node: witness.name, rot: null, down }];
   },
-  forcePromotion: ofReplica(forcePromotion),
+  forcePromotion,
 };
 
 /** Has no place on a machine without replicas. */
@@ -254,10 +254,16 @@ function ofOwner(draw: Draw<Aim & { readonly group: string }>): Draw {
   };
 }
 
-/** A server loses the other nodes, and an operator promotes its volumes one after the other. */
-function forcePromotion({ world, node, chance, during, later }: Aim): readonly Fault[] {
+/** A server loses the other nodes. An operator may force the quorum, and promotes its volumes in turn. */
+function forcePromotion({ world, machine, node, chance, during, later }: Aim): readonly Fault[] {
+  if (machine.witness) return [];
+  const withVolumes = world.file.groups.filter((each) => volumesOf(each).length > 0);
   let at = during(1.2, 2);
-  for (const group of world.file.groups.filter((each) => volumesOf(each).length > 0)) {
+  if (withVolumes.length === 0 || chance.is(0.3)) {
+    later(at, { fault: "command", node, command: { type: "forceQuorum" } });
+    at += during(0, 1);
+  }
+  for (const group of withVolumes) {
     later(at, { fault: "command", node, command: { type: "promote", group: group.name } });
     at += during(0, 1);
   }

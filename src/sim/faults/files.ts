@@ -1,6 +1,7 @@
 /** What an operator does with the files of the nodes: copies an edited one, and in the end makes all agree. */
 import { diffConfigs } from "../../config/diff.ts";
 import type { GroupConfig } from "../../config/types.ts";
+import { groupRecordOf } from "../checks/contact.ts";
 import { planesOf } from "../checks/health.ts";
 import { recordOf } from "../checks/observed.ts";
 import { names, volumesOf } from "../ground/configuration.ts";
@@ -35,18 +36,22 @@ export function restartForFile({ machines, file, options }: World): void {
 }
 
 /**
- * No rule chooses between replicas that differ when their volume enters a group. Returns the node on which
- * an operator then promotes the group, the one with the newest data; undefined: the group needs no promotion.
+ * No rule chooses a replica after a forced quorum, or between replicas that differ when their volume enters
+ * a group. Returns the node on which an operator then promotes the group, the one with the newest data;
+ * undefined: the group needs no promotion.
  */
 export function chooseReplica(world: World, group: GroupConfig): Machine | undefined {
-  if (world.options.edits === 0) return undefined;
-  const record = world.registers.newest(`group:${group.name}`);
+  if (!world.options.lasting) return undefined;
+  const record = groupRecordOf(world, group.name);
   for (const volume of volumesOf(group)) {
-    if (record !== undefined && recordOf(world, volume) === record) continue;
-    const [one, other] = planesOf(world).filter((plane) => plane.volume === volume)
+    const [one, other = one] = planesOf(world).filter((plane) => plane.volume === volume)
       .map(({ machine, state }) => ({ node: machine.name, ...state }))
-      .filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
-    if (one === undefined || other === undefined || one.generation === other.generation) continue;
+      .filter(({ disk }) => disk !== "Inconsistent");
+    if (one === undefined || other === undefined) continue;
+    const isRecorded = record !== undefined && recordOf(world, volume) === record;
+    const differ = one.blank === "no" && other.blank === "no" &&
+      one.generation !== other.generation;
+    if (isRecorded ? record.volumes[volume]!.upToDate.length > 0 : !differ) continue;
     const isNewer = one.epoch === other.epoch ? one.sole !== null : one.epoch > other.epoch;
     return world.machine((isNewer ? one : other).node);
   }

@@ -357,6 +357,9 @@ export class Injector {
     const { agent } = machine;
     if (agent === null) return;
     if (command.type === "promote") this.#forced(command.group);
+    if (command.type === "forceQuorum") {
+      for (const { name } of this.#world.file.groups) this.#forced(name);
+    }
     if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
     const answered = (error: string | null) =>
       this.#world.say("sim", () => `... ${command.type}: ${error ?? "done"}`);

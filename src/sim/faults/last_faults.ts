@@ -52,7 +52,9 @@ const WEAKENINGS: readonly Step[] = [
   failDisk,
   cutReplication,
   ({ world, node }) =>
-    world.options.ping > 0 ? { fault: "readings", node, unreachable: 1, for: null } : null,
+    world.options.ping > 0
+      ? { fault: "readings", node, unreachable: 1, for: null }
+      : { fault: "readings", node, unplugged: true, for: null },
 ];
 
 /** An operation, and the journal rules that mark its decisive moments. */

@@ -37,7 +37,7 @@ const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
 
 const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
   era: (chance) => ({
-    layout: chance.pick([WEB, TWO_VOLUMES, ...TWO_GROUPS]),
+    layout: chance.pick([WEB, NO_VOLUME, WEB_AND_APP[1]!, TWO_VOLUMES, ...TWO_GROUPS]),
     ...(chance.is(0.15) && FENCING),
     always: ["forcePromotion"],
     sometimes: [...OUTAGES, "slowVotes", "voterRestore", "reinstallWitness"],

@@ -10,6 +10,8 @@ import type { Host } from "./host.ts";
 export interface Readings {
   /** How many ping targets do not answer. */
   readonly unreachable: number;
+  /** An interface with a virtual IP address has lost its carrier. */
+  readonly unplugged: boolean;
   /** It may run no group, as with a required watchdog that cannot be armed. */
   readonly unfit: boolean;
   /** A program of its groups is missing. That is reported and decides nothing. */
@@ -17,7 +19,12 @@ export interface Readings {
 }
 
 /** Nothing is wrong. */
-export const GOOD_READINGS: Readings = { unreachable: 0, unfit: false, unready: false };
+export const GOOD_READINGS: Readings = {
+  unreachable: 0,
+  unplugged: false,
+  unfit: false,
+  unready: false,
+};
 
 /** One for a machine. */
 export class Sensors {
@@ -47,12 +54,13 @@ export class Sensors {
 
   #tell(before: Readings): void {
     const { agent, world: { options } } = this.#machine;
-    const { unreachable, unfit, unready } = this.readings;
+    const { unreachable, unplugged, unfit, unready } = this.readings;
     if (agent === null) return;
     if (options.ping > 0 && unreachable !== before.unreachable) {
       const targets = pingTargets(options).map((target, index) => [target, index >= unreachable]);
       agent.dispatch({ type: "reach", targets: Object.fromEntries(targets) });
     }
+    if (unplugged !== before.unplugged) agent.dispatch({ type: "carrier", present: !unplugged });
     if (unfit !== before.unfit) {
       agent.dispatch({ type: "unfit", reason: unfit ? "the watchdog cannot be armed" : null });
     }
