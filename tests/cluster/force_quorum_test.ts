@@ -155,3 +155,15 @@ Deno.test("an era of two voters that loses one is forced again", () => {
   assert.equal(ask(world, "b", FORCE), null);
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
 });
+
+Deno.test("a promotion and a forced quorum that wait together begin one era", () => {
+  // Breaks when the second era takes the promotion back.
+  const world = settled();
+  lose(world, "a", "b", "w");
+  world.start("b");
+  world.run(DEADTIME);
+  world.event("b", { type: "command", id: 1, command: { type: "promote", group: "web" } });
+  assert.match(ask(world, "b", FORCE)!, /has a quorum/);
+  world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
+  assert.equal(world.node("b").notes.filter(({ rule }) => rule === "era").length, 1);
+});

@@ -9,7 +9,8 @@ import { ownReplicas } from "../groups/facts.ts";
 import { endByForce } from "../groups/ending.ts";
 import { takeChange } from "../groups/record_changes.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
-import { ownEra } from "../register/era.ts";
+import { isPast, ownEra } from "../register/era.ts";
+import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { hasQuorum } from "../register/quorum.ts";
 import {
   canDecide,
@@ -144,6 +145,10 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
  */
 function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress | null {
   if (hasJustStarted(state)) return "waiting";
+  // Another command has just begun an era, whose only voter decides as soon as it has read its record.
+  if (acceptedCluster(state.acceptor)?.voters.length === 1 && isListed(state) && !isPast(state)) {
+    return "waiting";
+  }
   const ahead = [...state.membership.peers.values()].filter((peer) =>
     isAlive(peer) && (peer.heartbeat?.era ?? 0) > ownEra(state)
   );
