@@ -145,6 +145,7 @@ function volumeStatus(
   const problem = failure ?? report?.failure;
   const common = {
     name: volume.name,
+    ...changedDisks(volume.name, seen),
     size: report?.size || volume.size,
     ...(report?.growth !== undefined && { growth: report.growth }),
     upToDate: (entry?.upToDate ?? []).map((id) => nodeOf.get(id) ?? id),
@@ -187,6 +188,14 @@ function volumeStatus(
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
   };
+}
+
+function changedDisks(volume: string, { nodes }: ClusterView): Pick<VolumeStatus, "changed"> {
+  const found = nodes.flatMap(({ name, replicas }) => {
+    const reason = replicas[volume]?.changed;
+    return reason === undefined ? [] : [[name, reason]];
+  });
+  return found.length === 0 ? {} : { changed: Object.fromEntries(found) };
 }
 
 function engineStatus(ready: WorkerReady | null): Pick<VolumeStatus, "engine"> {

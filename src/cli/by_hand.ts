@@ -80,6 +80,7 @@ export async function runPromote(
   const group = groupOf(config, options.volume);
   const directory = runtimeDirectory(options);
   const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  refuseChangedDisk(status, group, node);
   for (const line of promotionRisk(status, group, node)) printLine(line);
   if (options.force !== true) {
     throw new CommandError(
@@ -92,6 +93,18 @@ export async function runPromote(
   await askAgent(directory, "POST", "/v1/command", { type: "promote", group: group.name });
   printLine(`${group.name} runs on ${node}, with the data of ${node} under a lineage of their own`);
   return EXIT.done;
+}
+
+function refuseChangedDisk({ volumes }: StatusDocument, group: GroupConfig, node: string): void {
+  const found = volumes.find(({ name, changed }) =>
+    changed?.[node] !== undefined &&
+    group.resources.some((each) => each.kind === "volume" && each.volume === name)
+  );
+  if (found === undefined) return;
+  throw new CommandError(
+    `volume ${found.name}: the disk of ${node} was used outside bascule and cannot be promoted. ` +
+      `Check the data and run "bascule volume accept ${found.name}" on ${node} first`,
+  );
 }
 
 function groupOf(config: Config, volume: string): GroupConfig {

@@ -37,6 +37,7 @@ import { simulateCommand } from "./simulate.ts";
 import { statusCommand } from "./status.ts";
 import { versionCommand } from "./version.ts";
 import {
+  volumeAcceptCommand,
   volumeConnectCommand,
   volumeDiscardCommand,
   volumeDisconnectCommand,
@@ -86,6 +87,7 @@ export const commands: readonly Command[] = [
     volumeConnectCommand,
     volumeDisconnectCommand,
     volumeDiscardCommand,
+    volumeAcceptCommand,
     volumePromoteCommand,
   ]),
   importCommand,

@@ -1,6 +1,6 @@
 /**
- * What an operator tells the replica of this node: `bascule volume connect`, `disconnect`, `discard`
- * and `verify`.
+ * What an operator tells the replica of this node: `bascule volume connect`, `disconnect`, `discard`,
+ * `accept` and `verify`.
  *
  * @module
  */
@@ -59,6 +59,17 @@ export const volumeDiscardCommand = defineCommand(
   runDiscard,
 );
 
+/** The command `volume accept`. */
+export const volumeAcceptCommand = defineCommand(
+  "accept",
+  message`Use this node's replica although its disk was changed outside bascule.`,
+  object({
+    volume,
+    yes: optional(option("--yes", { description: message`Do not ask.` })),
+  }),
+  runAccept,
+);
+
 /** The command `volume verify`. */
 export const volumeVerifyCommand = defineCommand(
   "verify",
@@ -88,6 +99,26 @@ export async function runDiscard(
   }
   await tell(options, "discard");
   printLine(`volume ${name}: the replica of ${node} becomes a copy of the other's within seconds`);
+  return EXIT.done;
+}
+
+/** Exit code 0 when the disk is accepted; otherwise throws a {@link CommandError}. */
+export async function runAccept(
+  options: GlobalOptions & { readonly volume: string; readonly yes: boolean | undefined },
+): Promise<number> {
+  const { name } = findVolume(openConfig(options), options.volume);
+  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const { node } = status;
+  const reason = status.volumes.find((one) => one.name === name)?.changed?.[node];
+  if (reason !== undefined) {
+    printLine(`volume ${name}: the disk of ${node} was used outside bascule: ${reason}`);
+    printLine(
+      `If ${node} then serves the volume, the other replica is overwritten with this disk.`,
+    );
+    confirm(`Accept the disk of ${node} as it is?`, options.yes === true);
+  }
+  await tell(options, "accept");
+  printLine(`volume ${name}: the disk of ${node} is accepted; "bascule status" shows the result`);
   return EXIT.done;
 }
 

@@ -121,6 +121,13 @@ export const DISK_RULES = {
     "No replica can read a block: a client got an I/O error.",
     "Restore the file that it belongs to.",
   ),
+  "disk-changed": now(
+    "Another program has held or written the replica's disk. The replica cannot take over until " +
+      "all its blocks have been compared with an up-to-date replica.",
+    "Find the cause with `bascule check --host`. If no other replica is up to date, check the " +
+      "data and run `bascule volume accept`.",
+  ),
+  "disk-accepted": news("An operator accepted a disk that was changed outside bascule."),
   "metadata-damage": soon(
     "Parts of the replica's metadata were unreadable; more is copied than needed.",
     "Think of replacing the disk.",

@@ -243,6 +243,8 @@ export interface VolumeStatus {
   readonly memory?: { readonly bitmap: number; readonly log: number };
   /** Why the replica here is not served, where it is not. */
   readonly failure?: string;
+  /** By node: why its disk is believed to have been changed outside bascule. */
+  readonly changed?: Readonly<Record<string, string>>;
   /** Why the replicas are not connected, and no connection is tried. */
   readonly standAlone?: string;
   /** Both replicas have data of their own; see `bascule volume discard`. */

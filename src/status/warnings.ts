@@ -286,7 +286,7 @@ export function barredWarnings(group: GroupStatus): Warning[] {
 /** About one volume: its disk, its connections, its history. */
 export function volumeWarnings(volume: VolumeStatus): Warning[] {
   const { name, role, peers, standAlone, split, discard, failure, growth, full } = volume;
-  const found: Warning[] = [];
+  const found = changeWarnings(volume);
   if (failure !== undefined) {
     // Under a Primary no disk is opened.
     const mend = role === "Primary" ? "; a good disk is used once the group has moved away" : "";
@@ -313,6 +313,28 @@ export function volumeWarnings(volume: VolumeStatus): Warning[] {
     found.push(warning(`${name}: ${standAlone}`));
   }
   return found;
+}
+
+/** About disks that another program has used: whether an operator must act, and how. */
+function changeWarnings({ name, changed = {}, upToDate }: VolumeStatus): Warning[] {
+  const good = upToDate.find((node) => changed[node] === undefined);
+  return Object.entries(changed).map(([node, reason]) => {
+    const problem = `${name}: THE DISK OF ${node} WAS USED OUTSIDE BASCULE: ${reason}.`;
+    const accept = `check the data and run "bascule volume accept ${name}" on ${node}`;
+    if (good !== undefined) {
+      return warning(
+        `${problem} ${node} cannot take over until it has been resynchronized from ${good}, ` +
+          `which happens automatically. Run "bascule check --host" on ${node} to find the cause`,
+      );
+    }
+    if (upToDate.length > 0 && !upToDate.includes(node)) {
+      return warning(`${problem} It will be resynchronized when ${upToDate[0]} serves the volume`);
+    }
+    return error(
+      `${problem} No unchanged replica is known to be up to date, so the volume cannot start. ` +
+        `To continue with this disk, ${accept}`,
+    );
+  });
 }
 
 /** Whose replica lacks something: the next failure may then be one too many. */

@@ -1,7 +1,8 @@
-/** What an operator may want of a volume here: connect, disconnect, discard, verify, resize. */
+/** What an operator may want of a volume here: connect, disconnect, discard, accept, verify, resize. */
 
 import { PEER, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
+import { acceptChange } from "./history/outside_change.ts";
 import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
@@ -27,6 +28,7 @@ export function operate(
     resizing.retry();
     return done(null);
   }
+  if (what === "accept") return acceptChange(context, done);
   if (!context.hasPeer) return done("the volume has one replica only");
   const peer = init.peers[PEER]!;
   const primary = role === "Primary";

@@ -18,7 +18,7 @@ import type { PeerReport, VolumeReport } from "./types.ts";
 export function diskState(context: VolumeContext): DiskState {
   const own = context.superblock.durable;
   if (context.failure !== null) return "Diskless";
-  if (own.inconsistent) return "Inconsistent";
+  if (own.inconsistent || own.changed !== undefined) return "Inconsistent";
   if (own.unclean || own.upToDate.length === 0) return "Consistent";
   return own.upToDate.includes(own.replicaId) ? "UpToDate" : "Outdated";
 }
@@ -42,7 +42,7 @@ export function volumeReport(
   const own = context.superblock.durable;
   const { init } = context;
   const soleValid = own.sole !== null && own.sole === context.superblock.value.sole &&
-    (own.sole.bootId === init.bootId || init.soleBoot);
+    (own.sole.bootId === init.bootId || init.soleBoot) && own.changed === undefined;
   const primary = context.role === "Primary";
   return {
     size: context.layout.size,
@@ -59,6 +59,7 @@ export function volumeReport(
     ...(own.generations.bitmap !== "" && { aheadOf: leftBehind(own.generations) }),
     ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
     ...(context.parting.givesWay && { givesWay: true }),
+    ...(own.changed !== undefined && { changed: own.changed }),
     role: context.role,
     sole: soleValid ? own.sole!.epoch : null,
     pending: own.pending,

@@ -249,6 +249,7 @@ export const VOLUME_OPERATIONS = [
   "connect",
   "disconnect",
   "discard",
+  "accept",
   "verify",
   "verify-repair",
   "verify-cancel",
@@ -325,6 +326,10 @@ export interface VolumeInit {
   readonly volatileCache: boolean;
   /** `VolumeReport.cacheLost` of the last run. */
   readonly cacheLost?: boolean;
+  /** Why the agent believes that another program has used the disk since it was last open. */
+  readonly changed?: string;
+  /** Identifies the checksums by which the agent finds that out after a crash. */
+  readonly watch?: string;
   /** 64 random bits, hex, fresh at every start: becomes `storage` if that must be renewed. */
   readonly freshStorage: string;
   /** Random start of session numbers. */

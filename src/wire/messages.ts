@@ -122,6 +122,7 @@ const replicaHealth = shapeOf<ReplicaHealth>()(object({
   bound: optional(flag),
   mark: optional(count),
   aheadOf: optional(list(id)),
+  changed: optional(text(0, TEXT_MAX)),
 }, "drop"));
 
 const groupFailure = shapeOf<GroupFailure>()(object({

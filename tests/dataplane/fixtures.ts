@@ -108,7 +108,7 @@ export class Replica {
     const state = `${directory}/${this.node}-state`;
     Deno.mkdirSync(state, { recursive: true });
     this.worker = VolumeWorker.start({
-      config: { cluster: { name: "test" }, paths: { state } } as Config,
+      config: { cluster: { name: "test" }, paths: { state, runtime: state } } as Config,
       volume,
       node: this.node,
       keys: { active: 1, keys: new Map([[1, new Uint8Array(32).fill(options.key ?? 7)]]) },

@@ -1,5 +1,6 @@
 /** Disks that say of themselves that they are whole, and are not the ones of the last time. */
 import assert from "node:assert/strict";
+import { ChangeDetector } from "../../src/agent/disk/change_detector.ts";
 import { openReplicaDisk } from "../../src/agent/disk/replica_disk.ts";
 import { ReplicaMemory } from "../../src/agent/disk/replica_memory.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
@@ -49,8 +50,15 @@ Deno.test("another disk under metadata of their own is refused, and taken when t
     }
     meta.close();
     const places = { volume: "data", size, alExtents: 67, disk, metaDisk };
+    const directories = { state: rig.directory, runtime: rig.directory };
+    const detector = new ChangeDetector({ ...places, ...directories, bootId: "b" });
     const open = () =>
-      openReplicaDisk(places, "buffered", new ReplicaMemory(rig.directory, places, false));
+      openReplicaDisk(
+        places,
+        "buffered",
+        new ReplicaMemory(rig.directory, places, false),
+        detector,
+      );
     const begin = () => {
       const replica = open();
       assert.equal(replica.lostCache, false);

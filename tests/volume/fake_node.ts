@@ -38,6 +38,8 @@ export class FakeNode {
   alone = false;
   /** Its disk may have lost its cache in the last run. */
   cacheLost = false;
+  /** Why the next start believes that another program has used the disk. */
+  changed: string | null = null;
   boots = 0;
   connection: Connection | null = null;
   dialing = 0;
@@ -55,6 +57,12 @@ export class FakeNode {
   /** What its volume is told of them. */
   get sizes(): { size: number; internalMetadata: boolean } {
     return { size: this.wanted, internalMetadata: this.disk.internal };
+  }
+  /** What the agent finds out about the disk at a start. A change is reported once. */
+  takeFindings(): { cacheLost: boolean; changed?: string } {
+    const { cacheLost, changed } = this;
+    this.changed = null;
+    return { cacheLost, ...(changed !== null && { changed }) };
   }
   /** The configuration gives the volume so many bytes from now on. */
   resize(size: number): void {

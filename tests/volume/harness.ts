@@ -113,7 +113,7 @@ export class World {
       peers: alone ? [] : [this.nodes[node.peer]!.name],
       bootId: `boot-${index}-${node.boots}`,
       volatileCache: node.disk.volatileCache,
-      cacheLost: node.cacheLost,
+      ...node.takeFindings(),
       freshStorage: `storage-${index}-${node.life}`,
       sessionSeed: this.random.below(2 ** 32),
       now: this.now,

@@ -147,7 +147,7 @@ export function planeStarter(
     const state = `${volume.replicas.find((replica) => replica.node === node)!.disk}-state`;
     Deno.mkdirSync(state, { recursive: true });
     // Data planes read nothing else of the configuration.
-    const config = { cluster: { name: "bench" }, paths: { state } } as Config;
+    const config = { cluster: { name: "bench" }, paths: { state, runtime: state } } as Config;
     return new Plane({ config, volume, node, key, bootId: "bench", ...chosen });
   };
 }

@@ -1,6 +1,6 @@
 /** Mutations of the rules for volumes that start late, and for disks changed outside the agent. */
 
-import type { Mutation } from "./mutation.ts";
+import type { Mutation, Patch } from "./mutation.ts";
 
 /** Each is found by a file of tests. */
 export const DISK_MUTATIONS: readonly Mutation[] = [
@@ -15,4 +15,33 @@ export const DISK_MUTATIONS: readonly Mutation[] = [
       after: "order",
     }],
   },
+  changed(602, "a-changed-disk-is-not-compared", {
+    file: "src/volume/roles/opening.ts",
+    before: "  if (init.changed !== undefined) bitmap.fill();\n",
+    after: "",
+  }),
+  changed(603, "a-changed-disk-may-take", {
+    file: "src/volume/report.ts",
+    before: "own.inconsistent || own.changed !== undefined",
+    after: "own.inconsistent",
+  }),
+  changed(604, "a-changed-member-stays-in-the-set", {
+    file: "src/volume/source/meeting.ts",
+    before: "welcome.dirtyBlocks >= layout.blocks",
+    after: "false",
+  }),
+  changed(605, "an-accepted-disk-is-as-good-as-an-unchanged-one", {
+    file: "src/volume/history/outside_change.ts",
+    before: "superblock.update({ changed: undefined }",
+    after: "superblock.update({ changed: undefined, unclean: false }",
+  }),
+  changed(606, "a-changed-disk-is-a-mixture", {
+    file: "src/volume/history/outside_change.ts",
+    before: "{ changed, unclean: true,",
+    after: "{ changed, inconsistent: true, unclean: true,",
+  }),
 ];
+
+function changed(number: number, name: string, patch: Patch): Mutation {
+  return { number, name, seeds: 1, test: "tests/volume/outside_change_test.ts", patches: [patch] };
+}

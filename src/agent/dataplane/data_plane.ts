@@ -16,8 +16,7 @@ import { type ClientEnds, type ControlMessage, FrameKind } from "../../wire/link
 import { CLIENTS_SINCE, NO_HOLES_SINCE } from "../../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
 import { allocationOf } from "../disk/disk.ts";
-import { openReplicaDisk, type ReplicaDisk } from "../disk/replica_disk.ts";
-import { ReplicaMemory } from "../disk/replica_memory.ts";
+import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import { blockDigest, blockSums, gatherBlocks } from "./block_sums.ts";
 import { payloadPool } from "./clients/client_memory.ts";
 import { type ExportHost, ExportServer } from "./clients/export_server.ts";
@@ -38,6 +37,7 @@ import {
   linkSettings,
   listenForPeers,
   opened,
+  replicaDiskOf,
   volumeInit,
 } from "./volume_init.ts";
 
@@ -89,8 +89,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#lease = new LeaseCell(init.lease);
     this.stats = new IoStats(init.stats);
     this.stats.now = this.#now;
-    const memory = new ReplicaMemory(init.state, init, init.peers.length > 0);
-    this.#replica = openReplicaDisk(init, init.io, memory);
+    this.#replica = replicaDiskOf(init);
     let listeners: number[];
     try {
       listeners = listenForPeers(init.listen);

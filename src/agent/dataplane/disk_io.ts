@@ -4,6 +4,7 @@ import { ERRNO } from "../../os/errno.ts";
 import { isCachedRange } from "../../os/files.ts";
 import { Slab } from "../../os/memory.ts";
 import { RequestKind } from "../../volume/types.ts";
+import type { SectorWatch } from "../disk/sector_watch.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
@@ -32,6 +33,8 @@ export interface DiskPlaces {
   readonly fastZeroAllocated: boolean;
   /** Zeroing takes multiples of so many bytes. */
   readonly zeroUnit: number;
+  /** Is told of each write to the data before it is submitted. */
+  readonly sectors?: SectorWatch;
 }
 
 /** Tells the volume that an operation ended. `errno` is positive, 0 for success. */
@@ -141,6 +144,7 @@ export class DiskIo {
   ): void {
     const operation = this.#begin(tag, RequestKind.Write, length, this.#pool, buffer, durable);
     const at = this.#pool.offset(buffer) + bufferOffset;
+    this.#places.sectors?.writing(offset, length, this.#pool.slab.bytes, at);
     this.#writeData(this.#pool.slab, at, length, offset, durable, operation);
   }
 
@@ -214,6 +218,7 @@ export class DiskIo {
   finish(operation: DiskOperation, errno: number): void {
     const { tag, pool } = operation;
     if (operation.proves) this.answers++;
+    if (errno !== 0 && operation.kind !== RequestKind.Read) this.#places.sectors?.abandon();
     this.#free.push(operation);
     if (pool === this.#meta) this.#startWaitingMeta();
     else this.#stats.disk(operation.kind, operation.since);
@@ -297,7 +302,8 @@ export class DiskIo {
 
   /** Has the disk clear the whole sectors of a range; zeroes are written to what is left at its ends. */
   #clear(tag: number, offset: number, length: number, kind: RequestKind): void {
-    const { dataFd, zeroUnit } = this.#places;
+    const { dataFd, zeroUnit, sectors } = this.#places;
+    sectors?.writing(offset, length, null, 0);
     const end = offset + length;
     const from = Math.ceil(offset / zeroUnit) * zeroUnit;
     const to = end - end % zeroUnit;

@@ -1,7 +1,9 @@
 /** How a data plane opens its volume. */
 import { randomBytes } from "node:crypto";
+import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
-import type { ReplicaDisk } from "../disk/replica_disk.ts";
+import { openReplicaDisk, type ReplicaDisk } from "../disk/replica_disk.ts";
+import { ReplicaMemory } from "../disk/replica_memory.ts";
 import type { ReplicationAddress } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { listenTcp } from "../../os/sockets.ts";
@@ -11,6 +13,12 @@ import type { ExportSettings } from "./clients/export_server.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { DiskPlaces } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/replication.ts";
+
+/** Opens the disk of a Worker's replica. Throws a {@linkcode DiskError} if it cannot be used. */
+export function replicaDiskOf(init: WorkerInit): ReplicaDisk {
+  const memory = new ReplicaMemory(init.state, init, init.peers.length > 0);
+  return openReplicaDisk(init, init.io, memory, new ChangeDetector(init));
+}
 
 /** Listens where peers connect. Throws an OsError that names the address. */
 export function listenForPeers(addresses: readonly ReplicationAddress[]): number[] {
@@ -42,11 +50,11 @@ export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): E
 
 /** What the disk half of the volume's I/O works on. */
 export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): DiskPlaces {
-  const { disk, metaFd, metaStart } = replica;
+  const { disk, metaFd, metaStart, sectors } = replica;
   const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
   const buffered = io === "buffered";
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
-  return { dataFd, buffered, alignment, metaFd, metaStart, ...zeroing };
+  return { dataFd, buffered, alignment, metaFd, metaStart, sectors, ...zeroing };
 }
 
 /** The volume's own refusals are for operators, as those of the disk are: without its name before them. */
@@ -82,6 +90,7 @@ export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number):
     bootId: init.bootId,
     volatileCache: replica.disk.volatileCache,
     cacheLost: replica.lostCache,
+    ...replica.verdict,
     freshStorage: randomBytes(8).toString("hex"),
     sessionSeed: randomBytes(4).readUInt32BE() >>> 1,
     now,

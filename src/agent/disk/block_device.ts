@@ -9,7 +9,7 @@ const IDENTITIES = ["wwid", "device/wwid", "serial", "device/serial", "dm/uuid",
 
 /** `queue` of a device; a partition's is that of its disk. */
 export function queueDirectory(device: number): string | undefined {
-  const directory = directoryOf(device);
+  const directory = sysfsDirectory(device);
   return [`${directory}/queue`, `${directory}/../queue`].find(isDirectory);
 }
 
@@ -17,7 +17,7 @@ export function queueDirectory(device: number): string | undefined {
 export function diskIdentity(path: string): DiskIdentity {
   const { isFile, ino, rdev } = Deno.statSync(path);
   if (isFile) return { inode: String(ino) };
-  const directory = directoryOf(rdev ?? 0);
+  const directory = sysfsDirectory(rdev ?? 0);
   const start = readAttribute(directory, "start");
   const disk = start === undefined ? directory : `${directory}/..`;
   const known = IDENTITIES.map((name) => [name, readAttribute(disk, name) ?? ""] as const)
@@ -32,11 +32,43 @@ export function diskIdentity(path: string): DiskIdentity {
  */
 export function ioCounters(path: string): () => number {
   const { isFile, dev, rdev } = Deno.statSync(path);
-  const directory = directoryOf(isFile ? deviceUnder(path, dev) : rdev ?? 0);
+  const directory = sysfsDirectory(isFile ? deviceUnder(path, dev) : rdev ?? 0);
   return () => {
     const fields = (readAttribute(directory, "stat") ?? "").split(/\s+/).map(Number);
     // Reads, writes, discards, flushes.
     return [0, 4, 11, 15].reduce((sum, field) => sum + (fields[field] ?? 0), 0);
+  };
+}
+
+/** A number that grows whenever a disk is written. */
+export interface WriteStamp {
+  /** Two stamps can be compared only if this is the same in both. */
+  readonly device: string;
+  /** Sectors written to or discarded on a device, or the modification time of a file. */
+  readonly writes: number;
+  /** `writes` was zero when the disk appeared in this boot. */
+  readonly sinceBoot: boolean;
+}
+
+/** The present stamp of a file or block device. */
+export function writeStamp(path: string, bootId: string): WriteStamp {
+  const { isFile, ino, size, mtime, rdev, uid } = Deno.statSync(path);
+  if (isFile) {
+    const writes = [0, uid].includes(Deno.uid()) ? mtime?.getTime() ?? 0 : 0;
+    // Copying or enlarging the file sets the time without changing the data.
+    return { device: `file ${ino} ${size}`, writes, sinceBoot: false };
+  }
+  const directory = sysfsDirectory(rdev ?? 0);
+  const fields = (readAttribute(directory, "stat") ?? "").split(/\s+/).map(Number);
+  const instance = readAttribute(directory, "diskseq") ?? readAttribute(directory, "../diskseq");
+  // These devices keep their counters when they are attached to something else.
+  const isReused = /\/(loop|nbd)\d/.test(directory ?? "");
+  // A container has a boot id of its own, but the counters are those of its host.
+  const isContainer = readAttribute("/proc/self", "mountinfo")?.includes("/random/boot_id ");
+  return {
+    device: `device ${bootId} ${rdev} ${instance ?? ""}`,
+    writes: (fields[6] ?? 0) + (fields[13] ?? 0),
+    sinceBoot: !isReused && isContainer === false,
   };
 }
 
@@ -67,7 +99,8 @@ function deviceUnder(path: string, dev: number): number {
   }
 }
 
-function directoryOf(device: number): string | undefined {
+/** The directory of a block device in sysfs, by its number. */
+export function sysfsDirectory(device: number): string | undefined {
   const major = Math.floor(device / 256) % 4096;
   const minor = (device % 256) + (Math.floor(device / 2 ** 20) % 4096) * 256;
   try {

@@ -83,8 +83,9 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
       // What a file's file system keeps back is not for us to know.
       volatileCache: !(options.direct && writeThrough),
       rotational: readAttribute(queue, "rotational") === "1",
-      fastZero: block ? deviceZeroes : canPunch(fd, size),
-      fastZeroAllocated: block ? deviceZeroes : canZeroRange(fd, size),
+      ...block
+        ? { fastZero: deviceZeroes, fastZeroAllocated: deviceZeroes }
+        : fileZeroing(path, fd, size),
     };
   } catch (error) {
     closeQuietly(fd);
@@ -215,6 +216,22 @@ function lock(fd: number, path: string): void {
     }
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   }
+}
+
+/** The probes set the modification time, by which writes of other programs are detected. */
+function fileZeroing(
+  path: string,
+  fd: number,
+  size: number,
+): Pick<Disk, "fastZero" | "fastZeroAllocated"> {
+  const { atime, mtime } = Deno.statSync(path);
+  const found = { fastZero: canPunch(fd, size), fastZeroAllocated: canZeroRange(fd, size) };
+  try {
+    Deno.utimeSync(path, atime!, mtime!);
+  } catch {
+    // Only the file's owner may do this. `writeStamp` ignores the time of other files.
+  }
+  return found;
 }
 
 /** Does this file system punch holes? Asked behind the end, where there is nothing to lose. */

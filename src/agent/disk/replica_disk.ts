@@ -3,6 +3,7 @@ import { diskSize, forgetCached } from "../../os/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import type { ChangeDetector, Verdict } from "./change_detector.ts";
 import {
   checkSize,
   type Disk,
@@ -12,9 +13,12 @@ import {
   releaseDisk,
   type ReplicaPlaces,
   setFileSize,
+  statDisk,
 } from "./disk.ts";
 import { readAt, signaturesOf } from "./disk_content.ts";
+import { holdersOf, inUseText } from "./holders.ts";
 import type { ReplicaMemory } from "./replica_memory.ts";
+import type { SectorWatch } from "./sector_watch.ts";
 
 /** What the data plane works on. */
 export interface ReplicaDisk {
@@ -27,6 +31,10 @@ export interface ReplicaDisk {
   readonly metadata: Uint8Array;
   /** See `VolumeInit.cacheLost`. */
   readonly lostCache: boolean;
+  /** Whether another program has used the disk. */
+  readonly verdict: Verdict;
+  /** Must be told of every write to the data. */
+  readonly sectors: SectorWatch;
   /** The volume has opened: what was found is durable. */
   opened(): void;
   /** What it had completed may be lost. */
@@ -58,51 +66,55 @@ export function openReplicaDisk(
   places: ReplicaPlaces,
   io: "direct" | "buffered",
   memory: ReplicaMemory,
+  detector: ChangeDetector,
 ): ReplicaDisk {
+  refuseHeld(places, memory, detector);
   const fds: number[] = [];
   const close = () => {
     for (const fd of fds.splice(0)) releaseDisk(fd);
   };
   try {
-    const disk = lockDisk(places.disk, { direct: io === "direct" });
-    fds.push(disk.fd);
-    const internal = places.metaDisk === "internal";
-    const metaPath = internal ? places.disk : places.metaDisk;
-    const metaFd = internal
-      ? (io === "direct" ? openBuffered(metaPath) : disk.fd)
-      : lockDisk(metaPath, { direct: false }).fd;
-    if (metaFd !== disk.fd) fds.push(metaFd);
+    const { disk, metaFd, metaPath, internal } = lockBoth(places, io, fds);
     // Equal only in the cache, a block would be left out of a resync; metadata would promise too much.
     if (memory.lostCache) forgetCached(disk.fd);
     if (!internal) forgetCached(metaFd);
-    const sizes = [places.size, ...memory.sizes];
-    const metaStart = internal ? startOfRegion(places, sizes) : 0;
+    const metaStart = startOfRegion(places, memory);
     const metadata = readRegion(metaPath, metaStart, places);
-    const { superblock: found = places } = newestSuperblock(metadata);
+    const newest = newestSuperblock(metadata);
+    const { superblock: found = places } = newest;
     const size = Math.min(found.size, places.size);
     checkSize(disk, { ...places, size, alExtents: found.alExtents });
-    const remember = (size: number) => {
-      const start = internal ? internalMetadataOffset(size) : 0;
-      memory.remember(readAt(metaPath, start, LOG_OFFSET));
-    };
+    const headAt = (size: number) =>
+      readAt(metaPath, internal ? internalMetadataOffset(size) : 0, LOG_OFFSET);
+    const lostCache = memory.check(metadata);
+    let closedHead: Uint8Array | null = null;
     return {
       disk,
       metaFd,
       metaStart,
       metadata,
       size,
-      lostCache: memory.check(metadata),
-      opened: () => memory.remember(metadata),
+      lostCache,
+      verdict: newest.error === undefined ? detector.open(newest, lostCache) : {},
+      sectors: detector.sectors,
+      opened: () => {
+        detector.opened();
+        memory.remember(metadata);
+      },
       cacheLost: () => memory.cacheLost(),
       growing: (size) => memory.growing(size),
-      grown: remember,
-      closed: remember,
+      grown: (size) => memory.remember(headAt(size)),
+      closed: (size) => memory.remember(closedHead = headAt(size)),
       room: (size, metadata) =>
         internal
           ? lengthen(places.disk, disk.fd, size + metadata)
           : lengthen(places.disk, disk.fd, size) ?? lengthen(metaPath, metaFd, metadata),
-      // Metadata that go by a descriptor of their own would hold no lock.
-      close: (left = false) => left && internal && metaFd !== disk.fd ? undefined : close(),
+      close: (left = false) => {
+        detector.sectors.close();
+        if (closedHead !== null && !left) seal(detector, closedHead);
+        // Metadata that go by a descriptor of their own would hold no lock.
+        if (!(left && internal && metaFd !== disk.fd)) close();
+      },
     };
   } catch (error) {
     close();
@@ -110,7 +122,53 @@ export function openReplicaDisk(
   }
 }
 
-function startOfRegion({ volume, disk, size }: ReplicaPlaces, sizes: readonly number[]): number {
+/** Opens the data and the metadata, and adds their descriptors to `fds`. */
+function lockBoth(places: ReplicaPlaces, io: "direct" | "buffered", fds: number[]) {
+  const disk = lockDisk(places.disk, { direct: io === "direct" });
+  fds.push(disk.fd);
+  const internal = places.metaDisk === "internal";
+  const metaPath = internal ? places.disk : places.metaDisk;
+  const metaFd = internal
+    ? (io === "direct" ? openBuffered(metaPath) : disk.fd)
+    : lockDisk(metaPath, { direct: false }).fd;
+  if (metaFd !== disk.fd) fds.push(metaFd);
+  return { disk, metaFd, metaPath, internal };
+}
+
+/** Throws if the disk is mounted or has a device on top, and records that for its replica. */
+function refuseHeld(places: ReplicaPlaces, memory: ReplicaMemory, detector: ChangeDetector): void {
+  const { volume, disk, metaDisk } = places;
+  statDisk(disk);
+  const holders = holdersOf(disk);
+  if (holders.length === 0) return;
+  try {
+    const metaPath = metaDisk === "internal" ? disk : metaDisk;
+    const head = readAt(metaPath, startOfRegion(places, memory), LOG_OFFSET);
+    const { superblock } = newestSuperblock(head);
+    const reason = `the agent found ${disk} in use (${holders[0]!.what})`;
+    if (superblock?.volume === volume) detector.suspect(superblock, reason);
+  } catch {
+    // The holder is the problem to report. The next attempt to open the disk tries this again.
+  }
+  throw new DiskError(
+    `${inUseText(disk, holders)}. An up-to-date replica then overwrites what was written to it. ` +
+      '"bascule check --host" shows how to prevent this',
+  );
+}
+
+function seal(detector: ChangeDetector, head: Uint8Array): void {
+  const newest = newestSuperblock(head);
+  try {
+    if (newest.error === undefined) detector.seal(newest);
+  } catch {
+    // The next start then has the evidence that a crash would have left.
+  }
+}
+
+function startOfRegion(places: ReplicaPlaces, memory: ReplicaMemory): number {
+  const { volume, disk, metaDisk, size } = places;
+  if (metaDisk !== "internal") return 0;
+  const sizes = [size, ...memory.sizes];
   const start = locateRegion(volume, sizes, (offset) => readAt(disk, offset, LOG_OFFSET));
   return start ?? internalMetadataOffset(size);
 }

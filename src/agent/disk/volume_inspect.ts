@@ -73,7 +73,7 @@ export function readReplica(
     name: volume.name,
     disk: replica.disk,
     replicaId,
-    state: inconsistent ? "Inconsistent" : "Consistent",
+    state: inconsistent || superblock.changed !== undefined ? "Inconsistent" : "Consistent",
     epoch,
     generation: generations.current,
     upToDate,

@@ -57,7 +57,7 @@ export function replicaHealth(
   volume: string,
   report: ReplicaReport,
 ): ReplicaHealth {
-  const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, pending } = report;
+  const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, changed, pending } = report;
   let { generation } = report;
   for (const group of state.groups.values()) {
     const named = knownGroup(state, group)?.volumes[volume]?.generation;
@@ -73,6 +73,7 @@ export function replicaHealth(
     ...(bound && { bound }),
     ...(mark !== undefined && { mark }),
     ...(aheadOf && { aheadOf }),
+    ...(changed !== undefined && { changed }),
   };
 }
 

@@ -142,6 +142,8 @@ export interface ReplicaHealth {
   readonly mark?: number;
   /** While the other replica is absent: the generations that it may have been left with. */
   readonly aheadOf?: readonly string[];
+  /** Why the disk is Inconsistent, if another program has used it. For display only. */
+  readonly changed?: string;
 }
 
 /** What keeps a group off a node that failed it, as that node tells the others. */

@@ -92,7 +92,14 @@ export interface Superblock {
   readonly node?: string;
   /** No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may have been. */
   readonly unwrittenSince?: string | undefined;
+  /** Why the disk is believed to have been changed by another program, see `outside_change.ts`. */
+  readonly changed?: string | undefined;
+  /** See `VolumeInit.watch`. An older program drops it, and so voids what the agent had recorded. */
+  readonly watch?: string | undefined;
 }
+
+/** Most characters in {@linkcode Superblock.changed}. */
+export const CHANGE_REASON_MAX = 200;
 
 /** A range of the data area, bytes. */
 export interface VacatedRegion {
@@ -153,13 +160,17 @@ const shape = object({
 const additionsShape = object({
   node: optional(text(0, 255)),
   unwrittenSince: optional(id),
+  changed: optional(text(0, CHANGE_REASON_MAX)),
+  watch: optional(id),
 }, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, unwrittenSince, ...first } = superblock;
+  const { node, unwrittenSince, changed, watch, ...first } = superblock;
   const content = new TextEncoder().encode(JSON.stringify(first));
-  const additions = new TextEncoder().encode(JSON.stringify({ node, unwrittenSince }));
+  const additions = new TextEncoder().encode(
+    JSON.stringify({ node, unwrittenSince, changed, watch }),
+  );
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {
     throw new Error(`a superblock of ${bytes} bytes does not fit ${META_PAGE_BYTES}`);

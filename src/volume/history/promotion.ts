@@ -22,6 +22,7 @@ export function unfitFor(context: VolumeContext, order: Promote): string | null 
   const { record } = order;
   if (!record.upToDate.includes(replicaId)) return "it is not in the in-sync set";
   if (own.inconsistent) return "its data are Inconsistent";
+  if (own.changed !== undefined) return `its disk was used outside bascule: ${own.changed}`;
   if (record.generation !== own.generations.current && record.generation !== own.pending) {
     return `its generation is ${own.generations.current}, the record's ${record.generation}`;
   }

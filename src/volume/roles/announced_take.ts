@@ -20,7 +20,7 @@ export function mint(
 ): void {
   const { superblock, role, io, init, now } = context;
   if (epoch !== undefined && role === "Secondary") {
-    if (superblock.value.inconsistent) {
+    if (superblock.value.inconsistent || superblock.value.changed !== undefined) {
       io.ask({ type: "minted", generation, unfit: true });
       return done();
     }

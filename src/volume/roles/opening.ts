@@ -3,6 +3,7 @@
 import type { VolumeContext } from "../context.ts";
 import type { Metadata } from "../disk/format.ts";
 import { EXTENT_BLOCKS } from "../disk/layout.ts";
+import { changeFound, noteChange } from "../history/outside_change.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import { zeroVacated } from "../size/growth.ts";
 
@@ -22,6 +23,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
     bitmap.set(first, Math.min(EXTENT_BLOCKS, layout.blocks - first));
   }
   if (hasPeer && found.untracked === true) bitmap.fill();
+  if (init.changed !== undefined) bitmap.fill();
   if (metadata.damage.length > 0) {
     context.note("warning", "metadata-damage", "unreadable parts are taken as dirty", {
       damage: metadata.damage.join("; "),
@@ -31,20 +33,24 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   context.tasks.add((done) => {
     context.bitmapWriter.flush(() => {
       const untracked = !hasPeer && found.untracked === true;
-      const { bootId, node } = init;
-      const begun = { clean: false, bootId, node, logFrom: log.logFrom, untracked };
-      superblock.update({ ...begun, ...storage, growing: undefined }, () => {
-        context.note("info", "open", "the replica is open", {
-          clean: found.clean,
-          rebooted,
-          dirtyBlocks: bitmap.count,
-          logExtents: metadata.logExtents.length,
-        });
-        context.opened = true;
-        context.changed = true;
-        if (metadata.damage.length > 0) log.rewrite(done);
-        else done();
-      });
+      const { bootId, node, watch } = init;
+      const begun = { clean: false, bootId, node, watch, logFrom: log.logFrom, untracked };
+      superblock.update(
+        { ...begun, ...storage, ...changeFound(context), growing: undefined },
+        () => {
+          context.note("info", "open", "the replica is open", {
+            clean: found.clean,
+            rebooted,
+            dirtyBlocks: bitmap.count,
+            logExtents: metadata.logExtents.length,
+          });
+          noteChange(context);
+          context.opened = true;
+          context.changed = true;
+          if (metadata.damage.length > 0) log.rewrite(done);
+          else done();
+        },
+      );
     });
   });
 }

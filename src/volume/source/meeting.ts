@@ -167,6 +167,8 @@ export class Meeting {
     context.parting.settle();
     // Every FLUSH would wait for the whole copy, and the mixture would not be called Inconsistent.
     if (verdict === "full" && this.#isMember) return this.#expel(`it needs everything: ${reason}`);
+    const isAllDirty = welcome.dirtyBlocks >= layout.blocks;
+    if (isAllDirty && this.#isMember) return this.#expel("all of its blocks must be compared");
     for (let i = 0; i < this.#theirs.length; i += 2) {
       bitmap.set(this.#theirs[i]!, this.#theirs[i + 1]!);
     }

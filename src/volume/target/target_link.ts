@@ -150,10 +150,7 @@ export class TargetLink {
   control(message: ControlMessage): void {
     if (!this.#connected) return;
     this.#heardAt = this.#context.now;
-    if (message.type === "HELLO") {
-      this.#greet(message);
-      return;
-    }
+    if (message.type === "HELLO") return this.#greet(message);
     if (!("session" in message)) return;
     if (message.type === "PING") {
       this.#say({ type: "PONG", session: message.session });
@@ -415,6 +412,7 @@ export class TargetLink {
   /** The Primary has lost its disk: whatever it may miss from now on, our bits name it. */
   #detach(): void {
     const { superblock, bitmap, bitmapWriter } = this.#context;
+    if (superblock.value.changed !== undefined) return this.close();
     const link = this.#link;
     const session = this.#session;
     bitmap.fill();
@@ -445,6 +443,7 @@ export class TargetLink {
           inconsistent: false,
           unclean: false,
           discard: false,
+          changed: undefined,
         }, () => {
           if (link !== this.#link) return;
           this.#syncing = false;

@@ -310,6 +310,7 @@ function workerInit(
     disk: own.disk,
     metaDisk: own.metaDisk,
     state: config.paths.state,
+    runtime: config.paths.runtime,
     export: {
       address,
       path,

@@ -55,6 +55,8 @@ export interface WorkerInit {
   readonly metaDisk: string;
   /** The agent's state directory. */
   readonly state: string;
+  /** The agent's runtime directory. */
+  readonly runtime: string;
   readonly export: ExportInit;
   /** The kernel has the volume as a block device. */
   readonly device: boolean;
