@@ -7,6 +7,7 @@ import { NO_DEVICE } from "../agent/watchdog.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { findingsOf, missingAddresses } from "../resource/findings.ts";
 import { hasSocket } from "./ask_agent.ts";
+import { exposureOf } from "./disk_exposure.ts";
 
 /** Each with what would fail here, and the mend. `node`: the one that this machine is; undefined: none. */
 export async function hostFindings(
@@ -29,6 +30,7 @@ export async function hostFindings(
     ...(hasSocket(config.paths.runtime) ? [] : await takenPorts(config, node)),
     ...await unknownOwners(own),
     ...disks(config, node.name),
+    ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
     ...kernelDevices(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),

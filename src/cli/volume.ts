@@ -18,6 +18,7 @@ import type { StatusDocument, VolumeStatus } from "../status/types.ts";
 import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "./ask_agent.ts";
 import { confirm } from "./by_hand.ts";
 import { defineCommand } from "./command.ts";
+import { exposureOf } from "./disk_exposure.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { volumeName } from "./names.ts";
 import { type GlobalOptions, localNode, openConfig } from "./options.ts";
@@ -60,7 +61,7 @@ export const volumeStatusCommand = defineCommand(
 );
 
 /** Exit code 0 when the replica was made; otherwise throws a {@link CommandError}. */
-export function runVolumeCreate(
+export async function runVolumeCreate(
   options: GlobalOptions & {
     readonly volume: string;
     readonly keepData: boolean | undefined;
@@ -77,6 +78,7 @@ export function runVolumeCreate(
       `${volume.name}. Give up its data?`;
     confirm(question, options.yes === true);
   }
+  for (const text of await exposureOf(volume, node)) printError(`warning: ${text}`);
   makeStateDirectory(config.paths.state, volume, node);
   const created = attempt(volume, () =>
     createReplica(volume, node, {
@@ -84,7 +86,7 @@ export function runVolumeCreate(
       keepData: options.keepData === true,
     }));
   for (const line of creationLines(volume, node, created)) printLine(line);
-  return Promise.resolve(EXIT.done);
+  return EXIT.done;
 }
 
 /** Before its first start no agent has made it, and imported configurations have their metadata there. */
