@@ -187,7 +187,6 @@ for (const [name, partition] of Object.entries(ONE_WRITER)) {
 }
 
 Deno.test("reunion: a first write that arrives at any moment of the reunion is served afterwards", () => {
-  // Breaks when the verdict rests on a claim that was made before the volume froze.
   for (const restarts of [false, true]) {
     for (let after = 0; after < 300; after += 7) {
       const pair = parted({
@@ -205,6 +204,22 @@ Deno.test("reunion: a first write that arrives at any moment of the reunion is s
   }
 });
 
+Deno.test("reunion: a write counts although the volume has not reported it yet", () => {
+  // Breaks when the verdict does not wait for the report of the frozen volume.
+  const during = ({ world }: PartedPair) => world.run(3 * DEADTIME);
+  const pair = parted({ volumes: ["data"], b: "runs", during });
+  const agent = pair.world.node("a").agent!;
+  const dispatch = agent.dispatch.bind(agent);
+  agent.dispatch = (event) => {
+    if (event.type !== "replica") return dispatch(event);
+    agent.machine.world.schedule.after(DEADTIME / 2, () => dispatch(event));
+  };
+  pair.commit("a", "data");
+  pair.world.heal();
+  pair.assertWhole();
+  assert.equal(pair.world.owner(), "a");
+});
+
 Deno.test("reunion: if both wrote, the node that finished starting serves and no volume is overwritten", () => {
   // Breaks when volumes are judged one by one: each node would be left with half of its data.
   for (const [b, owner] of [["starts", "a"], ["runs", "b"]] as const) {
@@ -219,6 +234,22 @@ Deno.test("reunion: if both wrote, the node that finished starting serves and no
     pair.world.run(25 * DEADTIME);
     assert.deepEqual(pair.world.serving(), [owner]);
     assert.deepEqual(disks(), before);
+  }
+});
+
+Deno.test("reunion: if nobody wrote, an owner that has dropped its peer keeps the group from one that never ran", () => {
+  const during = ({ world }: PartedPair) => world.run(3 * DEADTIME);
+  const partition = { volumes: ["data"], b: "starts", during, owner: "a" } as const;
+  const pair = parted(partition);
+  pair.world.heal();
+  pair.assertWhole();
+  assert.equal(pair.world.owner(), "a");
+  assert.equal(noted(pair, "a", "deposed"), 0);
+  for (const [what, fail] of Object.entries(FAILURES)) {
+    atEveryStep(partition, what, (again) => {
+      fail(again);
+      again.assertWhole();
+    });
   }
 });
 

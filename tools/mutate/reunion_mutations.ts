@@ -5,12 +5,12 @@ import type { Mutation, Patch } from "./mutation.ts";
 const PATCHES: Readonly<Record<string, Patch>> = {
   "the-later-epoch-always-wins": {
     file: "src/cluster/register/claims.ts",
-    before: '!isOut && rank(first) > rank(second) ? "earlier" : "later"',
+    before: 'rank(first) > rank(second) ? "earlier" : "later"',
     after: '"later"',
   },
   "a-reunion-does-not-wait-for-claims": {
     file: "src/cluster/register/claims.ts",
-    before: "const waits = !isFinal(first) || !isOut && !isFinal(second);",
+    before: "const waits = !isFinal(first) || rank(first) > 0 && !isFinal(second);",
     after: "const waits = false;",
   },
   "a-later-primary-ends-the-writer": {

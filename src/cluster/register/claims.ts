@@ -44,7 +44,7 @@ function ownClaim(state: ClusterState, group: Group): Claim | undefined {
   if (record === null || takerOf(state, record) !== state.self.node) return undefined;
   const { epoch, volumes } = record;
   const reports = group.volumes.map(({ name }) => state.replicas.get(name));
-  // Writes count only if this node can continue with them: otherwise the group would run nowhere.
+  // A claim counts only if this node can continue with its replicas: otherwise the group would run nowhere.
   const isUsable = group.volumes.every(({ name }, index) => {
     const report = reports[index];
     const members = volumes[name];
@@ -60,7 +60,7 @@ function ownClaim(state: ClusterState, group: Group): Claim | undefined {
     epoch,
     ...(wrote && { wrote }),
     ...(!wrote && mayWrite && reports.length > 0 && { pending: true }),
-    ...(isServing(group) && group.servedIn === epoch && { served: true }),
+    ...(isUsable && isServing(group) && group.servedIn === epoch && { served: true }),
   };
 }
 
@@ -104,17 +104,16 @@ export function weighClaims(
     return claim?.epoch === epoch ? claim : undefined;
   });
   const isFinal = (claim?: Claim) => claim !== undefined && !claim.pending;
-  // A replica without writes of its own may already follow the later epoch: only writes protect it.
-  const isOut = group.volumes.length > 0 && !first?.wrote;
-  const waits = !isFinal(first) || !isOut && !isFinal(second);
+  const waits = !isFinal(first) || rank(first) > 0 && !isFinal(second);
   if (waits && hasJustReturned(state, peer)) return "undecided";
-  return !isOut && rank(first) > rank(second) ? "earlier" : "later";
+  return rank(first) > rank(second) ? "earlier" : "later";
 }
 
 /** Whether the records allow the earlier epoch to continue. An operator's decision in the later one stands. */
 function mayContinue({ volumes }: Group, earlier: GroupRecord, later: GroupRecord): boolean {
   if (earlier.lineage !== later.lineage) return false;
   if (volumes.length === 0) return earlier.owner !== null && !later.stopped;
+  // A replica that still shares its generation with the peer may already follow the later epoch.
   return volumes.every(({ name }) => earlier.volumes[name]?.upToDate.length === 1);
 }
 
