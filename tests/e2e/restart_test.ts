@@ -58,6 +58,8 @@ async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise
   const { alpha, network } = cluster;
   const [pids, epoch, ledger] = [pidsOf(alpha), await cluster.epoch(alpha), new Ledger()];
   let nbd = await alpha.nbd();
+  // An earlier ledger has used these blocks, and the load may not reach them all before the blow.
+  await ledger.writeAll(nbd, blocks(0, 64));
   const writes = async () => {
     await ledger.load(nbd, blocks(0, 64));
     const began = performance.now();
