@@ -57,7 +57,6 @@ import {
   type ClusterInit,
   type ClusterState,
   configureGroups,
-  emit,
   forgetSendingTimes,
   note,
 } from "./state/cluster_state.ts";
@@ -137,7 +136,6 @@ export function createCluster(init: ClusterInit): ClusterState {
     restart: null,
     maintenance,
     pushed: config,
-    leaving: [],
     file: null,
     ran: init.files?.ran ?? [],
     oldFile: [],
@@ -146,8 +144,15 @@ export function createCluster(init: ClusterInit): ClusterState {
     unfit: null,
     voters: createVoters(),
     inbox: [],
-    effects: maintenance ? [{ type: "maintenance", on: true }] : [],
+    effects: firstEffects(init, maintenance),
   };
+}
+
+/** A new voter's id must be durable before anything is sent under it. */
+function firstEffects({ log, voterId }: ClusterInit, maintenance: boolean): ClusterEffect[] {
+  const effects: ClusterEffect[] = maintenance ? [{ type: "maintenance", on: true }] : [];
+  if (log.length === 0) effects.push({ type: "persist", record: { kind: "identity", voterId } });
+  return effects;
 }
 
 /** @param pause before the first read, milliseconds; what an earlier run left cannot wait for that */
@@ -176,11 +181,6 @@ function createVoters(): ClusterState["voters"] {
 export function step(state: ClusterState, now: number, event: ClusterEvent): ClusterEffect[] {
   const gap = now - state.now;
   state.now = Math.max(now, state.now);
-  const { acceptor } = state;
-  if (acceptor.identityPending) {
-    acceptor.identityPending = false;
-    emit(state, { type: "persist", record: { kind: "identity", voterId: acceptor.voterId } });
-  }
   if (gap > state.timing.lease) handlePause(state, gap);
   handleEvent(state, event);
   tickMembership(state);

@@ -188,7 +188,7 @@ export function view(state: ClusterState, now: number): ClusterView {
       running: state.pushed.hash,
       file: state.file?.config.hash ?? null,
       pushed: knownCluster(state)?.config ?? null,
-      leaving: leavingNodes(state),
+      leaving: leavingNodes(state).map(({ name }) => name),
       waitsFor: pushUnderWay(state),
       voters: votersToPush(state),
     },

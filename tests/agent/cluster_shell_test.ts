@@ -66,6 +66,7 @@ class Witness {
       },
       note: () => {},
       remember: () => {},
+      rememberFiles: () => {},
     };
     this.#shell = new ClusterShell(state, ports as ClusterPorts, () => this.now);
     this.pass(KEEPALIVE);

@@ -112,10 +112,10 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       file: "src/cluster/groups/ending.ts",
       before: `  group.phase = "stopping";
   group.forced = false;
-  group.afterStop`,
+  state.urgent`,
       after: `  group.phase = "releasing";
   group.forced = false;
-  group.afterStop`,
+  state.urgent`,
     }],
   },
   {

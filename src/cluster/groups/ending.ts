@@ -25,7 +25,6 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
   group.gathered = false;
   group.phase = "stopping";
   group.forced = false;
-  group.afterStop = group.underMark ? "idle" : "releasing";
   state.urgent = true;
   note(state, "info", "stop", `${name} stops here: ${reason}`, { epoch: group.epoch }, {
     group: name,
@@ -95,7 +94,8 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
     if (group.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
     return endLife(state, group, "ended", `${name} was stopped by force and is not released`);
   }
-  if (group.afterStop === "idle") return endLife(state, group, "ended", `${name} has stopped`);
+  // The epoch of a mark belongs to an earlier run, so this run cannot release it.
+  if (group.underMark) return endLife(state, group, "ended", `${name} has stopped`);
   group.phase = "releasing";
   dropLease(state, group);
 }

@@ -100,6 +100,7 @@ function decideNow(state: ClusterState, group: Group): Decision {
   if (isLeaving(group)) return group.decision;
   if (state.restart === "parked") return group.decision;
   const decision = decideWithTies(state, group);
+  const before = group.decision;
   group.decision = decision;
   const first = decision.waitsFor;
   if (first === undefined) {
@@ -107,9 +108,7 @@ function decideNow(state: ClusterState, group: Group): Decision {
     if (decision.action !== "take") group.waiting = null;
   } else if (group.waiting?.on !== first) group.waiting = { on: first, since: state.now };
   const { action, why } = decision;
-  const key = `${action} ${why.rule} ${decision.to ?? ""}`;
-  if (key !== group.notedDecision) {
-    group.notedDecision = key;
+  if (action !== before.action || why.rule !== before.why.rule || decision.to !== before.to) {
     const level = why.rule === "first-take-conflict"
       ? "error"
       : action === "take" || action === "release"
@@ -145,7 +144,7 @@ function warnOfLoss(state: ClusterState, group: Group): void {
  */
 function gatherForRelease(state: ClusterState, group: Group, register: Register): void {
   const record = knownGroup(state, group);
-  if (group.forced || group.afterStop !== "releasing" || record === null) return;
+  if (group.forced || group.underMark || record === null) return;
   const { attempt } = register;
   // The command that made it stop waits for the successor, not for the register.
   const wanted = group.requests.length > 0 ||

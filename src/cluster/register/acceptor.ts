@@ -79,13 +79,11 @@ export function createAcceptor(
         "the others will admit this voter anew",
     );
   }
-  const identityPending = voterId === null;
   voterId ??= freshId;
   return {
     voterId,
     promised,
     accepted,
-    identityPending,
     restartedUntil,
     hold: hadHold ? { file: "durable", until: restartedUntil } : { file: "absent", until: 0 },
     granted: new Map(),

@@ -7,8 +7,6 @@ export interface Acceptor {
   readonly voterId: string;
   readonly promised: Map<RegisterName, Ballot>;
   readonly accepted: Map<RegisterName, { readonly ballot: Ballot; readonly proposal: Proposal }>;
-  /** The id of a new voter still has to be made durable. */
-  identityPending: boolean;
   /** Until then it does not know whom it granted what, and takes nothing from anybody. */
   restartedUntil: number;
   /** Whether the next run would know that a hold was given, and until when one may be open. */

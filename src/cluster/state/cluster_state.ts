@@ -20,7 +20,7 @@ import type {
 } from "../protocol/messages.ts";
 import type { Random } from "../protocol/random.ts";
 import { protocolOf } from "../protocol/versions.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
+import type { Config } from "../../config/types.ts";
 import type { Acceptor } from "./acceptor_state.ts";
 import type { PendingCommand } from "./command_state.ts";
 import { createGroup, type Group, volumesOf } from "./group_state.ts";
@@ -130,13 +130,10 @@ export interface ClusterState {
     aheadSince: number | null;
     repairedAt: number;
   };
-  /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
   /** As last told by a `maintenance` effect. */
   maintenance: boolean;
   /** The configuration that runs, as it was written; `config` also names the nodes that leave. */
   pushed: Config;
-  /** Nodes that the running configuration does not name any more, while the record lists them. */
-  leaving: readonly NodeConfig[];
   /** What the configuration file holds, where that is not what runs. */
   file: { readonly config: Config; readonly live: boolean } | null;
   /** Hashes of the files that this node has run, the newest last, see `groups/missed_push.ts`. */
@@ -149,6 +146,7 @@ export interface ClusterState {
   reach: Readonly<Record<string, boolean>>;
   /** Why this node may run no group; null: it may. */
   unfit: string | null;
+  /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
   readonly inbox: Message[];
   effects: ClusterEffect[];
 }

@@ -73,8 +73,6 @@ export interface Group {
   forced: boolean;
   /** Promises for the release were asked for during the present stop. */
   gathered: boolean;
-  /** Where a stop in order leads: to the release, or (no epoch of this run) to `idle`. */
-  afterStop: "releasing" | "idle";
   /** Since when the lease has been lost; null: it is held, or the group is not served here. */
   frozenSince: number | null;
   /** When a frozen owner last asked for a read by itself. */
@@ -134,8 +132,6 @@ export interface Group {
   warmedUpAt: number;
   /** The candidate that goes before this node, and since when it has been let go first. */
   waiting: { readonly on: string; readonly since: number } | null;
-  /** Of the last note about a decision, so that each is said once. */
-  notedDecision: string;
   /** The last epoch in which the group ran with a lease; 0: none. */
   servedIn: number;
   /** When an own replica was last told that it may be overwritten. */
@@ -167,7 +163,6 @@ export function createGroup(
     plans: {},
     forced: false,
     gathered: false,
-    afterStop: "releasing",
     frozenSince: null,
     readAt: 0,
     awaitingRead: false,
@@ -204,7 +199,6 @@ export function createGroup(
     cleanedIn: 0,
     warmedUpAt: -Infinity,
     waiting: null,
-    notedDecision: "",
     servedIn: 0,
     gaveWayAt: -Infinity,
     notedParted: "",

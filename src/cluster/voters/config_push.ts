@@ -20,8 +20,8 @@ import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 
 /** Voters of the record that the running configuration does not name: they leave. */
-export function leavingNodes(state: ClusterState): readonly string[] {
-  return state.leaving.map(({ name }) => name);
+export function leavingNodes({ config, pushed }: ClusterState): readonly NodeConfig[] {
+  return config.nodes.slice(pushed.nodes.length);
 }
 
 /**
@@ -47,16 +47,11 @@ export function followPush(state: ClusterState): void {
     const left = state.config.nodes.filter(({ name }) => !config.nodes.some(sameName(name)));
     const text = `The pushed configuration runs here from now: ${config.hash.slice(0, 12)}`;
     note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
-    run(state, config, [
-      ...left,
-      ...state.leaving.filter(({ name }) =>
-        !config.nodes.some(sameName(name)) && !left.some(sameName(name))
-      ),
-    ]);
+    run(state, config, left);
   }
-  if (state.leaving.length === 0) return;
-  const stays = state.leaving.filter(({ name }) => record.voters.some(({ node }) => node === name));
-  if (stays.length < state.leaving.length) run(state, state.pushed, stays);
+  const leaving = leavingNodes(state);
+  const stays = leaving.filter(({ name }) => record.voters.some(({ node }) => node === name));
+  if (stays.length < leaving.length) run(state, state.pushed, stays);
 }
 
 function sameName(name: string): (node: NodeConfig) => boolean {
@@ -66,7 +61,6 @@ function sameName(name: string): (node: NodeConfig) => boolean {
 /** Nodes that leave are heard and written to until no voter of the record is among them. */
 function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   state.pushed = config;
-  state.leaving = leaving;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
   for (const { name } of leaving) {
