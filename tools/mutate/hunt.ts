@@ -1,17 +1,12 @@
 /**
- * Runs worlds until one breaks a promise: `hunt.ts FROM WORLDS MINUTES MODE FAULT,FAULT… WORLD`, where
- * `any` is any mode and WORLD the JSON of a {@linkcode DirectedWorld} or `null`. Prints one line of JSON, a
+ * Runs worlds until one breaks a promise: `hunt.ts FROM WORLDS MINUTES MODE FAULT,FAULT… WORLD [THEME]`,
+ * where `any` is any mode and WORLD the JSON of a {@linkcode DirectedWorld} or `null`. Prints one line of JSON, a
  * {@linkcode Hunt}. It is started within a mutated copy of the tree.
  */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import {
-  drawOptions,
-  type FaultName,
-  FAULTS,
-  type Options,
-  PLAIN,
-} from "../../src/sim/ground/options.ts";
+import { type FaultName, FAULTS, type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { drawWorld, type Theme } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { DirectedWorld } from "./mutation.ts";
 
@@ -37,12 +32,13 @@ export function hunt(
   mode: string,
   focus: readonly string[],
   world: DirectedWorld | null,
+  theme?: Theme,
 ): Hunt {
   let tried = 0;
   let crash: string | null = null;
   for (let seed = from; tried < worlds; seed++) {
     const options = world === null
-      ? focused(drawOptions(seed, minutes * 60_000), focus)
+      ? focused(drawWorld(seed, minutes * 60_000, theme), focus)
       : { ...PLAIN, ...world.options, seed };
     if (mode !== "any" && options.mode !== mode) continue;
     tried++;
@@ -74,9 +70,17 @@ function violationOf(options: Options, faults: readonly TimedFault[] | null): st
 
 if (import.meta.main) {
   const [from = NaN, worlds = NaN, minutes = NaN] = Deno.args.map(Number);
-  const [, , , mode = "any", focus = "", world = "null"] = Deno.args;
+  const [, , , mode = "any", focus = "", world = "null", theme] = Deno.args;
   const faults = focus === "" ? [] : focus.split(",");
-  const found = hunt(from, worlds, minutes, mode, faults, JSON.parse(world));
+  const found = hunt(
+    from,
+    worlds,
+    minutes,
+    mode,
+    faults,
+    JSON.parse(world),
+    theme as Theme | undefined,
+  );
   const short = { ...found, violation: found.violation?.slice(0, 400) ?? null };
   await Deno.stdout.write(new TextEncoder().encode(JSON.stringify(short) + "\n"));
 }

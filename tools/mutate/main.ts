@@ -25,7 +25,7 @@ async function runHunt(
   folder: string,
   from: number,
   worlds: number,
-  { mode, focus = [], world }: Mutation,
+  { mode, focus = [], world, theme }: Mutation,
 ): Promise<Hunt> {
   const signal = AbortSignal.timeout(60_000 + PATIENCE * worlds);
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -38,6 +38,7 @@ async function runHunt(
         focus.join(","),
         JSON.stringify(world ?? null),
       ],
+      ...(theme === undefined ? [] : [theme]),
     ],
     stdin: "null",
     signal,

@@ -6,6 +6,7 @@
 import type { QuorumMode } from "../../src/config/types.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { FaultName, Options } from "../../src/sim/ground/options.ts";
+import type { Theme } from "../../src/sim/ground/themes.ts";
 
 /** Replaces `before`, which the file must hold exactly once. */
 export interface Patch {
@@ -33,6 +34,8 @@ export interface Mutation {
   readonly harmless?: string;
   /** Only worlds of this quorum mode are run; default: all. */
   readonly mode?: QuorumMode;
+  /** Only worlds of this theme are run; default: those without one. */
+  readonly theme?: Theme;
   /** Only these faults happen, and often; default: as each world draws them. */
   readonly focus?: readonly FaultName[];
   /** This world is run, with chance of another seed each time; default: drawn ones. */

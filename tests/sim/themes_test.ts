@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import type { Rule } from "../../src/journal/rules.ts";
+import { drawThemed, type Theme, THEMES } from "../../src/sim/ground/themes.ts";
+import { simulate } from "../../src/sim/simulation.ts";
+import { parseWorld, worldLines } from "../../src/sim/world_file.ts";
+
+/** Of each theme, from seed 1 on. `deno task hunt` looks for others. */
+const WORLDS = 20;
+
+/** What the worlds of a theme exist for. */
+const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
+  era: ["era", "split-brain"],
+  pair: ["fence", "solo-over"],
+  push: ["config", "first-take"],
+  ties: ["operator-stop"],
+  placement: ["failback", "connectivity"],
+  log: ["resync-done"],
+  volumes: ["shrink"],
+};
+
+for (const theme of THEMES) {
+  Deno.test(`no promise is broken in the first ${WORLDS} worlds of the theme ${theme}`, () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= WORLDS; seed++) {
+      const { violation, rules } = simulate(drawThemed(theme, seed));
+      const replay = `bascule simulate --theme ${theme} --seed ${seed} --trace`;
+      assert.equal(violation, null, `${violation}\nreplay: ${replay}`);
+      for (const rule of rules) reached.add(rule);
+    }
+    // Breaks when a theme no longer gets to its subject.
+    assert.deepEqual(REACHES[theme].filter((rule) => !reached.has(rule)), []);
+  });
+}
+
+Deno.test("a saved themed world replays the run that was drawn", () => {
+  // Breaks when a fault or an edit is carried out without being listed.
+  for (const theme of THEMES) {
+    const options = drawThemed(theme, 3);
+    const [drawn, replayed]: [string[], string[]] = [[], []];
+    const { faults } = simulate(options, { trace: (line) => drawn.push(line) });
+    const saved = parseWorld(worldLines({ options, faults }).join("\n"), "saved.jsonl");
+    simulate(saved.options, { faults: saved.faults, trace: (line) => replayed.push(line) });
+    assert.ok(faults.length > 0, theme);
+    assert.deepEqual(replayed, drawn, theme);
+  }
+});
