@@ -5,6 +5,7 @@ import { isFilled } from "../../src/cluster/register/blank_voters.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import type { Wire } from "./devices.ts";
 import { World } from "./world.ts";
 
 /** Servers are a and b; every other node is a witness. */
@@ -13,8 +14,8 @@ function file(nodes: string, shape: Shape = {}): Config {
   return makeConfig({ hash: nodes, nodes: [...nodes], witnesses, volume: false, ...shape });
 }
 
-function settled(nodes: string): World {
-  const world = new World({ config: file(nodes) });
+function settled(nodes: string, wire: Wire = (frame) => frame): World {
+  const world = new World({ config: file(nodes), wire });
   world.client.stop();
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
@@ -174,6 +175,27 @@ Deno.test("a voter that is added after a failover grants the lease at once", () 
   world.watch = () => assert.equal(world.owner(), "b");
   world.run(2 * DEADTIME);
 });
+
+for (const restarts of [false, true]) {
+  const when = restarts ? "after a restart of the others" : "when another voter dies";
+  Deno.test(`a new voter that missed the record which adds it still counts ${when}`, () => {
+    // Breaks when it promises nothing without the record, and nobody can write it without a promise.
+    let isLost = true;
+    const world = settled("abw", (frame, _, to) => {
+      return isLost && to === "v" && frame.body.type === "ACCEPT" ? null : frame;
+    });
+    push(world, file("abv"));
+    world.until("v is added", () => voters(world, "a") === "abvw", 3 * DEADTIME);
+    lose(world, "w");
+    if (restarts) {
+      lose(world, "a", "b");
+      for (const node of ["a", "b"]) world.start(node);
+    }
+    isLost = false;
+    world.until("w leaves", () => voters(world, "a") === "abv", 12 * DEADTIME);
+    assertFailsOver(world);
+  });
+}
 
 Deno.test("a working voter leaves only when leases under the list before have ended", () => {
   const world = settled("abw");

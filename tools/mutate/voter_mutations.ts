@@ -91,4 +91,15 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
       after: "newest",
     }],
   },
+  {
+    number: 428,
+    name: "new-voter-never-gets-its-record",
+    seeds: 1,
+    test: "tests/cluster/voter_change_test.ts",
+    patches: [{
+      file: "src/cluster/voters/voters.ts",
+      before: "register.failures > 0) repeatOwnList",
+      after: "register.failures < 0) repeatOwnList",
+    }],
+  },
 ];

@@ -17,10 +17,15 @@ import {
   isMyTurn,
   saidVoterId,
 } from "../register/electorate.ts";
-import { countsForLease, isListed, ownVotersVersion } from "../register/own_voter.ts";
+import {
+  acceptedCluster,
+  countsForLease,
+  isListed,
+  ownVotersVersion,
+} from "../register/own_voter.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
 import { hasQuorum, voteOf } from "../register/quorum.ts";
-import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
+import { type ClusterState, knownCluster, note, sendTo } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change, Register } from "../state/register_state.ts";
 import { raiseProtocol } from "./protocol_upgrade.ts";
@@ -40,7 +45,27 @@ export function driveRead(state: ClusterState, register: Register): void {
   const electorate = electorateFor(state, register.name);
   if (!electorate || !canReach(state, electorate)) return;
   if (electorate.votersVersion === 0 && !isMyTurn(state)) return;
+  if (register.name === "cluster" && register.failures > 0) repeatOwnList(state);
   startRead(state, register, electorate);
+}
+
+/**
+ * Repeats the ACCEPT of the own record to its voters that hold an older list. A new voter promises
+ * nothing before it has the record, and without its promise the record may never be written again.
+ * This is only a duplicate of a message, except for a swap or in a pair, where it may have been withheld.
+ */
+function repeatOwnList(state: ClusterState): void {
+  const record = acceptedCluster(state.acceptor);
+  if (record === null || record.votersVersion === 1 || record.former !== undefined) return;
+  if (state.config.cluster.quorum !== "majority") return;
+  const { ballot, proposal } = state.acceptor.accepted.get("cluster")!;
+  const { voters, votersVersion, era } = record;
+  const under = era === undefined ? { votersVersion } : { votersVersion, era };
+  for (const { node, voterId } of voters) {
+    const heartbeat = state.membership.peers.get(node)?.heartbeat;
+    if (heartbeat?.voterId !== voterId || (heartbeat.votersVersion ?? 0) >= votersVersion) continue;
+    sendTo(state, node, { type: "ACCEPT", register: "cluster", ...under, ballot, proposal });
+  }
 }
 
 /**
