@@ -5,6 +5,7 @@ import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.t
 import { statedSearches } from "./groups/search.ts";
 import { hearLaterEpochs } from "./groups/superseded.ts";
 import { statedPush } from "./groups/missed_push.ts";
+import { statedVolumeUses } from "./groups/volume_uses.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
 import { nextBetween } from "./protocol/random.ts";
@@ -58,6 +59,7 @@ export function sendHeartbeat(state: ClusterState): void {
     phase: state.phase,
     replicas: ownReplicas(state),
     ...statedGroups(state),
+    ...statedVolumeUses(state),
     ...statedClaims(state),
     failed: statedFailures(state),
     ...statedSearches(state),

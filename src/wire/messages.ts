@@ -179,6 +179,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),
   cutOff: optional(flag),
+  volumeUses: optional(list(object({ volume: name, group: name, epoch: count }, "drop"))),
   claims: optional(map(name, claim)),
   lostEpochs: optional(map(name, count)),
   failed: map(name, groupFailure),

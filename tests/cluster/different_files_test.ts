@@ -201,3 +201,43 @@ Deno.test("survivors that ran one service in two groups end one of them when the
   world.run(6 * DEADTIME);
   assert.equal(holders(world, "process:web").length, 1);
 });
+
+/** Stops all agents together, and starts these with another file. */
+function restartAll(world: World, config: Config, nodes: readonly string[]): void {
+  for (const node of world.nodes.keys()) world.event(node, { type: "shutdown" });
+  world.run(8 * DEADTIME);
+  world.copy(config, [...world.nodes.keys()]);
+  for (const node of nodes) world.start(node);
+}
+
+for (const returning of [["a", "b", "w"], ["b", "w"]]) {
+  Deno.test(`a replica that missed the life of a renamed group is not served by ${returning}`, () => {
+    // Breaks when the rollback trusts the in-sync set in the record of the old name.
+    const config = makeConfig();
+    const world = watched(config);
+    world.mayLose();
+    restartAll(world, renamed(config), ["a", "b", "w"]);
+    const register = world.node("a").state!.registers.get("group:www")!;
+    world.watch = () => {
+      if (register.attempt?.change && world.node("b").agent) world.crash("b");
+    };
+    world.until("www runs", () => world.owner("www") === "a", 20 * DEADTIME);
+    world.watch = () => assert.notEqual(world.owner(), "b");
+    restartAll(world, config, returning);
+    world.run(15 * DEADTIME);
+    assert.equal(world.owner(), returning.includes("a") ? "a" : null);
+  });
+}
+
+Deno.test("a partition leaves one node of a pair running, however their files differ", () => {
+  const config = withJob(null, { ...MODES.fencing, volume: false });
+  const [web] = config.groups;
+  for (const change of [{ groups: [web!] }, { nodes: config.nodes.toReversed() }]) {
+    const world = started(config);
+    rollOut(world, { ...config, ...change, hash: "other" }, ["b"]);
+    assert.equal(execute(world, "a", { type: "move", group: "web", to: "b" }), null);
+    world.run(DEADTIME);
+    world.cut("a", ["b"]);
+    assert.ok(runsAndStays(world, ["web"], 10 * DEADTIME), world.story());
+  }
+});

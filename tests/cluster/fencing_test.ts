@@ -324,3 +324,13 @@ Deno.test("fencing: a node that holds a group only for a resync fences to run it
   world.crash("b");
   world.until("a serves again", () => world.serving().length > 0, 15 * DEADTIME);
 });
+
+Deno.test("fencing: the only good replica is not fenced for a group that has failed on its node", () => {
+  const world = settled({ groups: ["app"] });
+  world.event("a", { type: "failed", group: "app", reason: "the service has died" });
+  for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
+  world.run(6 * DEADTIME);
+  world.cut("a", ["b"]);
+  world.run(20 * DEADTIME);
+  assert.equal(world.owner(), "a");
+});

@@ -38,8 +38,8 @@ Deno.test("a group that has gained a volume is taken by who holds the data of ol
   assert.equal(says(node("a", BLANK), node("b", {})), "wait b");
   assert.equal(says(node("a", { disk: "Outdated" }), node("b", {})), "wait b");
   assert.equal(says(node("a", BLANK), node("b", BLANK), ["b-data"]), "wait b");
-  // No part is taken, as no record could say who keeps the new volume.
-  assert.match(says(node("a", BLANK), node("b", {}), ["a-data"]), /^wait No node/);
+  // Each has the data of one volume: a takes the group to bring its volume to b.
+  assert.equal(says(node("a", BLANK), node("b", {}), ["a-data"]), "take a");
 });
 
 // Breaks when a blank replica overwrites data, or two groups serve one volume.

@@ -202,3 +202,10 @@ Deno.test("a node that missed a push takes over once the pushed file is on its d
   world.copy(NEW, ["b"], false);
   takesOver(world);
 });
+
+Deno.test("a push that both servers have rolled back bars nothing, whatever the witness runs", () => {
+  const world = settled();
+  push(world, NEW, ["a", "b", "w"]);
+  for (const node of ["b", "a"]) restart(world, node, OLD);
+  assert.notEqual(world.owner(), null);
+});

@@ -85,6 +85,24 @@ Deno.test("majority: with four voters, the group runs whichever voters its owner
   }
 });
 
+Deno.test("majority: an owner without a disk gives the group to a replica that it cannot reach", () => {
+  for (const cuts of [["a>b"], ["b>a"], ["a>b", "b>a"]]) {
+    const world = started(makeConfig());
+    world.node("a").disk.failing = EIO;
+    world.run(3 * DEADTIME);
+    for (const cut of cuts) world.cuts.add(cut);
+    world.until(`b serves under ${cuts}`, () => world.owner() === "b", 15 * DEADTIME);
+  }
+});
+
+Deno.test("majority: a node that hears the owner serve cannot force a quorum", () => {
+  const world = started(makeConfig({ volume: false }));
+  for (const cut of ["b>a", "b>w"]) world.cuts.add(cut);
+  world.run(12 * DEADTIME);
+  assert.match(execute(world, "b", { type: "forceQuorum" }) ?? "", /^a is running groups with a q/);
+  assert.deepEqual(world.serving(), ["a"]);
+});
+
 const HOLDS: Readonly<Record<string, OperatorCommand>> = {
   "its peer is in standby": { type: "standby", node: "b", on: true },
   "the cluster is in maintenance": { type: "maintenance", on: true },

@@ -126,6 +126,13 @@ const ROWS: readonly Row[] = [
     " && !isHopeless(state, group)",
     "",
   ],
+  [
+    "another-record-is-ignored",
+    FILES,
+    VOLUMES,
+    "use.volume === volume && use.epoch > record.epoch",
+    "use.volume === volume && use.epoch < 0",
+  ],
 ];
 
 /** In order of their numbers. */

@@ -16,6 +16,7 @@ import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, reachOf } from "./calm.ts";
 import { conflictAt } from "./conflicts.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
+import { usesElsewhere } from "./volume_uses.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
 export function isComingUp(
@@ -152,7 +153,9 @@ export function withNodes(state: ClusterState, group: Group, standing: Standing)
     const conflict = conflictAt(state, name, group.config.name);
     return conflict === null ? facts : { ...facts, conflict };
   });
-  return { ...standing, nodes };
+  // While this node serves the group, its record is the latest.
+  const elsewhere = standing.serving ? [] : usesElsewhere(state, group);
+  return { ...standing, nodes, usesElsewhere: elsewhere };
 }
 
 /** How the group stands, whatever the nodes are like. */

@@ -27,13 +27,22 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
   endByForce(state, group);
 }
 
-function isLost({ replicas, membership }: ClusterState, volume: VolumeConfig): boolean {
-  const report = replicas.get(volume.name);
+function isLost(state: ClusterState, volume: VolumeConfig): boolean {
+  const report = state.replicas.get(volume.name);
   if (report?.disk !== "Diskless" || report.throughPeer) return false;
   // While the peer is away nobody could serve, and what waits may go on through it when it is back.
   return report.role === "Secondary" || volume.replicas.length === 1 ||
-    volume.replicas.some(({ node }) => {
-      const peer = membership.peers.get(node);
-      return peer !== undefined && isAlive(peer);
-    });
+    volume.replicas.some(({ node }) => isHeardByAny(state, node));
+}
+
+/** Whether a peer is heard, or another node went on hearing it for deadtime after this one last did. */
+function isHeardByAny({ membership: { peers }, timing }: ClusterState, node: string): boolean {
+  const peer = peers.get(node);
+  if (peer === undefined) return false;
+  return isAlive(peer) || [...peers.values()].some((other) => {
+    const heard = isAlive(other) ? other.heartbeat?.heard[node] : undefined;
+    return heard !== undefined && (heard.incarnation > peer.incarnation ||
+      heard.incarnation === peer.incarnation &&
+        heard.seq - peer.highest > timing.deadtime / timing.keepalive);
+  });
 }

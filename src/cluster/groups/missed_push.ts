@@ -44,7 +44,7 @@ export function driveMissedPush(state: ClusterState): void {
   const missed = missedPush(state);
   const changed = missed === null ? [] : groups
     .filter((group) => group.candidates.includes(node) && !missed.groups.includes(digestOf(group)))
-    .map(({ name }) => name);
+    .filter((group) => !isRolledBack(state, group)).map(({ name }) => name);
   if (changed.join() === state.oldFile.join()) return;
   for (const group of changed.filter((name) => !state.oldFile.includes(name))) {
     const text = `${node} missed a push that changed the addresses or volumes of ${group}, so it ` +
@@ -53,6 +53,15 @@ export function driveMissedPush(state: ClusterState): void {
   }
   state.oldFile = changed;
   state.urgent = true;
+}
+
+/** Whether the group's other candidates, when last heard, had all gone back to this node's file. */
+function isRolledBack({ membership, pushed }: ClusterState, { candidates }: GroupConfig): boolean {
+  const others = candidates.flatMap((node) => membership.peers.get(node) ?? []);
+  return others.length > 0 &&
+    others.every(({ heartbeat }) =>
+      heartbeat?.configHash === pushed.hash && heartbeat.fileHash === undefined
+    );
 }
 
 /** What a heartbeat says of it. Those that are not heard are told, too: they may take as soon as they are. */

@@ -1,11 +1,13 @@
 /** The values that a group's register goes through: take, release, shrink, grow. */
 import { createHash } from "node:crypto";
+import { isLatestUse } from "../ownership/record_volumes.ts";
 import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../protocol/messages.ts";
 import { emptyVersion } from "../register/era.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import type { Change, Draft } from "../state/register_state.ts";
+import { usesElsewhere } from "./volume_uses.ts";
 
 /**
  * A generation: 16 hex digits, the same for every attempt of this replica's node, whatever its run, to
@@ -51,7 +53,8 @@ function nextEpoch(state: ClusterState, after: number): number {
 
 /** The highest epoch that the record or any replica has seen, as far as it is known here. */
 export function highestEpoch(state: ClusterState, group: Group, base: GroupRecord | null): number {
-  let highest = Math.max(group.epoch, base?.epoch ?? 0);
+  const elsewhere = usesElsewhere(state, group).map(({ epoch }) => epoch);
+  let highest = Math.max(group.epoch, base?.epoch ?? 0, ...elsewhere);
   for (const { heartbeat } of state.membership.peers.values()) {
     highest = Math.max(highest, heartbeat?.lostEpochs?.[group.config.name] ?? 0);
   }
@@ -79,8 +82,9 @@ function describedVolumes(
   group: Group,
   base: GroupRecord | null,
 ): Set<string> {
+  const elsewhere = usesElsewhere(state, group);
   const isDescribed = (name: string) =>
-    base !== null && Object.hasOwn(base.volumes, name) &&
+    base !== null && isLatestUse(base, name, elsewhere) &&
     (state.replicas.get(name)?.epoch ?? 0) <= base.epoch;
   return new Set(group.volumes.map(({ name }) => name).filter(isDescribed));
 }
@@ -124,10 +128,10 @@ export function takeChange(
       const own = state.replicas.get(name)?.replicaId;
       const keeper = leaves?.[name];
       if (keeper !== undefined) {
-        if (!kept?.upToDate.includes(keeper)) {
-          throw new Error(`${name} cannot be left to ${keeper}, which the record does not name`);
+        // A gained volume stays out of the record, and is gained by the next take.
+        if (described.has(name) && kept!.upToDate.includes(keeper)) {
+          volumes[name] = { generation: kept!.generation, upToDate: [keeper] };
         }
-        volumes[name] = { generation: kept.generation, upToDate: [keeper] };
         continue;
       }
       if (keeps && kept !== undefined && described.has(name)) {

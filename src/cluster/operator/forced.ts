@@ -21,7 +21,7 @@ import {
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { lend } from "../voters/fencing.ts";
 import { beginEra } from "./new_era.ts";
 import { isCurrent } from "./progress.ts";
@@ -155,6 +155,17 @@ function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress |
   const isAwaited = ({ aliveSince }: Peer) =>
     state.now - Math.max(aliveSince, pending.at) < ADMITTED_WITHIN * state.timing.deadtime;
   if (ahead.some(isAwaited)) return "waiting";
+  const working = [...state.membership.peers.values()].find((peer) =>
+    hasQuorumWithout(state, peer)
+  );
+  if (working !== undefined) {
+    const { node: self } = state.self;
+    return refuse(
+      `${working.node} is running groups with a quorum, but does not receive the heartbeats of ` +
+        `${self}. Nothing was changed, because both nodes would serve. Check the network and the ` +
+        `firewall between ${self} and ${working.node}`,
+    );
+  }
   const [served] = ahead.flatMap(({ node, heartbeat }) => [
     ...Object.keys(heartbeat!.asks).map((group) => ({ group, node })),
     ...Object.entries(heartbeat!.grants).map(([group, grant]) => ({ group, node: grant.node })),
@@ -165,6 +176,13 @@ function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress |
       `admitted ${state.self.node}. Run "bascule status" on ${served.node} for the reason. If ` +
       `${served.node} no longer serves anything, stop its agent and repeat this command`,
   );
+}
+
+/** Whether a peer is heard to serve under a quorum, and would never hear of a new era. */
+function hasQuorumWithout(state: ClusterState, peer: Peer): boolean {
+  const { heartbeat } = peer;
+  return isAlive(peer) && !answers(peer, state.timing) && heartbeat !== null &&
+    !heartbeat.cutOff && Object.keys(heartbeat.asks).length > 0;
 }
 
 /** Why this node cannot be the one; null: it can. */

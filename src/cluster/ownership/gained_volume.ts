@@ -53,7 +53,8 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
   const { name } = volume;
   const { carriers, halves, members } = carriersOf(input, volume);
   if (carriers.size === 0 && halves.length > 0) {
-    const conflict = `Only half-synchronized or failed replicas of ${name} carry data ` +
+    const conflict =
+      `Only outdated, half-synchronized, changed or failed replicas of ${name} carry data ` +
       `(${halves.join(", ")}): mend one, or make it anew with "bascule volume create ${name} ` +
       `--force". Where the data are to count as they are, say --keep-data --force`;
     return { conflict };

@@ -1,4 +1,5 @@
 /** What a decision about a group is made from. */
+import type { VolumeUse } from "../protocol/group_hints.ts";
 import type {
   AgentPhase,
   GroupFailure,
@@ -48,6 +49,8 @@ export interface NodeFacts {
 export interface OwnershipInput extends Standing {
   /** All configured nodes in file order. */
   readonly nodes: readonly NodeFacts[];
+  /** Where the records of other groups name its volumes. */
+  readonly usesElsewhere?: readonly VolumeUse[];
 }
 
 /** How a group stands, whatever the nodes are like. */

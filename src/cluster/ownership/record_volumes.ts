@@ -8,6 +8,7 @@
  * - Dropped: only the record names it. Its owner may be serving under the `sole` mark.
  */
 import type { VolumeConfig } from "../../config/types.ts";
+import type { VolumeUse } from "../protocol/group_hints.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { gainedVolumeFitness } from "./gained_volume.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
@@ -20,17 +21,38 @@ export function volumesObjection(
   facts: NodeFacts,
 ): string | null {
   for (const volume of input.volumes) {
-    const unfit = isKept(input, record, volume)
-      ? replicaFitness(input, record, volume, facts)
-      : gainedVolumeFitness(input, volume, facts.node);
+    const unfit = volumeFitness(input, record, volume, facts);
     if (unfit !== null) return unfit;
   }
   return droppedObjection(input, record, facts.node);
 }
 
+/** What keeps a node's replica from becoming Primary, as the end of a sentence; null: nothing. */
+export function volumeFitness(
+  input: OwnershipInput,
+  record: GroupRecord,
+  volume: VolumeConfig,
+  facts: NodeFacts,
+): string | null {
+  return isKept(input, record, volume)
+    ? replicaFitness(input, record, volume, facts)
+    : gainedVolumeFitness(input, volume, facts.node);
+}
+
+/** Whether a record names a volume, and no other group's record does so in a later epoch. */
+export function isLatestUse(
+  record: GroupRecord,
+  volume: string,
+  elsewhere: readonly VolumeUse[] = [],
+): boolean {
+  return Object.hasOwn(record.volumes, volume) &&
+    !elsewhere.some((use) => use.volume === volume && use.epoch > record.epoch);
+}
+
 /** Whether the record's in-sync set still describes the volume. */
 function isKept(input: OwnershipInput, record: GroupRecord, volume: VolumeConfig): boolean {
-  if (!Object.hasOwn(record.volumes, volume.name)) return false;
+  if (!isLatestUse(record, volume.name, input.usesElsewhere)) return false;
+  // The other group may have dropped it since, and then only the replicas tell of that use.
   return ownerLives(input, record) || volume.replicas.some(({ node }) => {
     const replica = input.nodes.find((facts) => facts.node === node)?.replicas[volume.name];
     return (replica?.epoch ?? 0) <= record.epoch;

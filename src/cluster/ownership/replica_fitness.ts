@@ -31,6 +31,9 @@ export function replicaFitness(
     return `has seen ${name} in epoch ${replica.epoch}, which is newer than the record known here; if ` +
       "that lasts, most voters were restored from a backup";
   }
+  if (replica.changed !== undefined) {
+    return `has a disk of ${name} that was changed outside bascule`;
+  }
   if (replica.disk === "Inconsistent") return `holds a half-synchronized replica of ${name}`;
   if (replica.disk === "Diskless") return `lost its disk of ${name}`;
   const others = members.upToDate.filter((id) => id !== replica.replicaId)

@@ -6,14 +6,15 @@
  * is released to, and runs the group.
  *
  * The set of a volume that is left to the other keeps its generation and loses the taker's own replica:
- * nothing writes to that volume before the other takes it, as a member and from `released`.
+ * nothing writes to that volume before the other takes it, as a member and from `released`. A volume that
+ * the group has gained, and whose data the other holds, is left out of the record.
  */
 import type { Decision } from "../protocol/decision.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { factsOf, nodeObjection, objection } from "./candidates.ts";
 import { none, release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { replicaFitness } from "./replica_fitness.ts";
+import { volumeFitness } from "./record_volumes.ts";
 
 /** Who may take a part of a group, and whom that makes able to run all of it. */
 export interface ResyncFirst {
@@ -108,7 +109,7 @@ function fitFor(
   record: GroupRecord,
   facts: NodeFacts,
 ): string[] {
-  return input.volumes.filter((volume) => replicaFitness(input, record, volume, facts) === null)
+  return input.volumes.filter((volume) => volumeFitness(input, record, volume, facts) === null)
     .map(({ name }) => name);
 }
 

@@ -11,6 +11,13 @@ export interface Claim {
   readonly served?: boolean;
 }
 
+/** A group's record names a volume in this epoch. */
+export interface VolumeUse {
+  readonly volume: string;
+  readonly group: string;
+  readonly epoch: number;
+}
+
 /** Those keys of a HEARTBEAT. Empty lists are left out. */
 export interface GroupHints {
   /** Own groups that are on their way up: whoever asked for a move waits for its end. */
@@ -23,6 +30,8 @@ export interface GroupHints {
   readonly volumesOnly?: readonly string[];
   /** The node has no quorum, so no group is released to it and no place is kept for it. */
   readonly cutOff?: boolean;
+  /** See `groups/volume_uses.ts`. */
+  readonly volumeUses?: readonly VolumeUse[];
   /** `survivor`: by group, see `register/claims.ts`. Sent even if empty, since earlier releases send none. */
   readonly claims?: Readonly<Record<string, Claim>>;
   /** `survivor`: by group, an own epoch that a reunion has replaced with an earlier one. */

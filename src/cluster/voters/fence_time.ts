@@ -9,7 +9,8 @@ import { gatherFacts } from "../groups/facts.ts";
 import { reachOf } from "../groups/calm.ts";
 import { holdsLease } from "../groups/lease.ts";
 import { decide } from "../ownership/decide.ts";
-import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import { mayBeSole } from "../ownership/record_volumes.ts";
+import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 
@@ -29,10 +30,16 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   const held = whole.filter((group) => group.phase !== "idle" && !holdsLease(state, group));
   const resumes = held.some((group) => isServing(group) && !isLeaving(group));
   const serves = resumes || groups.some((group) => wouldTake(state, group));
+  const theirs = groups.filter((group) => knownGroup(state, group)?.owner?.node === peer.node);
+  // Such a peer is going to fence this node, which may serve the only good replica of a volume.
+  const isThreatened = groups.some((group) => isServing(group) && holdsLease(state, group)) &&
+    theirs.some((group) => !mayBeSole(knownGroup(state, group)!));
   // A peer with the only good replica may be serving it, and no command is worth stopping that.
-  if (!serves && held.length === 0 && (lacksData || !hasWaitingCommand(state))) return Infinity;
-  const place = config.nodes.findIndex(({ name }) => name === self.node);
-  const peerOwns = groups.some((group) => knownGroup(state, group)?.owner?.node === peer.node);
+  const isAsked = !lacksData && hasWaitingCommand(state);
+  if (!serves && held.length === 0 && !isThreatened && !isAsked) return Infinity;
+  // Both nodes must agree on the turns even if their files differ.
+  const place = knownCluster(state)!.voters.findIndex(({ node }) => node === self.node);
+  const peerOwns = theirs.length > 0 || Object.keys(peer.heartbeat?.asks ?? {}).length > 0;
   const turn = held.length > 0 ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
   // A peer that is heard takes this node for dead, and will act on that if it can serve.
   const servesWorse = !serves || isAlive(peer) || hasLostNetwork(state, peer);

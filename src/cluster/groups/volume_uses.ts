@@ -1,0 +1,36 @@
+/**
+ * A volume that has served another group, or its own under another name, is named by several
+ * records. Only the one with the latest epoch says which replicas hold its data.
+ */
+import type { GroupHints, VolumeUse } from "../protocol/group_hints.ts";
+import { ownEra } from "../register/era.ts";
+import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+
+/** Each volume of each record that the own voter holds. */
+function acceptedUses({ acceptor }: ClusterState): VolumeUse[] {
+  return [...acceptor.accepted].flatMap(([register, { proposal: { value } }]) => {
+    if (isClusterRecord(value)) return [];
+    const group = register.slice("group:".length);
+    return Object.keys(value.volumes).map((volume) => ({ volume, group, epoch: value.epoch }));
+  });
+}
+
+/** What a heartbeat states: the latest use of each volume that several records name. */
+export function statedVolumeUses(state: ClusterState): Pick<GroupHints, "volumeUses"> {
+  const volumeUses = [...Map.groupBy(acceptedUses(state), ({ volume }) => volume).values()]
+    .filter((uses) => uses.length > 1)
+    .map((uses) => uses.reduce((latest, use) => use.epoch > latest.epoch ? use : latest));
+  return volumeUses.length === 0 ? {} : { volumeUses };
+}
+
+/** Where the records of other groups name volumes of this group, as far as any voter has told. */
+export function usesElsewhere(state: ClusterState, { config, volumes }: Group): VolumeUse[] {
+  if (volumes.length === 0) return [];
+  const told = [...state.membership.peers.values()].flatMap(({ heartbeat }) =>
+    (heartbeat?.era ?? 0) === ownEra(state) ? heartbeat?.volumeUses ?? [] : []
+  );
+  return [...acceptedUses(state), ...told].filter(({ group, volume }) =>
+    group !== config.name && volumes.some(({ name }) => name === volume)
+  );
+}
