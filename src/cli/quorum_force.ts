@@ -58,5 +58,8 @@ function effectOn(status: StatusDocument, { name, resources }: GroupConfig): str
   if (owner === status.node && state === "running") {
     return `keeps running if it was started with a quorum; otherwise it stops until you run ${promote}`;
   }
+  if (owner && state === "running") {
+    return `runs on ${owner} and WILL BE STOPPED; to keep it running, run this command on ${owner}`;
+  }
   return `stays stopped, because its replicas may have missed writes; to start it, run ${promote}`;
 }

@@ -28,6 +28,12 @@ Deno.test("the prompt names the unreachable nodes, the risk and the effect on ea
   assert.match(text, /WARNING: [^]* run twice/);
 });
 
+Deno.test("the prompt warns that a group which another node serves will be stopped", () => {
+  const groups = ALONE.groups.map((group) => ({ ...group, owner: "b", state: "running" as const }));
+  const text = forcedQuorumRisk({ ...ALONE, groups }, makeConfig().groups).join("\n");
+  assert.match(text, /group web: runs on b and WILL BE STOPPED/);
+});
+
 Deno.test("status names the command that works without a quorum", () => {
   assert.match(warnings(ALONE), /run on serveur-a: bascule quorum force/);
   assert.doesNotMatch(warnings(DOCUMENT), /quorum force/);

@@ -241,3 +241,15 @@ Deno.test("a partition leaves one node of a pair running, however their files di
     assert.ok(runsAndStays(world, ["web"], 10 * DEADTIME), world.story());
   }
 });
+
+Deno.test("maintenance does not end while the owner of a since renamed group is unreachable", () => {
+  const config = makeConfig({ volume: false });
+  const world = watched(config);
+  assert.equal(execute(world, "a", { type: "maintenance", on: true }), null);
+  world.crash("a");
+  rollOut(world, renamed(config), ["w", "b"]);
+  assert.match(
+    execute(world, "b", { type: "maintenance", on: false }) ?? "",
+    /a is unreachable and may still be running web/,
+  );
+});

@@ -1,8 +1,10 @@
 /** Whether maintenance may end. */
+import type { GroupRecord } from "../protocol/messages.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
+import type { Group } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 
 /**
@@ -14,12 +16,11 @@ export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Pro
   // The peer has been fenced, or has stopped cleanly. The known record may not show that yet.
   if (state.fencing.lent || acceptedCluster(state.acceptor)?.solo === self.node) return null;
   const silent = new Map<Peer, string[]>();
-  for (const [name, group] of state.groups) {
-    // A register that cannot be read must not keep the cluster in maintenance.
-    if (needsRead(state.registers.get(group.register)!) && now - at < 2 * deadtime) {
-      return "waiting";
-    }
-    const peer = state.membership.peers.get(knownGroup(state, group)?.owner?.node ?? "");
+  // A register that cannot be read must not keep the cluster in maintenance.
+  const isUnread = ({ register }: Group) => needsRead(state.registers.get(register)!);
+  if ([...state.groups.values()].some(isUnread) && now - at < 2 * deadtime) return "waiting";
+  for (const [name, record] of recordsOfGroups(state)) {
+    const peer = state.membership.peers.get(record?.owner?.node ?? "");
     if (peer === undefined || (peer.lastHeard ?? -Infinity) > at) continue;
     silent.set(peer, [...silent.get(peer) ?? [], name]);
   }
@@ -34,4 +35,16 @@ export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Pro
     `and run "bascule maintenance off" again. If you have verified that the services are not ` +
     `running on ${nodes}, run "bascule maintenance off --force"`;
   return { done: true, error };
+}
+
+/** Also those of groups that only an earlier file names, because a silent node may still run that. */
+function recordsOfGroups(state: ClusterState): Map<string, GroupRecord | null> {
+  const records = new Map<string, GroupRecord | null>();
+  for (const [name, group] of state.groups) records.set(name, knownGroup(state, group));
+  for (const [register, { proposal }] of state.acceptor.accepted) {
+    const name = register.slice("group:".length);
+    if (register === "cluster" || records.has(name)) continue;
+    records.set(name, proposal.value as GroupRecord);
+  }
+  return records;
 }
