@@ -253,3 +253,26 @@ Deno.test("maintenance does not end while the owner of a since renamed group is 
     /a is unreachable and may still be running web/,
   );
 });
+
+Deno.test("two servers that take their groups at the same moment never start one resource twice", () => {
+  // Breaks when an accepted take counts as a lease before the voters' reservations are heard.
+  for (let seed = 1; seed <= 6; seed++) {
+    const world = watched(withJob("web", { volume: false }), { seed });
+    for (const group of ["web", "app"]) execute(world, "w", { type: "stop", group });
+    rollOut(world, withJob("app", { volume: false }), ["b"]);
+    submit(world, "a", { type: "start", group: "web" });
+    submit(world, "b", { type: "start", group: "app" });
+    world.run(DEADTIME);
+    assertRuns(world, world.config, `with seed ${seed}`);
+  }
+});
+
+Deno.test("a group runs again whose volume was used and then dropped under another name", () => {
+  const config = makeConfig();
+  const world = watched(config);
+  const dropped = { ...withoutVolume(renamed(config)), hash: "dropped" };
+  for (const next of [renamed(config), dropped, config]) {
+    rollOut(world, next, ["w", "b", "a"]);
+    assertRuns(world, next, `with the file ${next.hash}`);
+  }
+});
