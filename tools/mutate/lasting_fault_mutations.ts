@@ -133,6 +133,13 @@ const ROWS: readonly Row[] = [
     "use.volume === volume && use.epoch > record.epoch",
     "use.volume === volume && use.epoch < 0",
   ],
+  [
+    "a-moved-volume-is-told",
+    FILES,
+    "src/cluster/groups/lifecycle.ts",
+    "record: told }",
+    "record }",
+  ],
 ];
 
 /** In order of their numbers. */

@@ -203,7 +203,7 @@ function followRecord(state: ClusterState, group: Group): void {
   const fresh = record.version > group.emittedVersion;
   group.emittedVersion = Math.max(group.emittedVersion, record.version);
   if (mine && record.epoch > group.epoch) {
-    if (fresh) emit(state, { type: "record", group: group.config.name, record });
+    if (fresh) tellRecord(state, group, record);
     if (group.phase === "idle") beginLife(state, group, record);
     else if ((group.phase === "starting" || group.phase === "running") && !state.shutdown) {
       moveOn(state, group, record);
@@ -215,7 +215,15 @@ function followRecord(state: ClusterState, group: Group): void {
   } else if (group.phase !== "idle" && !(ownEpoch && mine)) {
     depose(state, group, record);
   }
-  if (fresh) emit(state, { type: "record", group: group.config.name, record });
+  if (fresh) tellRecord(state, group, record);
+}
+
+/** A volume that has moved to another group must not see its former group's records. */
+function tellRecord(state: ClusterState, group: Group, record: GroupRecord): void {
+  const own = Object.entries(record.volumes)
+    .filter(([volume]) => group.volumes.some(({ name }) => name === volume));
+  const told = { ...record, volumes: Object.fromEntries(own) };
+  emit(state, { type: "record", group: group.config.name, record: told });
 }
 
 /** The marked epoch is an earlier run's: its record names that run and is to be taken again. */
