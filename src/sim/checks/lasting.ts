@@ -9,7 +9,7 @@ import { volumesOf } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
 import { ableToRun, type Watched } from "./duty.ts";
-import { ownerOf } from "./health.ts";
+import { isRetired, ownerOf } from "./health.ts";
 
 /** Deadtimes that a group may be down while it could run: `initdead`, a fence and timeouts add up. */
 const PATIENCE = 25;
@@ -136,6 +136,8 @@ function checkQuorumClaims(world: Watched): void {
   for (const machine of world.machines) {
     const { agent, name, now } = machine;
     if (agent === null || hasMajority(world, machine) || clusterOf(world)?.solo === name) continue;
+    // Nobody tells a node that has been removed from the file about the new voters.
+    if (isRetired(world, machine)) continue;
     const { have, votes, expected } = view(agent.state, now).quorum;
     if (!have) continue;
     throw new Violation(

@@ -3,6 +3,7 @@ import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { createAcceptor } from "../../cluster/register/acceptor.ts";
 import { votesOf } from "../../cluster/voters/seen_votes.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import { isRetired } from "../checks/health.ts";
 import { earlier } from "../hardware/damaged_logs.ts";
 import { type Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -20,6 +21,8 @@ export function othersRemember(world: World, node: string): boolean {
   // A new era begins with nothing written.
   const era = cluster?.era ?? 0;
   const voters = machines.filter(({ name }) => cluster?.voters.some((each) => each.node === name));
+  // A voter that is being replaced is already the one that is lost.
+  if (voters.some((voter) => isRetired(world, voter))) return false;
   return voters.some(({ name }) => name === node) &&
     voters.every(({ name, voterId, voterLog, restored }) =>
       cluster?.voters.some((voter) => voter.node === name && voter.voterId === voterId) &&
