@@ -276,20 +276,3 @@ Deno.test("a group runs again whose volume was used and then dropped under anoth
     assertRuns(world, next, `with the file ${next.hash}`);
   }
 });
-
-Deno.test("a volume that has moved to a new group is replicated and fails over", () => {
-  // Breaks when the former group's record, with its higher version, reaches the volume.
-  const config = makeConfig();
-  const world = watched(config);
-  const [web] = config.groups;
-  const www = makeConfig({ groups: ["www"] }).groups[1]!;
-  const groups = [
-    { ...web!, resources: notVolume(web!) },
-    { ...www, resources: [web!.resources[0]!, ...www.resources] },
-  ];
-  for (const to of ["b", "a"]) execute(world, "w", { type: "move", group: "web", to });
-  restartAll(world, { ...config, hash: "moved", groups }, ["a", "b", "w"]);
-  world.run(6 * DEADTIME);
-  world.crash(world.owner("www")!);
-  assert.ok(runsAndStays(world, ["www"], 10 * DEADTIME), world.story());
-});

@@ -133,19 +133,23 @@ const ROWS: readonly Row[] = [
     "use.volume === volume && use.epoch > record.epoch",
     "use.volume === volume && use.epoch < 0",
   ],
-  [
-    "a-moved-volume-is-told",
-    FILES,
-    "src/cluster/groups/lifecycle.ts",
-    "record: told }",
-    "record }",
-  ],
 ];
 
 /** In order of their numbers. */
-export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = ROWS.map(
-  ([name, test, file, before, after], index) => {
+export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = [
+  ...ROWS.map(([name, test, file, before, after], index) => {
     const patch: Patch = { file, before, after };
     return { number: 251 + index, name, seeds: 1, test, patches: [patch] };
+  }),
+  {
+    number: 280,
+    name: "a-moved-volume-is-told",
+    seeds: 800,
+    theme: "push",
+    patches: [{
+      file: "src/cluster/groups/lifecycle.ts",
+      before: "record: told }",
+      after: "record }",
+    }],
   },
-);
+];
