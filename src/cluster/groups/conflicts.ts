@@ -52,14 +52,18 @@ export function mustGiveWay(state: ClusterState, group: Group): boolean {
   return state.now - group.frozenSince >= deadtimes * state.timing.deadtime;
 }
 
-/** Whether a group without a quorum would start a resource that another group had last. */
+/**
+ * Whether a group has a resource that it lacked when this node last ran it, or that another group
+ * had last. Without a quorum the node cannot learn whether that resource runs elsewhere.
+ */
 export function hasGainedResource(state: ClusterState, { config: { name } }: Group): boolean {
   const file = fileOf(state, state.self.node)!;
+  const { reservations } = state.acceptor;
+  const own = reservations.findLast(({ group, node }) => group === name && node === file.node);
   return file.layout[name]!.some((resource) => {
-    const last = state.acceptor.reservations.findLast(({ resources }) =>
-      resources.includes(resource)
-    );
-    return last !== undefined && sharedResource(last, file, name) === resource;
+    const last = reservations.findLast(({ resources }) => resources.includes(resource));
+    return own?.resources.includes(resource) === false ||
+      last !== undefined && sharedResource(last, file, name) === resource;
   });
 }
 
