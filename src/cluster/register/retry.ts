@@ -2,10 +2,10 @@
 import type { Refused } from "../protocol/messages.ts";
 import { nextBetween } from "../protocol/random.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
-import { isAlive } from "../state/peer_state.ts";
+import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
 
-/** Voters that have answered or may still answer: a dead one is not worth the time-out. */
+/** Voters that have answered or may still answer: a dead or deaf one is not worth the time-out. */
 export function canStillCount(state: ClusterState, attempt: Attempt): number {
   const answered = attempt.phase === "accept" ? attempt.accepted : attempt.promises;
   let count = 0;
@@ -13,7 +13,7 @@ export function canStillCount(state: ClusterState, attempt: Attempt): number {
     if (attempt.refused.has(node)) continue;
     const peer = state.membership.peers.get(node);
     // One that the configuration here does not name is not heard.
-    const mayAnswer = node === state.self.node || peer !== undefined && isAlive(peer);
+    const mayAnswer = node === state.self.node || peer !== undefined && answers(peer, state.timing);
     if (answered.has(node) || attempt.blank.has(node) || mayAnswer) count++;
   }
   return count;
@@ -103,7 +103,8 @@ export function countedPromises(
   if (others.length >= needed) return others.map(([, found]) => found);
   const awaited = voters.filter(({ node }) => {
     const peer = state.membership.peers.get(node);
-    return spared(node) && peer !== undefined && isAlive(peer) && !promises.has(node) &&
+    return spared(node) && peer !== undefined && answers(peer, state.timing) &&
+      !promises.has(node) &&
       !refused.has(node) && !blank.has(node);
   });
   if (others.length + awaited.length >= needed) return null;
