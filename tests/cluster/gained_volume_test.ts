@@ -50,3 +50,11 @@ Deno.test("a volume that a group has gained waits for all its replicas, under on
   assert.match(beside(node("b", { replicaId: "" })), /^wait .*volume create logs/);
   assert.match(beside(node("b", { generation: "f".repeat(16) })), /^wait .*different data/);
 });
+
+// Breaks when a power loss lets the replica that missed writes overwrite the one that has them.
+Deno.test("of two replicas of one generation, the one that went on alone holds a gained volume", () => {
+  const unclean = { disk: "Consistent", unclean: true } as const;
+  const alone = node("b", { ...unclean, aheadOf: ["e".repeat(16)] });
+  assert.equal(says(node("a", { disk: "Outdated" }), node("b", unclean)), "wait b");
+  assert.equal(says(node("a", unclean), alone), "wait b");
+});

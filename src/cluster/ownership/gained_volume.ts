@@ -51,7 +51,7 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
 /** To be asked when no replica is missing. One that carries data goes before blank ones. */
 export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders {
   const { name } = volume;
-  const { carriers, halves, members } = carriersOf(input, volume);
+  const { carriers, halves } = carriersOf(input, volume);
   if (carriers.size === 0 && halves.length > 0) {
     const conflict =
       `Only outdated, half-synchronized, changed or failed replicas of ${name} carry data ` +
@@ -60,33 +60,37 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
     return { conflict };
   }
   if (carriers.size === 0) return { holds: () => true };
-  if (new Set(carriers.values()).size > 1) {
+  if (new Set([...carriers.values()].map(({ generation }) => generation)).size > 1) {
     const nodes = [...carriers.keys()].join(" and ");
     const conflict = `Replicas of ${name} on ${nodes} carry different data: ` +
       `say "bascule volume promote ${name} --force" on the node whose data are to ` +
       `count, and the other keeps its own apart`;
-    return { conflict, known: Object.fromEntries(carriers) };
+    const known = [...carriers].map(([node, { generation }]) => [node, generation]);
+    return { conflict, known: Object.fromEntries(known) };
   }
-  // One that had joined, but was no member yet when it went, bears the generation without the writes
-  // that came after it.
-  return { holds: (node) => members.length > 0 ? members.includes(node) : carriers.has(node) };
+  const best = Math.max(...[...carriers.values()].map(completeness));
+  return { holds: (node) => carriers.has(node) && completeness(carriers.get(node)!) === best };
 }
 
 /**
- * Nodes whose replica carries data, with its generation; a half copy, a lost disk and a replica
- * that the other one has left behind are no carriers.
- * `members`: those that knew themselves in the in-sync set last.
+ * Orders replicas of one generation. A replica that has left the in-sync set, or has not joined it
+ * yet, may bear the generation without its later writes. A power loss makes a replica Consistent
+ * whether it was a member or not; the member is then the one that keeps dirty bits for the other.
+ */
+function completeness({ disk, aheadOf }: ReplicaHealth): number {
+  if (disk === "Consistent") return aheadOf === undefined ? 1 : 2;
+  return disk === "UpToDate" ? 3 : 0;
+}
+
+/**
+ * The replicas that carry data, by node. A half copy, a lost disk and a replica that the other one
+ * has left behind are no carriers.
  */
 function carriersOf(
   input: OwnershipInput,
   volume: VolumeConfig,
-): {
-  readonly carriers: ReadonlyMap<string, string>;
-  readonly halves: readonly string[];
-  readonly members: readonly string[];
-} {
-  const carriers = new Map<string, string>();
-  const members: string[] = [];
+): { readonly carriers: ReadonlyMap<string, ReplicaHealth>; readonly halves: readonly string[] } {
+  const carriers = new Map<string, ReplicaHealth>();
   const halves: string[] = [];
   const all = volume.replicas.map(({ node }) => ({
     node,
@@ -97,13 +101,10 @@ function carriersOf(
     if (replica.disk === "Diskless" || isBehind) halves.push(node);
     else if (replica.blank === "no") {
       if (replica.disk === "Inconsistent") halves.push(node);
-      else {
-        carriers.set(node, replica.generation);
-        if (replica.disk === "UpToDate") members.push(node);
-      }
+      else carriers.set(node, replica);
     }
   }
-  return { carriers, halves, members };
+  return { carriers, halves };
 }
 
 /** Whether a replica went on from the other one's generation while that replica was absent. */
