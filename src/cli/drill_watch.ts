@@ -113,9 +113,10 @@ export class AgentWatch {
     { from, to }: { readonly from: string; readonly to: string },
     status: () => Promise<StatusDocument>,
   ) {
-    this.#done = this.#watch(async () => {
+    this.#done = this.#watch(from, async () => {
       const seen = (await status()).groups.find(({ name }) => name === group);
-      return seen?.state === "running" && (seen.owner === from || seen.owner === to);
+      const runs = seen?.state === "running" && (seen.owner === from || seen.owner === to);
+      return runs ? seen.owner : null;
     });
   }
 
@@ -125,16 +126,19 @@ export class AgentWatch {
     return this.#done;
   }
 
-  async #watch(looks: () => Promise<boolean>): Promise<number> {
+  /** A change of owner between two looks is an outage, too, although neither look saw it. */
+  async #watch(from: string, runsOn: () => Promise<string | null>): Promise<number> {
     let longest = 0;
     let last = performance.now();
-    for (let ran = true; !this.#stopped;) {
-      const runs = await looks().catch(() => false);
-      const now = performance.now();
-      if (!runs || !ran) longest = Math.max(longest, now - last);
-      if (runs) last = now;
-      ran = runs;
+    let before: string | null = from;
+    for (let isLast = false; !isLast;) {
       await new Promise((resolve) => setTimeout(resolve, PERIOD));
+      isLast = this.#stopped;
+      const node = await runsOn().catch(() => null);
+      const now = performance.now();
+      if (node === null || node !== before) longest = Math.max(longest, now - last);
+      if (node !== null) last = now;
+      before = node;
     }
     return longest;
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { objections, routeOf, unsettled } from "../../src/cli/drill_checks.ts";
-import { ClientWatch, probeOf } from "../../src/cli/drill_watch.ts";
+import { AgentWatch, ClientWatch, probeOf } from "../../src/cli/drill_watch.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 
 const GROUP: GroupStatus = {
@@ -130,4 +130,10 @@ Deno.test("a probe is a TCP address or a URL of HTTP", async () => {
   for (const wrong of ["192.0.2.3:80", "tcp://192.0.2.3", "udp://192.0.2.3:53", ""]) {
     assert.throws(() => probeOf(wrong), /cannot be probed; write tcp:\/\/ADDRESS:PORT/);
   }
+});
+
+Deno.test("a move that falls between two looks at the status is not reported as no outage", async () => {
+  const status = { groups: [{ ...GROUP, owner: "b" }] } as unknown as StatusDocument;
+  const watch = new AgentWatch("web", { from: "a", to: "b" }, () => Promise.resolve(status));
+  assert.ok(await watch.stop() > 0);
 });
