@@ -161,7 +161,9 @@ function repairLaggard(state: ClusterState, register: Register, { version }: Clu
   const lags = [...state.membership.peers.values()].some((peer) =>
     isAlive(peer) && peer.heartbeat !== null &&
     (peer.heartbeat.known["cluster"]?.version ?? 0) < version &&
-    now - Math.max(peer.aliveSince, register.known!.at) >= 2 * timing.deadtime
+    // An agent that has just restarted is about to read the record, and may have a group to adopt.
+    now - Math.max(peer.aliveSince, peer.formerHeard ?? 0, register.known!.at) >=
+      2 * timing.deadtime
   );
   if (!lags || now - voters.repairedAt < 4 * timing.deadtime) return;
   voters.repairedAt = now;
