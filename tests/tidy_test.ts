@@ -174,7 +174,8 @@ Deno.test("no file names itself, at any distance, not even in types", () => {
 
 Deno.test("no folder needs what needs it", () => {
   const folders = new Set(SOURCES.map((path) => dirname(path)).filter((path) => path !== "."));
-  const circles = ["src", ...folders].filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
+  const circles = ["src", "tools", "tools/bench", ...folders]
+    .filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
   assertNone(circles, 'a circle; "deno task graph FOLDER" shows it');
 });
 

@@ -7,7 +7,7 @@
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { BoundedCommand, Config } from "../config/types.ts";
-import { runCommand } from "../resource/child.ts";
+import { runCommand } from "../resource/process/child.ts";
 import { formatLine } from "../status/logging.ts";
 
 /** So long is waited for what belongs together, milliseconds. */

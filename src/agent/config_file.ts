@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { diffConfigs, type Differences } from "../config/diff.ts";
+import { diffConfigs, type Differences } from "../config/changes/diff.ts";
 import { loadConfig } from "../config/load.ts";
-import { formatProblem } from "../config/problem.ts";
+import { formatProblem } from "../config/syntax/problem.ts";
 import type { Config } from "../config/types.ts";
-import { stampOf } from "../os/file_stamp.ts";
+import { stampOf } from "../os/disk/file_stamp.ts";
 
 /** How often the file is looked at, in milliseconds. */
 const INTERVAL = 1000;

@@ -5,22 +5,22 @@
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
-import type { ClusterKeys } from "../config/key_file.ts";
+import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
-import { type ServiceManager, takeServiceManager } from "../os/notify.ts";
-import { beEndedLast, lockProgramText } from "../os/resident.ts";
-import { runInRealTime } from "../os/scheduling.ts";
+import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
+import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
+import { runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
 import { ResourceLogs } from "../status/resource_logs.ts";
 import { Agent } from "./agent.ts";
 import { inDirectory } from "./agent_error.ts";
 import { Alerts, type End } from "./alerts.ts";
-import { VoterStore } from "./voter_store.ts";
-import { reapInherited } from "../os/process_end.ts";
-import { pause } from "../resource/process_group.ts";
+import { VoterStore } from "./state/voter_store.ts";
+import { reapInherited } from "../os/process/process_end.ts";
+import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
-import { admitSignals } from "../os/exec.ts";
+import { admitSignals } from "../os/process/exec.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;

@@ -2,7 +2,7 @@
 import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
-import { restartsItself } from "../config/self_restart.ts";
+import { restartsItself } from "../config/changes/self_restart.ts";
 import type { Config } from "../config/types.ts";
 import {
   type AgentCommand,
@@ -15,8 +15,8 @@ import { AgentError, inDirectory } from "./agent_error.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
-import { firstChanged } from "../config/resource_changes.ts";
-import { lackOf } from "../resource/prerequisites.ts";
+import { firstChanged } from "../config/changes/resource_changes.ts";
+import { lackOf } from "../resource/host/prerequisites.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {

@@ -14,7 +14,7 @@ import type { ConnectionState, VolumeReport } from "../volume/types.ts";
 import { type FileState, UNCHANGED } from "./config_file.ts";
 import type { WorkerReady } from "./dataplane/control/messages.ts";
 import { IO_PHASES, type IoPhase, type IoSnapshot, quantile } from "./dataplane/memory/io_stats.ts";
-import type { Groups } from "./groups.ts";
+import type { Groups } from "./groups/groups.ts";
 import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";
 

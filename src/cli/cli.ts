@@ -10,10 +10,10 @@ import { runParserSync } from "@optique/core/facade";
 import { formatMessage, type Message, message } from "@optique/core/message";
 import { map } from "@optique/core/modifiers";
 import { commands } from "./commands.ts";
-import { CommandError, EXIT } from "./exit.ts";
-import { globalOptions } from "./options.ts";
-import { printError, printLine } from "./output.ts";
-import { VERSION } from "./version.ts";
+import { CommandError, EXIT } from "./base/exit.ts";
+import { globalOptions } from "./base/options.ts";
+import { printError, printLine } from "./base/output.ts";
+import { VERSION } from "./inspect/version.ts";
 
 /** What the program is, for the help and the manual page. */
 export const BRIEF: Message =

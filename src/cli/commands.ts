@@ -5,21 +5,21 @@
  */
 
 import { message } from "@optique/core/message";
-import { confirmOffCommand, volumePromoteCommand } from "./by_hand.ts";
-import { checkCommand } from "./check.ts";
-import { type Command, commandFamily } from "./command.ts";
-import { configKeyCommand } from "./config_key.ts";
-import { configPushCommand } from "./config_push.ts";
-import { configRotateKeyCommand } from "./config_rotate_key.ts";
+import { confirmOffCommand, volumePromoteCommand } from "./operate/by_hand.ts";
+import { checkCommand } from "./check/check.ts";
+import { type Command, commandFamily } from "./base/command.ts";
+import { configKeyCommand } from "./config/config_key.ts";
+import { configPushCommand } from "./config/config_push.ts";
+import { configRotateKeyCommand } from "./config/config_rotate_key.ts";
 import { configReceiveCommand } from "./copy/receive.ts";
 import { demoCommand } from "./demo.ts";
-import { drillCommand } from "./drill.ts";
-import { eventsCommand } from "./events.ts";
-import { explainCommand } from "./explain.ts";
-import { importCommand } from "./import.ts";
+import { drillCommand } from "./operate/drill.ts";
+import { eventsCommand } from "./inspect/events.ts";
+import { explainCommand } from "./inspect/explain.ts";
+import { importCommand } from "./config/import.ts";
 import { initCommand } from "./init/init.ts";
-import { logsCommand } from "./logs.ts";
-import { maintenanceCommand } from "./maintenance.ts";
+import { logsCommand } from "./inspect/logs.ts";
+import { maintenanceCommand } from "./operate/maintenance.ts";
 import {
   cleanupCommand,
   moveCommand,
@@ -28,24 +28,24 @@ import {
   stopCommand,
   unmoveCommand,
   unstandbyCommand,
-} from "./operator.ts";
-import { quorumForceCommand } from "./quorum_force.ts";
-import { reportCommand } from "./report.ts";
-import { restartCommand } from "./restart.ts";
+} from "./operate/operator.ts";
+import { quorumForceCommand } from "./operate/quorum_force.ts";
+import { reportCommand } from "./inspect/report.ts";
+import { restartCommand } from "./operate/restart.ts";
 import { runCommand } from "./run.ts";
-import { simulateCommand } from "./simulate.ts";
-import { statusCommand } from "./status.ts";
-import { versionCommand } from "./version.ts";
+import { simulateCommand } from "./simulate/simulate.ts";
+import { statusCommand } from "./inspect/status.ts";
+import { versionCommand } from "./inspect/version.ts";
 import {
   volumeAcceptCommand,
   volumeConnectCommand,
   volumeDiscardCommand,
   volumeDisconnectCommand,
   volumeVerifyCommand,
-} from "./volume_operate.ts";
-import { volumeCreateCommand, volumeStatusCommand } from "./volume.ts";
-import { volumeFormatCommand, volumeFsckCommand } from "./volume_file_system.ts";
-import { volumeResizeCommand } from "./volume_resize.ts";
+} from "./volume/volume_operate.ts";
+import { volumeCreateCommand, volumeStatusCommand } from "./volume/volume.ts";
+import { volumeFormatCommand, volumeFsckCommand } from "./volume/volume_file_system.ts";
+import { volumeResizeCommand } from "./volume/volume_resize.ts";
 
 /** What the program can do. */
 export const commands: readonly Command[] = [

@@ -17,9 +17,9 @@ import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespa
 import { serveRecords } from "../demo/record_service.ts";
 import { SERVICE_PORT, serviceHost } from "../demo/stage.ts";
 import { runStory } from "../demo/story.ts";
-import { defineCommand } from "./command.ts";
-import { CommandError, EXIT } from "./exit.ts";
-import { printLine } from "./output.ts";
+import { defineCommand } from "./base/command.ts";
+import { CommandError, EXIT } from "./base/exit.ts";
+import { printLine } from "./base/output.ts";
 
 /** Options of `demo`. */
 export interface DemoOptions {

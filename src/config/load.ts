@@ -5,9 +5,9 @@
  */
 
 import { createHash } from "node:crypto";
-import { DEFAULT_PATHS } from "./cluster.ts";
+import { DEFAULT_PATHS } from "./sections/cluster.ts";
 import { parseConfig, type ParsedConfig } from "./parse.ts";
-import { Problems, WHOLE_FILE } from "./problem.ts";
+import { Problems, WHOLE_FILE } from "./syntax/problem.ts";
 import type { PathsConfig } from "./types.ts";
 
 /** The file that every node of a cluster has. */

@@ -12,19 +12,19 @@
  */
 
 import { createHash } from "node:crypto";
-import { Claims } from "./claims.ts";
-import { readCluster, readPaths } from "./cluster.ts";
-import { readGroups } from "./groups.ts";
-import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./heartbeat_room.ts";
-import { hiddenFiles, withDevices } from "./mounts.ts";
-import { type NodeSet, readNodes } from "./nodes.ts";
-import { type Problem, Problems } from "./problem.ts";
-import { readTable, table } from "./schema.ts";
-import { readStatus } from "./status.ts";
-import { readToml, type TomlTable } from "./toml.ts";
+import { Claims } from "./values/claims.ts";
+import { readCluster, readPaths } from "./sections/cluster.ts";
+import { readGroups } from "./groups/groups.ts";
+import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./sections/heartbeat_room.ts";
+import { hiddenFiles, withDevices } from "./groups/mounts.ts";
+import { type NodeSet, readNodes } from "./sections/nodes.ts";
+import { type Problem, Problems } from "./syntax/problem.ts";
+import { readTable, table } from "./syntax/schema.ts";
+import { readStatus } from "./sections/status.ts";
+import { readToml, type TomlTable } from "./syntax/toml.ts";
 import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./types.ts";
-import { readVolumes, type VolumeSet } from "./volumes.ts";
-import { canonical } from "./canonical.ts";
+import { readVolumes, type VolumeSet } from "./sections/volumes.ts";
+import { canonical } from "./syntax/canonical.ts";
 
 /** The configuration if it has no errors, and in any case what there is to say about it. */
 export interface ParsedConfig {

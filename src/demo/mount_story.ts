@@ -5,9 +5,9 @@
  * @module
  */
 import { whyNoNbdModule } from "../agent/volumes/nbd_module.ts";
-import { createKeyFile } from "../config/key_file.ts";
-import { mountTable } from "../resource/mount_table.ts";
-import { pause } from "../resource/process_group.ts";
+import { createKeyFile } from "../config/secrets/key_file.ts";
+import { mountTable } from "../resource/mount/mount_table.ts";
+import { pause } from "../resource/process/process_group.ts";
 import { request } from "../status/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { createKeyFile } from "../config/key_file.ts";
+import { createKeyFile } from "../config/secrets/key_file.ts";
 import { selfCommand } from "../agent/self.ts";
 import { request } from "../status/client.ts";
 import type { StatusDocument } from "../status/types.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { parseIp } from "../config/address.ts";
+import { parseIp } from "../config/values/address.ts";
 import { named, readBlocks, type Statement } from "./blocks.ts";
 import { type Draft, plainName, quoted, type SourceFile } from "./draft.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { isPlainName } from "../config/names.ts";
+import { isPlainName } from "../config/values/names.ts";
 
 /** A file as it was given. */
 export interface SourceFile {

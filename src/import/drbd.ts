@@ -4,8 +4,8 @@
  * @module
  */
 
-import { parseEndpoint } from "../config/address.ts";
-import { formatSize, parseSize } from "../config/units.ts";
+import { parseEndpoint } from "../config/values/address.ts";
+import { formatSize, parseSize } from "../config/syntax/units.ts";
 import { type Dialect, named, readBlocks, type Statement, valueOf } from "./blocks.ts";
 import { type Draft, quoted, type SourceFile, tomlText } from "./draft.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { parseIp } from "../config/address.ts";
+import { parseIp } from "../config/values/address.ts";
 import { ImportError, type SourceFile } from "./draft.ts";
 import { wordLines } from "./heartbeat.ts";
 

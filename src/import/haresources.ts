@@ -4,7 +4,7 @@
  * @module
  */
 
-import { parseIp } from "../config/address.ts";
+import { parseIp } from "../config/values/address.ts";
 import {
   type Draft,
   plainName,

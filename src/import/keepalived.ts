@@ -5,9 +5,9 @@
  * @module
  */
 
-import { parseIp } from "../config/address.ts";
-import { isHostName } from "../config/names.ts";
-import { formatDuration } from "../config/units.ts";
+import { parseIp } from "../config/values/address.ts";
+import { isHostName } from "../config/values/names.ts";
+import { formatDuration } from "../config/syntax/units.ts";
 import { type Dialect, named, readBlocks, type Statement, valueOf } from "./blocks.ts";
 import {
   type Draft,

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { formatDuration } from "../config/units.ts";
+import { formatDuration } from "../config/syntax/units.ts";
 import {
   type Draft,
   type GroupDraft,

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { formatDuration } from "../config/units.ts";
+import { formatDuration } from "../config/syntax/units.ts";
 import {
   type Draft,
   type ResourceDraft,

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { parsePrefix } from "../config/address.ts";
+import { parsePrefix } from "../config/values/address.ts";
 import { type Draft, type ResourceDraft, tomlTable, tomlText, type VolumeDraft } from "./draft.ts";
 
 /** Further keys of a resource, as TOML. */

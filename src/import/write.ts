@@ -4,8 +4,8 @@
  * @module
  */
 
-import { formatDuration, formatSize } from "../config/units.ts";
-import { parseIp } from "../config/address.ts";
+import { formatDuration, formatSize } from "../config/syntax/units.ts";
+import { parseIp } from "../config/values/address.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
 import { tomlArray, tomlKey, tomlTable, tomlText } from "./draft.ts";
 

@@ -20,8 +20,8 @@
  *
  * @module
  */
-export { createEngine, type EngineChoice } from "./create_engine.ts";
-export type { Engine, OnDone } from "./engine.ts";
+export { createEngine, type EngineChoice } from "./io/create_engine.ts";
+export type { Engine, OnDone } from "./io/engine.ts";
 export { Slab } from "./memory.ts";
 export { OsError } from "./libc.ts";
 export { ERRNO, errnoName, errnoText } from "./errno.ts";

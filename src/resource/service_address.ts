@@ -7,7 +7,7 @@
  * up again at its boot, while another node may have it, loses it.
  */
 
-import { formatIp, parseIp } from "../os/address.ts";
+import { formatIp, parseIp } from "../os/net/address.ts";
 import {
   addAddress,
   deleteAddress,
@@ -17,7 +17,7 @@ import {
   type NetworkInterface,
   promoteSecondaries,
   sameNetwork,
-} from "../os/netlink.ts";
+} from "../os/net/netlink.ts";
 
 /** Seconds that an address outlives its agent, where the agent does not say. */
 const LIFETIME = 3;

@@ -1,10 +1,10 @@
 /** What an agent that was killed left behind, taken away before its successor takes part. */
 
 import type { IpResource, ResourceConfig } from "../config/types.ts";
-import { leadsGroup } from "../os/process.ts";
+import { leadsGroup } from "../os/process/process.ts";
 import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
-import { endMarked, markedProcesses } from "./marked.ts";
-import { endGroup, within } from "./process_group.ts";
+import { endMarked, markedProcesses } from "./process/marked.ts";
+import { endGroup, within } from "./process/process_group.ts";
 import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
 
 /** What was found and taken away, one sentence each, for the journal. */

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { promisify } from "node:util";
 import { errnoText } from "../os/errno.ts";
-import { WriteAside } from "../os/write_aside.ts";
+import { WriteAside } from "../os/process/write_aside.ts";
 
 /** Bytes that are kept for a disk that stands still. */
 const MOST = 4 * 1024 * 1024;

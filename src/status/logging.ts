@@ -1,7 +1,7 @@
 /** The agent's log: one line a note on standard error, for a terminal or for the system's journal. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
 import type { Note } from "../cluster/protocol/messages.ts";
-import { hasLostReader, LogOutput } from "../os/log_output.ts";
+import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
 
 /** Levels, the least first. */
 export type LogLevel = Note["level"];

@@ -5,9 +5,9 @@
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import type { Note } from "../cluster/protocol/messages.ts";
-import { fileNameOf } from "../resource/output/file_name.ts";
-import { leaveOutlets } from "../resource/output/outlet.ts";
-import { pause } from "../resource/process_group.ts";
+import { fileNameOf } from "../resource/process/output/file_name.ts";
+import { leaveOutlets } from "../resource/process/output/outlet.ts";
+import { pause } from "../resource/process/process_group.ts";
 
 /** Size of a file, in bytes. */
 const MAX_BYTES = 4 * 1024 * 1024;

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import type { GroupChange } from "../config/diff.ts";
+import type { GroupChange } from "../config/changes/diff.ts";
 import type {
   DiskState,
   GroupFailure,
   GroupState,
   NodeState,
 } from "../cluster/protocol/messages.ts";
-import type { ResourceStatus } from "../resource/runner_types.ts";
+import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
   ConnectionState,
   GrowthReport,

@@ -8,7 +8,7 @@ import { lockDisk, releaseDisk } from "../../src/agent/disk/disk.ts";
 import { readAt } from "../../src/agent/disk/disk_content.ts";
 import { openReplicaDisk, type ReplicaDisk } from "../../src/agent/disk/replica_disk.ts";
 import { ReplicaMemory } from "../../src/agent/disk/replica_memory.ts";
-import { writeAt } from "../../src/os/durable_file.ts";
+import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { LOG_OFFSET, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import {

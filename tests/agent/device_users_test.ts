@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { must } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
 import { whenUnused } from "../../src/agent/disk/device_users.ts";
-import { pause } from "../../src/resource/process_group.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
 
 function neverComplain(text: string): void {
   assert.fail(text);

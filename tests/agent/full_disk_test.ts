@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { must, run } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
-import { raiseIncarnation } from "../../src/agent/incarnation.ts";
-import { VoterStore } from "../../src/agent/voter_store.ts";
+import { raiseIncarnation } from "../../src/agent/state/incarnation.ts";
+import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
 
 const IDENTITY: VoterLogRecord = { kind: "identity", voterId: "5eed" };

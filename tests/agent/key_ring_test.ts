@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { KeyRing } from "../../src/agent/links/key_ring.ts";
-import { addKey, createKeyFile, loadKeys } from "../../src/config/key_file.ts";
+import { addKey, createKeyFile, loadKeys } from "../../src/config/secrets/key_file.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { withDirectory } from "../status/fixtures.ts";
 import { HEARTBEAT } from "../wire/heartbeat.ts";

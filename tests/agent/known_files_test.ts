@@ -1,6 +1,6 @@
 /** What an agent remembers of configuration files from one run to the next. */
 import assert from "node:assert/strict";
-import { KnownFiles } from "../../src/agent/known_files.ts";
+import { KnownFiles } from "../../src/agent/state/known_files.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
 withDirectory(

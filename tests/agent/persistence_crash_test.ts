@@ -1,7 +1,7 @@
 /** Power is lost after, or the disk refuses, any single operation of what makes votes and runs durable. */
 import assert from "node:assert/strict";
-import { raiseIncarnation } from "../../src/agent/incarnation.ts";
-import { VoterStore } from "../../src/agent/voter_store.ts";
+import { raiseIncarnation } from "../../src/agent/state/incarnation.ts";
+import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
 import { compactRecords } from "../../src/wire/voter_log.ts";
 import { CrashDisk, materialize, withoutSync } from "./crash_disk.ts";

@@ -1,6 +1,6 @@
 /** What is told of datagrams that are none of the cluster's. */
 import assert from "node:assert/strict";
-import { RefusedFrames } from "../../src/agent/refused_frames.ts";
+import { RefusedFrames } from "../../src/agent/links/refused_frames.ts";
 
 const DAY = 24 * 3_600_000;
 

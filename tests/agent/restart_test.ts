@@ -1,6 +1,6 @@
 /** What an agent asks of its core before it restarts itself or a group. */
 import assert from "node:assert/strict";
-import type { Groups } from "../../src/agent/groups.ts";
+import type { Groups } from "../../src/agent/groups/groups.ts";
 import { restartGroup } from "../../src/agent/restart/group_restart.ts";
 import { restartInTurn } from "../../src/agent/restart/pushed_restart.ts";
 import { pushedConfig } from "../../src/cluster/groups/missed_push.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SeenVotesFile } from "../../src/agent/seen_votes_file.ts";
+import { SeenVotesFile } from "../../src/agent/state/seen_votes_file.ts";
 
 Deno.test("what was seen of the voters is there in the next run, the newest of it", async () => {
   const directory = await Deno.makeTempDir({ prefix: "bascule-seen-" });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SelfFences } from "../../src/agent/self_fences.ts";
+import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 
 Deno.test("a group for which a machine was reset again and again has to rest after the boot", async () => {
   const folder = await Deno.makeTempDir();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { ServedAddresses } from "../../src/agent/served_addresses.ts";
+import { ServedAddresses } from "../../src/agent/state/served_addresses.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
 withDirectory(

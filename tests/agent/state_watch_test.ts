@@ -1,6 +1,6 @@
 /** The look at the state directory while the agent runs. */
 import assert from "node:assert/strict";
-import { StateWatch } from "../../src/agent/state_watch.ts";
+import { StateWatch } from "../../src/agent/state/state_watch.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 
 /** Runs a test with a watch over `directory`; `next` gives the next thing that it notes. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { VoterStore } from "../../src/agent/voter_store.ts";
+import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
 import { decodeMark } from "../../src/wire/voter_log.ts";
 

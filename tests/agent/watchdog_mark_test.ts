@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { WatchdogMark } from "../../src/agent/watchdog_mark.ts";
+import { WatchdogMark } from "../../src/agent/fencing/watchdog_mark.ts";
 
 Deno.test("an agent knows what its predecessor left armed, but not one before the boot", async () => {
   const folder = await Deno.makeTempDir();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { WatchdogKeeper } from "../../src/agent/watchdog.ts";
+import { WatchdogKeeper } from "../../src/agent/fencing/watchdog.ts";
 import type { WatchdogConfig } from "../../src/config/types.ts";
-import type { Watchdog } from "../../src/os/watchdog.ts";
+import type { Watchdog } from "../../src/os/device/watchdog.ts";
 
 const CONFIG: WatchdogConfig = { device: "/dev/watchdog0", timeout: 5000, required: false };
 

@@ -1,6 +1,6 @@
 /** What a person is told before a decision that only a person may make. */
 import assert from "node:assert/strict";
-import { promotionRisk } from "../../src/cli/by_hand.ts";
+import { promotionRisk } from "../../src/cli/operate/by_hand.ts";
 import type { GroupConfig } from "../../src/config/types.ts";
 import type { GroupStatus } from "../../src/status/types.ts";
 import { DOCUMENT } from "../status/fixtures.ts";

@@ -1,7 +1,7 @@
 /** What the Tab key gives in a real shell, from the executable as it is installed. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
-import { configNamedIn } from "../../src/cli/names.ts";
+import { configNamedIn } from "../../src/cli/base/names.ts";
 import { SAMPLE } from "../config/sample.ts";
 import { basculeExecutable } from "../executable.ts";
 

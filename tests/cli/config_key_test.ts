@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { loadKeys } from "../../src/config/key_file.ts";
+import { loadKeys } from "../../src/config/secrets/key_file.ts";
 import { SAMPLE } from "../config/sample.ts";
 import { withDirectory } from "../status/fixtures.ts";
 

@@ -1,6 +1,6 @@
 /** What `check --host` and `volume create` report about other ways to a backing disk. */
 import assert from "node:assert/strict";
-import { parseFstab, refersTo } from "../../src/cli/fstab.ts";
+import { parseFstab, refersTo } from "../../src/cli/check/fstab.ts";
 import { MAIN_MODULE, must, run } from "../dataplane/fixtures.ts";
 import { deviceTest, type LoopDevice } from "../resource/loop_device.ts";
 

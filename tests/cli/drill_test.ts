@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { objections, routeOf, unsettled } from "../../src/cli/drill_checks.ts";
-import { AgentWatch, ClientWatch, probeOf } from "../../src/cli/drill_watch.ts";
+import { objections, routeOf, unsettled } from "../../src/cli/operate/drill_checks.ts";
+import { AgentWatch, ClientWatch, probeOf } from "../../src/cli/operate/drill_watch.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 
 const GROUP: GroupStatus = {

@@ -1,8 +1,8 @@
 /** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
 import assert from "node:assert/strict";
-import { whyTaken } from "../../src/cli/volume_device.ts";
-import { diffConfigs } from "../../src/config/diff.ts";
-import { mountOf } from "../../src/config/mounts.ts";
+import { whyTaken } from "../../src/cli/volume/volume_device.ts";
+import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { mountOf } from "../../src/config/groups/mounts.ts";
 import { type AgentCommand, serveApi } from "../../src/status/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";

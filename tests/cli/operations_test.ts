@@ -4,9 +4,9 @@ import {
   differenceLines,
   outcomeLines,
   selfRestartLines,
-} from "../../src/cli/config_push.ts";
-import { explainGroup } from "../../src/cli/explain.ts";
-import { statusLines } from "../../src/cli/status_table.ts";
+} from "../../src/cli/config/config_push.ts";
+import { explainGroup } from "../../src/cli/inspect/explain.ts";
+import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, note, RUNNING, withApi } from "../status/fixtures.ts";

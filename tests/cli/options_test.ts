@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { findLocalNode, type GlobalOptions, nodeOfHost } from "../../src/cli/options.ts";
+import { findLocalNode, type GlobalOptions, nodeOfHost } from "../../src/cli/base/options.ts";
 import { makeConfig } from "../cluster/configs.ts";
 
 Deno.test("a host is found by its name in any case, with and without its domain", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { count } from "../../src/status/amounts.ts";
-import { formatTable, writeText } from "../../src/cli/output.ts";
+import { formatTable, writeText } from "../../src/cli/base/output.ts";
 
 Deno.test("table: columns line up, without spaces at the ends of lines", () => {
   assert.deepEqual(

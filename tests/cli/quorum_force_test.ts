@@ -1,6 +1,6 @@
 /** What an operator is told about `bascule quorum force`. */
 import assert from "node:assert/strict";
-import { forcedQuorumRisk } from "../../src/cli/quorum_force.ts";
+import { forcedQuorumRisk } from "../../src/cli/operate/quorum_force.ts";
 import { checkCommand } from "../../src/status/api.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { warningsOf } from "../../src/status/warnings.ts";

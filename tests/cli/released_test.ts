@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Usage } from "@optique/core/usage";
 import { commands } from "../../src/cli/commands.ts";
-import { globalOptions } from "../../src/cli/options.ts";
+import { globalOptions } from "../../src/cli/base/options.ts";
 import { configOf } from "../config/sample.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { untilAll, whyNoRotation } from "../../src/cli/config_rotate_key.ts";
-import { keyFileTexts, parseKeys } from "../../src/config/key_file.ts";
+import { untilAll, whyNoRotation } from "../../src/cli/config/config_rotate_key.ts";
+import { keyFileTexts, parseKeys } from "../../src/config/secrets/key_file.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { DOCUMENT, withDirectory } from "../status/fixtures.ts";
 

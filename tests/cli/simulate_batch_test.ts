@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { runBatch } from "../../src/cli/simulate_batch.ts";
+import { runBatch } from "../../src/cli/simulate/simulate_batch.ts";
 import { drawOptions } from "../../src/sim/ground/options.ts";
 import type { Outcome } from "../../src/sim/simulation.ts";
 

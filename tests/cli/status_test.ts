@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { formatBytes, formatDuration } from "../../src/status/amounts.ts";
-import { statusLines } from "../../src/cli/status_table.ts";
+import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, withApi, withDirectory } from "../status/fixtures.ts";
 import { bascule, command } from "./program.ts";

@@ -1,6 +1,6 @@
 /** Checked configurations for tests of the core, built by hand. */
 
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
   Config,
   Failback,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Frame } from "../../src/cluster/protocol/messages.ts";
-import { HEARTBEAT_ROOM, heartbeatBytes } from "../../src/config/heartbeat_room.ts";
+import { HEARTBEAT_ROOM, heartbeatBytes } from "../../src/config/sections/heartbeat_room.ts";
 import { sealFrame } from "../../src/wire/frame.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";

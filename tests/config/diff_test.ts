@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { diffConfigs, type Differences } from "../../src/config/diff.ts";
+import { diffConfigs, type Differences } from "../../src/config/changes/diff.ts";
 import { configOf, type Edit, edited } from "./sample.ts";
 
 function differences(edits: readonly Edit[], node = "a"): Differences {

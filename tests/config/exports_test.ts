@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { inNetwork, parseIp, parseNetwork } from "../../src/config/address.ts";
+import { inNetwork, parseIp, parseNetwork } from "../../src/config/values/address.ts";
 import { bad, configOf, edited } from "./sample.ts";
 
 // `export` and `freeze_limit` of a volume.

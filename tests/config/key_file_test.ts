@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { checkKeyFile, createKeyFile, loadKeys, parseKeys } from "../../src/config/key_file.ts";
+import {
+  checkKeyFile,
+  createKeyFile,
+  loadKeys,
+  parseKeys,
+} from "../../src/config/secrets/key_file.ts";
 
 const A = "a1".repeat(32);
 const B = "B2".repeat(40);

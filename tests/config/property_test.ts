@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { parseIp } from "../../src/config/address.ts";
+import { parseIp } from "../../src/config/values/address.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import {
   formatDuration,
@@ -8,7 +8,7 @@ import {
   MAX_DURATION,
   parseDuration,
   parseSize,
-} from "../../src/config/units.ts";
+} from "../../src/config/syntax/units.ts";
 import { SAMPLE } from "./sample.ts";
 
 Deno.test("property: a duration reads back as it was written", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { formatProblem } from "../../src/config/problem.ts";
-import { parsePreSharedKeys } from "../../src/config/psk_file.ts";
+import { formatProblem } from "../../src/config/syntax/problem.ts";
+import { parsePreSharedKeys } from "../../src/config/secrets/psk_file.ts";
 
 const KEY = "0123456789abcdefABCDEF0123456789";
 

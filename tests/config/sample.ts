@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
-import { formatProblem } from "../../src/config/problem.ts";
+import { formatProblem } from "../../src/config/syntax/problem.ts";
 import type { Config } from "../../src/config/types.ts";
 
 /** Two nodes, a witness, two volumes, one group. Tests refer to its line numbers. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { checkTlsFiles } from "../../src/config/tls_files.ts";
+import { checkTlsFiles } from "../../src/config/secrets/tls_files.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { toolTest } from "../dataplane/fixtures.ts";
 

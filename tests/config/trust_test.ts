@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { distrusted } from "../../src/config/trust.ts";
+import { distrusted } from "../../src/config/secrets/trust.ts";
 
 Deno.test("what others may change is told, and what everybody may change is refused", () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-trust-" });

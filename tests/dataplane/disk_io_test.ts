@@ -7,8 +7,8 @@ import { DiskIo } from "../../src/agent/dataplane/disk_io.ts";
 import { BufferPool } from "../../src/agent/dataplane/memory/buffers.ts";
 import { IoStats } from "../../src/agent/dataplane/memory/io_stats.ts";
 import { Operations } from "../../src/agent/dataplane/memory/operations.ts";
-import type { Engine } from "../../src/os/engine.ts";
-import { closeDisk, openDisk } from "../../src/os/files.ts";
+import type { Engine } from "../../src/os/io/engine.ts";
+import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
 
 const SECTOR = 4096;
 const SIZE = 4 << 20;

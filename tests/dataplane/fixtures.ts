@@ -2,14 +2,14 @@
 import { VolumeWorker } from "../../src/agent/dataplane/control/handle.ts";
 import type { WorkerReady } from "../../src/agent/dataplane/control/messages.ts";
 import type { Note } from "../../src/cluster/protocol/messages.ts";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
   Config,
   ExportConfig,
   ReplicationProtocol,
   VolumeConfig,
 } from "../../src/config/types.ts";
-import type { EngineName } from "../../src/os/engine.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { internalMetadataOffset, metadataSize } from "../../src/volume/disk/layout.ts";
 import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";

@@ -4,7 +4,7 @@ import { bytes } from "../nbd/fixtures.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { HeaderStyle, NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
 import { libc } from "../../src/os/libc.ts";
-import { socketPair } from "../../src/os/sockets.ts";
+import { socketPair } from "../../src/os/net/sockets.ts";
 import { ENGINES, MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 import { RawClient, request } from "./raw_client.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { KernelDevice } from "../../src/agent/volumes/kernel_device.ts";
 import { whyNoNbdModule } from "../../src/agent/volumes/nbd_module.ts";
-import { endConnection } from "../../src/os/sockets.ts";
+import { endConnection } from "../../src/os/net/sockets.ts";
 import { MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 
 const NAME = "the kernel has a volume as a device, through a lost connection, until it is closed";

@@ -3,7 +3,7 @@ import { LeftClients } from "../../src/agent/dataplane/clients/left_clients.ts";
 import type { NbdConnection } from "../../src/agent/dataplane/clients/nbd_connection.ts";
 import { NetworkClients } from "../../src/agent/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
-import { type ConnectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/sockets.ts";
+import { type ConnectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
 
 Deno.test("a client whose connection ended while its address was away hears of it when that is back", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });

@@ -1,7 +1,7 @@
 /** Two replicas with real Workers over loopback, and a record that stands in for the cluster. */
 import assert from "node:assert/strict";
 import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.ts";
-import type { EngineName } from "../../src/os/engine.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeAsk } from "../../src/volume/types.ts";
 import { MIB, randomHex, Replica, Rig, VOLUME_WORKER } from "./fixtures.ts";
 

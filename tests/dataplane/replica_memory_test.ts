@@ -4,7 +4,7 @@ import { ChangeDetector } from "../../src/agent/disk/change_detector.ts";
 import { openReplicaDisk } from "../../src/agent/disk/replica_disk.ts";
 import { ReplicaMemory } from "../../src/agent/disk/replica_memory.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
-import { isCachedRange } from "../../src/os/files.ts";
+import { isCachedRange } from "../../src/os/disk/files.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

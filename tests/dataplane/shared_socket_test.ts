@@ -5,7 +5,7 @@ import { ExportSockets } from "../../src/agent/volumes/export_sockets.ts";
 import type { ExportConfig, VolumeConfig } from "../../src/config/types.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { NBD_CMD, type NbdExport } from "../../src/nbd/mod.ts";
-import type { EngineName } from "../../src/os/engine.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import { ENGINES, MIB, must, randomBytes, Replica, Rig, toolTest, withRig } from "./fixtures.ts";
 import { freePort } from "./pair.ts";
 import { RawClient, request } from "./raw_client.ts";

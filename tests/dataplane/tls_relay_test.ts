@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
-import { listenTcp, localEndpoint, setNonblocking, socketPair } from "../../src/os/sockets.ts";
+import { listenTcp, localEndpoint, setNonblocking, socketPair } from "../../src/os/net/sockets.ts";
 import { makeCertificates } from "./certificates.ts";
 import { AGENT_WORKER, MIB, randomBytes, toolTest } from "./fixtures.ts";
 

@@ -6,10 +6,10 @@
  *
  * @module
  */
-import { formatMac, parseIp } from "../../src/os/address.ts";
-import { arpProbe, ETHERTYPE_ARP } from "../../src/os/frames.ts";
-import { interfaceByName } from "../../src/os/netlink.ts";
-import { PacketSocket } from "../../src/os/packet.ts";
+import { formatMac, parseIp } from "../../src/os/net/address.ts";
+import { arpProbe, ETHERTYPE_ARP } from "../../src/os/net/frames.ts";
+import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { PacketSocket } from "../../src/os/net/packet.ts";
 
 /** Between two questions, milliseconds. A kernel answers within one. */
 const PERIOD = 25;

@@ -18,7 +18,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { createKeyFile } from "../../src/config/key_file.ts";
+import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { basculeExecutable } from "../executable.ts";
 import { type HostPlan, must, Network } from "./network.ts";
 import { Node } from "./node.ts";

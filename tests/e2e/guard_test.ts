@@ -6,8 +6,8 @@
  * epoch stands behind a newer one. Alpha has cgroups where the machine has, beta never.
  */
 import assert from "node:assert/strict";
-import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/cgroup.ts";
-import { pause } from "../../src/resource/process_group.ts";
+import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/process/cgroup.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";

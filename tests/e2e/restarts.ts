@@ -1,6 +1,6 @@
 /** What the tests of restarts in place share. */
 import assert from "node:assert/strict";
-import { printLine } from "../../src/cli/output.ts";
+import { printLine } from "../../src/cli/base/output.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Node } from "./node.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
-import { formatProblem } from "../../src/config/problem.ts";
+import { formatProblem } from "../../src/config/syntax/problem.ts";
 import { ImportError, type SourceFile, type Surroundings } from "../../src/import/draft.ts";
 import { importConfiguration, includesOf } from "../../src/import/import.ts";
 

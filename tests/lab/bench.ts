@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { printError, printLine } from "../../src/cli/output.ts";
+import { printError, printLine } from "../../src/cli/base/output.ts";
 import { median } from "../../tools/bench/table.ts";
 import { Lab } from "./lab.ts";
 import { PLAIN, type Plan } from "./plan.ts";

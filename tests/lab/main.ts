@@ -4,7 +4,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { printError, printLine } from "../../src/cli/output.ts";
+import { printError, printLine } from "../../src/cli/base/output.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
 import { bench } from "./bench.ts";

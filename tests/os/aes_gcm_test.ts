@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { systemGcm } from "../../src/os/aes_gcm.ts";
+import { systemGcm } from "../../src/os/crypto/aes_gcm.ts";
 import { type Gcm, Opener, PLAIN_GCM, SEAL_BYTES, Sealer } from "../../src/wire/link_seal.ts";
 
 const KEY = new Uint8Array(32).fill(9);

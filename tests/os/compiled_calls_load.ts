@@ -1,9 +1,9 @@
 /** Reads, writes, sends and receives so often that all of it is compiled: engine and file are given. */
-import { createEpollEngine } from "../../src/os/epoll_engine.ts";
-import { createIoUringEngine } from "../../src/os/io_uring_engine.ts";
-import { openDisk } from "../../src/os/files.ts";
+import { createEpollEngine } from "../../src/os/io/epoll_engine.ts";
+import { createIoUringEngine } from "../../src/os/io/io_uring_engine.ts";
+import { openDisk } from "../../src/os/disk/files.ts";
 import { Slab } from "../../src/os/memory.ts";
-import { socketPair } from "../../src/os/sockets.ts";
+import { socketPair } from "../../src/os/net/sockets.ts";
 
 const ROUNDS = 20_000;
 const [name, path] = Deno.args as [string, string];

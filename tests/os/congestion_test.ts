@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
-import { congestionControl, doNotPace, setCongestionControl } from "../../src/os/congestion.ts";
+import { congestionControl, doNotPace, setCongestionControl } from "../../src/os/net/congestion.ts";
 import { libc } from "../../src/os/libc.ts";
-import { encodeInetSockaddr, listenTcp, localEndpoint, tcpSocket } from "../../src/os/sockets.ts";
-import { roundTrip } from "../../src/os/tcp_info.ts";
+import {
+  encodeInetSockaddr,
+  listenTcp,
+  localEndpoint,
+  tcpSocket,
+} from "../../src/os/net/sockets.ts";
+import { roundTrip } from "../../src/os/net/tcp_info.ts";
 
 /** A connection to this machine itself. */
 function connection(): number {

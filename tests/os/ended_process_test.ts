@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasCode } from "../../src/os/process.ts";
+import { hasCode } from "../../src/os/process/process.ts";
 
 // Breaks when a process that ends while /proc is looked through makes a stop fail.
 Deno.test("a process that ends between open and read is known to be gone", async () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { ERRNO } from "../../src/os/errno.ts";
-import { openDisk } from "../../src/os/files.ts";
+import { openDisk } from "../../src/os/disk/files.ts";
 import { libc } from "../../src/os/libc.ts";
 import { Slab } from "../../src/os/memory.ts";
 import { ENGINES, Harness, testBoth } from "./harness.ts";

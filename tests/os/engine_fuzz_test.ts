@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { closeDisk, openDisk } from "../../src/os/files.ts";
-import { socketPair } from "../../src/os/sockets.ts";
+import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
+import { socketPair } from "../../src/os/net/sockets.ts";
 import { ENGINES, Harness, openDescriptors } from "./harness.ts";
 
 const SIZE = 200_000;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { createEngine } from "../../src/os/create_engine.ts";
+import { createEngine } from "../../src/os/io/create_engine.ts";
 import { ERRNO } from "../../src/os/errno.ts";
-import { createEvent, drainEvent, signalEvent } from "../../src/os/eventfd.ts";
-import { closeDisk, openDisk } from "../../src/os/files.ts";
+import { createEvent, drainEvent, signalEvent } from "../../src/os/io/eventfd.ts";
+import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
 import { libc } from "../../src/os/libc.ts";
 import {
   encodeInetSockaddr,
@@ -15,7 +15,7 @@ import {
   socketPair,
   tcpSocket,
   unixSocket,
-} from "../../src/os/sockets.ts";
+} from "../../src/os/net/sockets.ts";
 import { ENGINES, Harness, openDescriptors, testBoth } from "./harness.ts";
 
 testBoth("bytes go across, and the end of the stream is a zero", (h) => {

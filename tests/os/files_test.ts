@@ -10,7 +10,7 @@ import {
   sectorSize,
   syncDirectory,
   writeFileAtomically,
-} from "../../src/os/files.ts";
+} from "../../src/os/disk/files.ts";
 import { fromFileUrl } from "./paths.ts";
 
 function withDirectory(run: (directory: string) => void | Promise<void>): () => Promise<void> {
@@ -82,7 +82,9 @@ Deno.test(
     lock.release();
     lock.release();
     const script = `
-      import { lockDirectory } from ${JSON.stringify(import.meta.resolve("../../src/os/files.ts"))};
+      import { lockDirectory } from ${
+      JSON.stringify(import.meta.resolve("../../src/os/disk/files.ts"))
+    };
       lockDirectory(Deno.args[0]);
       console.log("locked");
       await Deno.stdin.read(new Uint8Array(1));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { parseIp, parseMac } from "../../src/os/address.ts";
+import { parseIp, parseMac } from "../../src/os/net/address.ts";
 import {
   arpAnnouncement,
   arpClaimant,
@@ -8,7 +8,7 @@ import {
   duplicateAddressSolicitation,
   neighbourAdvertisement,
   neighbourClaimant,
-} from "../../src/os/frames.ts";
+} from "../../src/os/net/frames.ts";
 
 const MAC = parseMac("02:00:5e:10:00:01");
 const OTHER = parseMac("02:00:5e:10:00:02");

@@ -4,11 +4,11 @@
  * @module
  */
 import assert from "node:assert/strict";
-import type { Engine } from "../../src/os/engine.ts";
-import { createEpollEngine } from "../../src/os/epoll_engine.ts";
-import { createIoUringEngine } from "../../src/os/io_uring_engine.ts";
-import { IoUring } from "../../src/os/io_uring.ts";
-import { SETUP } from "../../src/os/io_uring_abi.ts";
+import type { Engine } from "../../src/os/io/engine.ts";
+import { createEpollEngine } from "../../src/os/io/epoll_engine.ts";
+import { createIoUringEngine } from "../../src/os/io/io_uring_engine.ts";
+import { IoUring } from "../../src/os/io/io_uring.ts";
+import { SETUP } from "../../src/os/io/io_uring_abi.ts";
 import { Slab } from "../../src/os/memory.ts";
 
 const probe = IoUring.probe();

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { createEngine } from "../../src/os/create_engine.ts";
+import { createEngine } from "../../src/os/io/create_engine.ts";
 import { ERRNO } from "../../src/os/errno.ts";
-import { IoUring } from "../../src/os/io_uring.ts";
-import { FEATURE, OP, SETUP } from "../../src/os/io_uring_abi.ts";
-import { probeIoUring } from "../../src/os/io_uring_probe.ts";
+import { IoUring } from "../../src/os/io/io_uring.ts";
+import { FEATURE, OP, SETUP } from "../../src/os/io/io_uring_abi.ts";
+import { probeIoUring } from "../../src/os/io/io_uring_probe.ts";
 import { must, toolTest } from "../dataplane/fixtures.ts";
 import { HAS_IO_URING } from "./harness.ts";
 
@@ -50,7 +50,7 @@ toolTest(
   ["python3"],
   "where a container forbids io_uring, epoll it is, and the reason is told",
   async () => {
-    const engine = new URL("../../src/os/create_engine.ts", import.meta.url);
+    const engine = new URL("../../src/os/io/create_engine.ts", import.meta.url);
     const program = `const { engine, reason } = (await import("${engine}")).createEngine();` +
       "console.log(engine.name, reason)";
     const script = new URL("no_io_uring.py", import.meta.url).pathname;

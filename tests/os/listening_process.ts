@@ -1,6 +1,6 @@
 /** Waits for connections on a free port of the loopback, whose number it says, until it is killed. */
-import { createEngine } from "../../src/os/create_engine.ts";
-import { listenTcp, localEndpoint } from "../../src/os/sockets.ts";
+import { createEngine } from "../../src/os/io/create_engine.ts";
+import { listenTcp, localEndpoint } from "../../src/os/net/sockets.ts";
 
 const { engine } = createEngine();
 const listener = listenTcp("127.0.0.1", 0);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { closeQuietly, cString, libc } from "../../src/os/libc.ts";
-import { LogOutput } from "../../src/os/log_output.ts";
+import { LogOutput } from "../../src/os/process/log_output.ts";
 
 const O_RDWR = 2;
 const O_NONBLOCK = 0o4000;

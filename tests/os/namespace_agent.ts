@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { Pinger } from "../../src/agent/pinger.ts";
+import { Pinger } from "../../src/agent/network/pinger.ts";
 import { parseConfig } from "../../src/config/parse.ts";
-import { announceAddress, findDuplicate, PacketSocket } from "../../src/os/packet.ts";
+import { announceAddress, findDuplicate, PacketSocket } from "../../src/os/net/packet.ts";
 import {
   addAddress,
   type AddAddressOptions,
@@ -16,7 +16,7 @@ import {
   listAddresses,
   listInterfaces,
   type NetworkInterface,
-} from "../../src/os/netlink.ts";
+} from "../../src/os/net/netlink.ts";
 
 /** What the test may ask for. */
 export type Command =

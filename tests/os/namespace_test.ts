@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { parseIp } from "../../src/os/address.ts";
+import { parseIp } from "../../src/os/net/address.ts";
 import {
   arpAnnouncement,
   arpGratuitousReply,
   ETHERTYPE_ARP,
   ETHERTYPE_IPV6,
   neighbourAdvertisement,
-} from "../../src/os/frames.ts";
-import type { InterfaceAddress, NetworkInterface } from "../../src/os/netlink.ts";
+} from "../../src/os/net/frames.ts";
+import type { InterfaceAddress, NetworkInterface } from "../../src/os/net/netlink.ts";
 import { namespacesMissing, type Side, withCable } from "./namespace.ts";
 
 type ListedInterface = Omit<NetworkInterface, "mac"> & { readonly mac: string | null };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { changeAttributes, connectAttributes, connectNbd } from "../../src/os/nbd_device.ts";
-import { encodeMessage } from "../../src/os/netlink_message.ts";
-import { hasHungUp, socketPair } from "../../src/os/sockets.ts";
+import { changeAttributes, connectAttributes, connectNbd } from "../../src/os/device/nbd_device.ts";
+import { encodeMessage } from "../../src/os/net/netlink_message.ts";
+import { hasHungUp, socketPair } from "../../src/os/net/sockets.ts";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
 import { bytes } from "../nbd/fixtures.ts";
 

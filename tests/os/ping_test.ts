@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { decodeEchoReply, encodeEchoRequest, internetChecksum } from "../../src/os/ping.ts";
+import { decodeEchoReply, encodeEchoRequest, internetChecksum } from "../../src/os/net/ping.ts";
 
 const TOKEN = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
 

@@ -6,9 +6,9 @@ import {
   isRunning,
   killGroup,
   killProcess,
-} from "../../src/os/process.ts";
+} from "../../src/os/process/process.ts";
 import { libc } from "../../src/os/libc.ts";
-import { sdNotify, takeServiceManager, watchdogInterval } from "../../src/os/notify.ts";
+import { sdNotify, takeServiceManager, watchdogInterval } from "../../src/os/process/notify.ts";
 
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;

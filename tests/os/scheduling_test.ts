@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 /** Fields 40 and 41 of proc_pid_stat(5): real-time priority and policy. */
 const PROGRAM = `
 import { runInRealTime } from ${
-  JSON.stringify(new URL("../../src/os/scheduling.ts", import.meta.url).href)
+  JSON.stringify(new URL("../../src/os/process/scheduling.ts", import.meta.url).href)
 };
 function scheduled(pid) {
   const stat = Deno.readTextFileSync("/proc/" + pid + "/stat");

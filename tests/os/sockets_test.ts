@@ -7,7 +7,7 @@ import {
   parseIpv4,
   parseIpv6,
   parseMac,
-} from "../../src/os/address.ts";
+} from "../../src/os/net/address.ts";
 import { libc } from "../../src/os/libc.ts";
 import {
   decodeInetSockaddr,
@@ -16,7 +16,7 @@ import {
   listenTcp,
   listenUnix,
   tcpSocket,
-} from "../../src/os/sockets.ts";
+} from "../../src/os/net/sockets.ts";
 
 const hex = (bytes: Uint8Array) => bytes.toHex();
 

@@ -1,6 +1,6 @@
 /** When a thread looks for work before it sleeps: what it costs when that is in vain. */
 import assert from "node:assert/strict";
-import { SpinWait } from "../../src/os/spin_wait.ts";
+import { SpinWait } from "../../src/os/io/spin_wait.ts";
 
 /** Waits that are all this long, milliseconds: how many of them began with a look? */
 function looks(waits: number, length: number): number {

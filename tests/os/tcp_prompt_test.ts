@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
-import { connectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/sockets.ts";
-import { promptPeer } from "../../src/os/tcp_prompt.ts";
+import { connectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
+import { promptPeer } from "../../src/os/net/tcp_prompt.ts";
 
 const IPPROTO_TCP = 6;
 /** With it on, a connection that is closed vanishes, and its other end hears nothing. */

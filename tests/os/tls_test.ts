@@ -1,9 +1,9 @@
 /** The server's side of TLS on a socket whose room a test decides about. */
 import assert from "node:assert/strict";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
-import { openSsl } from "../../src/os/openssl.ts";
-import { setNonblocking, socketPair } from "../../src/os/sockets.ts";
-import { TlsContext } from "../../src/os/tls.ts";
+import { openSsl } from "../../src/os/crypto/openssl.ts";
+import { setNonblocking, socketPair } from "../../src/os/net/sockets.ts";
+import { TlsContext } from "../../src/os/crypto/tls.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { toolTest } from "../dataplane/fixtures.ts";
 

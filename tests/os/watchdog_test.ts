@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { armWatchdog } from "../../src/os/watchdog.ts";
+import { armWatchdog } from "../../src/os/device/watchdog.ts";
 
 /** A named pipe, and what was written to it so far. */
 async function withPipe(test: (path: string, read: () => string) => void): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { GuardedGroup, installLauncher } from "./guarded_group.ts";
-import { CommandKind } from "../../src/resource/command.ts";
+import { CommandKind } from "../../src/resource/kinds/command.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
 const BASE = { kind: "command", id: "command:web", ...TIMES } as const;

@@ -6,8 +6,8 @@
 
 import assert from "node:assert/strict";
 import type { ResourceConfig } from "../../src/config/types.ts";
-import { listAddresses } from "../../src/os/netlink.ts";
-import { createResource } from "../../src/resource/resource.ts";
+import { listAddresses } from "../../src/os/net/netlink.ts";
+import { createResource } from "../../src/resource/runner/resource.ts";
 import { never, testContext, TIMES } from "./fixtures.ts";
 
 const COMMON = { ...TIMES, startTimeout: 20_000, stopTimeout: 20_000, monitorInterval: 1_000 };

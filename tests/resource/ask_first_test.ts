@@ -1,8 +1,8 @@
 /** What comes before a start where the status does not simply say yes or no: matrix_test.ts has those. */
 import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
-import { CommandKind } from "../../src/resource/command.ts";
-import { LsbKind } from "../../src/resource/lsb.ts";
+import { CommandKind } from "../../src/resource/kinds/command.ts";
+import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 

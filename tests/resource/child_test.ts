@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { letOutlive } from "../../src/resource/child.ts";
+import { letOutlive } from "../../src/resource/process/child.ts";
 
 /** The runtime's own does so on a busy machine only, once in some dozen times. */
 function childThatThrows(error: Error): Deno.ChildProcess {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
-import { runCommand } from "../../src/resource/child.ts";
-import { CommandKind } from "../../src/resource/command.ts";
+import { runCommand } from "../../src/resource/process/child.ts";
+import { CommandKind } from "../../src/resource/kinds/command.ts";
 import {
   eventually,
   lives,

@@ -1,9 +1,9 @@
 /** Containers against a stand-in for the engine's command line. The lab has Debian's podman. */
 import assert from "node:assert/strict";
 import type { ContainerResource } from "../../src/config/types.ts";
-import { ContainerKind } from "../../src/resource/container.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { Lacking } from "../../src/resource/lacking.ts";
+import { ContainerKind } from "../../src/resource/kinds/container.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { Lacking } from "../../src/resource/process/lacking.ts";
 import {
   eventually,
   lives,

@@ -1,12 +1,12 @@
 /** A run of an agent that starts one service and ends as it is told: `DIRECTORY process|script kill|throw|exec`. */
 
-import { replaceProcess } from "../../src/os/exec.ts";
-import { childrenOf } from "../../src/os/process.ts";
-import { reapInherited } from "../../src/os/process_end.ts";
-import { runCommand } from "../../src/resource/child.ts";
+import { replaceProcess } from "../../src/os/process/exec.ts";
+import { childrenOf } from "../../src/os/process/process.ts";
+import { reapInherited } from "../../src/os/process/process_end.ts";
+import { runCommand } from "../../src/resource/process/child.ts";
 import type { Reach } from "../../src/resource/reach.ts";
-import { outletsOf } from "../../src/resource/output/outlet.ts";
-import { ProcessKind } from "../../src/resource/process.ts";
+import { outletsOf } from "../../src/resource/process/output/outlet.ts";
+import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.ts";
 
 /** The id of the service. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
-import { leaveOutlets } from "../../src/resource/output/outlet.ts";
+import { leaveOutlets } from "../../src/resource/process/output/outlet.ts";
 
 /** A context that writes down what it is told. */
 export interface TestContext extends Omit<ResourceContext, "guard"> {

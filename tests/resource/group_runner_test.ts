@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { GroupRecord, Note } from "../../src/cluster/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
-import { GroupRunner } from "../../src/resource/group_runner.ts";
+import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import type { VolumeControl } from "../../src/resource/kind.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 

@@ -6,7 +6,7 @@ import type {
   ProcessResource,
   ResourceConfig,
 } from "../../src/config/types.ts";
-import { cgroupDirectory, cgroupNameOf } from "../../src/os/cgroup.ts";
+import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";

@@ -5,7 +5,7 @@
  */
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
-import { GroupRunner } from "../../src/resource/group_runner.ts";
+import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { GroupGuard } from "../../src/resource/guard/group_guard.ts";
 import { compileLauncher } from "../../tools/compile/executable_file.ts";
 import { eventually, testContext } from "./fixtures.ts";

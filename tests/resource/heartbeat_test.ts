@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { HeartbeatResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { HeartbeatKind, saysRunning } from "../../src/resource/heartbeat.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { HeartbeatKind, saysRunning } from "../../src/resource/kinds/heartbeat.ts";
 import { namespaceTest } from "./agent_namespace.ts";
 import { never, testContext, TIMES, withDirectory } from "./fixtures.ts";
 

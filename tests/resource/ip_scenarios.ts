@@ -7,11 +7,16 @@
 
 import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
-import { addAddress, deleteAddress, interfaceByName, listAddresses } from "../../src/os/netlink.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { formatIp, formatMac } from "../../src/os/address.ts";
-import { PacketSocket } from "../../src/os/packet.ts";
-import { IpKind } from "../../src/resource/ip.ts";
+import {
+  addAddress,
+  deleteAddress,
+  interfaceByName,
+  listAddresses,
+} from "../../src/os/net/netlink.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { formatIp, formatMac } from "../../src/os/net/address.ts";
+import { PacketSocket } from "../../src/os/net/packet.ts";
+import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { eventually, never, testContext, TIMES } from "./fixtures.ts";
 import { addressConflict } from "./other_machine.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { identityOf } from "../../src/os/process.ts";
-import { leaveOutlets, readOn } from "../../src/resource/output/outlet.ts";
-import { PidNote } from "../../src/resource/pid_note.ts";
+import { identityOf } from "../../src/os/process/process.ts";
+import { leaveOutlets, readOn } from "../../src/resource/process/output/outlet.ts";
+import { PidNote } from "../../src/resource/process/pid_note.ts";
 import { ID, newRun } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
 

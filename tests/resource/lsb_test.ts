@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { LsbResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { LsbKind } from "../../src/resource/lsb.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import {
   abortAfter,

@@ -4,11 +4,11 @@
  * Usage: matrix_cells.ts '[[FAULT, [KIND, …]], …]'
  */
 import assert from "node:assert/strict";
-import { printLine } from "../../src/cli/output.ts";
+import { printLine } from "../../src/cli/base/output.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
-import { GroupRunner } from "../../src/resource/group_runner.ts";
-import { pause } from "../../src/resource/process_group.ts";
-import { createResource } from "../../src/resource/resource.ts";
+import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
+import { createResource } from "../../src/resource/runner/resource.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { never, testContext } from "./fixtures.ts";
 

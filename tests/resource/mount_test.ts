@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
-import { isClaimed } from "../../src/os/claimed.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { MountKind } from "../../src/resource/mount.ts";
-import { foreignMounts, mountTable, parseMountTable } from "../../src/resource/mount_table.ts";
+import { isClaimed } from "../../src/os/disk/claimed.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { MountKind } from "../../src/resource/mount/mount.ts";
+import {
+  foreignMounts,
+  mountTable,
+  parseMountTable,
+} from "../../src/resource/mount/mount_table.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { must } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";

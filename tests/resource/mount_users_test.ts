@@ -1,8 +1,8 @@
 /** Who uses a file system, seen from where they are: bind mounts, containers, changed roots. */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
-import { isClaimed } from "../../src/os/claimed.ts";
-import { MountKind } from "../../src/resource/mount.ts";
+import { isClaimed } from "../../src/os/disk/claimed.ts";
+import { MountKind } from "../../src/resource/mount/mount.ts";
 import { must, run } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";

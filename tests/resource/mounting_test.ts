@@ -1,12 +1,12 @@
 /** What comes before a mount, checks and holds, and the mount of a volume's own device. */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
-import { checkProgress, soundCodeOf } from "../../src/resource/file_systems.ts";
+import { checkProgress, soundCodeOf } from "../../src/resource/mount/file_systems.ts";
 import type { VolumeControl, VolumeDevice } from "../../src/resource/kind.ts";
-import { MountKind } from "../../src/resource/mount.ts";
-import { MountHealth } from "../../src/resource/mount_health.ts";
-import { holdMount } from "../../src/resource/mount_hold.ts";
-import { mountTable } from "../../src/resource/mount_table.ts";
+import { MountKind } from "../../src/resource/mount/mount.ts";
+import { MountHealth } from "../../src/resource/mount/mount_health.ts";
+import { holdMount } from "../../src/resource/mount/mount_hold.ts";
+import { mountTable } from "../../src/resource/mount/mount_table.ts";
 import { must } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { OcfResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
-import { OcfKind } from "../../src/resource/ocf.ts";
-import { parseMetadata, readMetadata } from "../../src/resource/ocf_metadata.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { OcfKind } from "../../src/resource/kinds/ocf.ts";
+import { parseMetadata, readMetadata } from "../../src/resource/kinds/ocf_metadata.ts";
 import { namespaceTest } from "./agent_namespace.ts";
 import { abortAfter, never, testContext, TIMES, withDirectory } from "./fixtures.ts";
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
-import { formatMac } from "../../src/os/address.ts";
-import { interfaceByName } from "../../src/os/netlink.ts";
-import { IpKind } from "../../src/resource/ip.ts";
+import { formatMac } from "../../src/os/net/address.ts";
+import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
 

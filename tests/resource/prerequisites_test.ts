@@ -1,6 +1,6 @@
 /** What a standby is said to lack. */
 import assert from "node:assert/strict";
-import { lackOf } from "../../src/resource/prerequisites.ts";
+import { lackOf } from "../../src/resource/host/prerequisites.ts";
 import { configOf, edited } from "../config/sample.ts";
 
 function lack(...resources: string[]): Promise<string | null> {

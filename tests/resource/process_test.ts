@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ProcessResource } from "../../src/config/types.ts";
-import { ProcessKind } from "../../src/resource/process.ts";
+import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import {
   abortAfter,
   eventually,

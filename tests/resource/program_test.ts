@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { runCommand } from "../../src/resource/child.ts";
-import { checkPresence, findProgram, Missing } from "../../src/resource/program.ts";
+import { runCommand } from "../../src/resource/process/child.ts";
+import { checkPresence, findProgram, Missing } from "../../src/resource/process/program.ts";
 import { never } from "./fixtures.ts";
 
 Deno.test("programs are found as execvp finds them, and what is wrong is told apart", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { question } from "../../src/resource/question.ts";
+import { question } from "../../src/resource/process/question.ts";
 
 Deno.test("a question that is not answered is asked once, and holds up nobody", async () => {
   const answers: PromiseWithResolvers<string>[] = [];

@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { identityOf, isRunning } from "../../src/os/process.ts";
-import { Child } from "../../src/resource/child.ts";
+import { identityOf, isRunning } from "../../src/os/process/process.ts";
+import { Child } from "../../src/resource/process/child.ts";
 import { eventually } from "./fixtures.ts";
 
 const NEXT = "/proc/sys/kernel/ns_last_pid";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { Runner } from "../../src/resource/runner.ts";
-import type { RunnerEvent } from "../../src/resource/runner_types.ts";
+import { Runner } from "../../src/resource/runner/runner.ts";
+import type { RunnerEvent } from "../../src/resource/runner/runner_types.ts";
 
 import { FORCE, IP, resource, Script, START, STOP, table, VOLUME, WEB } from "./script.ts";
 

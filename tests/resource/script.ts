@@ -1,8 +1,12 @@
 /** A runner and what it wants, written down as words. */
 
 import assert from "node:assert/strict";
-import { Runner } from "../../src/resource/runner.ts";
-import type { RunnerEffect, RunnerEvent, RunnerResource } from "../../src/resource/runner_types.ts";
+import { Runner } from "../../src/resource/runner/runner.ts";
+import type {
+  RunnerEffect,
+  RunnerEvent,
+  RunnerResource,
+} from "../../src/resource/runner/runner_types.ts";
 
 const BASE = {
   startTimeout: 1000,

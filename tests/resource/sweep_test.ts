@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { LsbResource, ProcessResource } from "../../src/config/types.ts";
-import { runCommand } from "../../src/resource/child.ts";
-import { LsbKind } from "../../src/resource/lsb.ts";
-import { ProcessKind } from "../../src/resource/process.ts";
+import { runCommand } from "../../src/resource/process/child.ts";
+import { LsbKind } from "../../src/resource/kinds/lsb.ts";
+import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import { stopStrays, sweepLeftovers } from "../../src/resource/sweep.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 

@@ -6,10 +6,10 @@
 
 import assert from "node:assert/strict";
 import type { SystemdResource } from "../../src/config/types.ts";
-import { findingsOf } from "../../src/resource/findings.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
-import { showUnit } from "../../src/resource/systemctl.ts";
-import { SystemdKind } from "../../src/resource/systemd.ts";
+import { showUnit } from "../../src/resource/kinds/systemctl.ts";
+import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import {
   abortAfter,
   eventually,

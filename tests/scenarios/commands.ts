@@ -1,6 +1,6 @@
 /** The commands of transcripts. Each acts on the stage; what it shows are lines of the stage. */
 import { statusDocument } from "../../src/agent/status_document.ts";
-import { statusLines } from "../../src/cli/status_table.ts";
+import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import type { ClusterRecord, GroupRecord } from "../../src/cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";

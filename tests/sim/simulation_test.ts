@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { runBatch } from "../../src/cli/simulate_batch.ts";
+import { runBatch } from "../../src/cli/simulate/simulate_batch.ts";
 import { describeOptions, drawOptions, PLAIN } from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld } from "../../src/sim/world_file.ts";

@@ -1,8 +1,8 @@
 /** Writes all kinds of log to the file system in `Deno.args[0]` while it is frozen, and then thaws it. */
 import assert from "node:assert/strict";
 import { openSync } from "node:fs";
-import { LogOutput } from "../../src/os/log_output.ts";
-import { pause } from "../../src/resource/process_group.ts";
+import { LogOutput } from "../../src/os/process/log_output.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
 import { Journal } from "../../src/status/journal.ts";
 import { readJournal } from "../../src/status/journal_entries.ts";
 import { LogReader } from "../../src/status/log_reader.ts";

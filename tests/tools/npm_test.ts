@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/cli/shell_line.ts";
-import { VERSION } from "../../src/cli/version.ts";
+import { shellLine } from "../../src/cli/base/shell_line.ts";
+import { VERSION } from "../../src/cli/inspect/version.ts";
 import { currentSurroundings } from "../../tools/compile/denort.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { ran, sh, testWhere } from "../shell.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import { formatMetadata, readMetadata } from "../../src/volume/disk/format.ts";
 import { geometry, logTransactionOffset } from "../../src/volume/disk/layout.ts";

@@ -2,7 +2,7 @@
  * Two replicas in memory: disks with volatile caches, a link with sessions, a register, clients; all
  * of it driven by one scheduler, so that a run is a function of its seed.
  */
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import { gatherValues, valueDigest, valueSums } from "../../src/sim/hardware/block_values.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";

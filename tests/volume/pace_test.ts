@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DEFAULT_RESYNC } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type { ResyncSettings } from "../../src/config/types.ts";
 import { Pace } from "../../src/volume/pace.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { systemGcm } from "../../src/os/aes_gcm.ts";
+import { systemGcm } from "../../src/os/crypto/aes_gcm.ts";
 import { FrameProofs } from "../../src/wire/frame_proofs.ts";
 
 const [ONE, OTHER] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];

@@ -1,11 +1,10 @@
 /** Our own data planes as contenders: one alone, or two that replicate over loopback TCP. */
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
-import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/resync.ts";
+import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";
-import type { EngineName } from "../../src/os/engine.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
-import type { Running } from "./contenders.ts";
-import { freePort, Server } from "./processes.ts";
+import { freePort, type Running, Server } from "./processes.ts";
 import type { ServeOptions, ServeOrder } from "./serve.ts";
 
 /** What a plane says. */

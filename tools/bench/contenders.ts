@@ -1,18 +1,8 @@
 /** Who is measured against whom. */
-import type { EngineName } from "../../src/os/engine.ts";
+import type { EngineName } from "../../src/os/io/engine.ts";
 import { startPlanes } from "./bascule.ts";
 import { compileBeside } from "./plain_copies.ts";
-import { Daemon, freePort, output, Server } from "./processes.ts";
-
-/** A contender that serves. */
-export interface Running {
-  readonly uri: string;
-  /** How it serves, for the table. */
-  readonly detail: string;
-  readonly servers: readonly (Server | Daemon)[];
-  /** Ends its processes. */
-  stop(): Promise<void>;
-}
+import { Daemon, freePort, output, type Running, Server } from "./processes.ts";
 
 /** One that can be measured. */
 export interface Contender {

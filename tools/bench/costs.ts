@@ -6,7 +6,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { formatTable, printError, printLine } from "../../src/cli/output.ts";
+import { formatTable, printError, printLine } from "../../src/cli/base/output.ts";
 import { type PlaneOptions, startPlanes } from "./bascule.ts";
 import { fill, measure } from "./fio.ts";
 import { installed, output } from "./processes.ts";

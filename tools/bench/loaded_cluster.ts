@@ -1,6 +1,6 @@
 /** Two nodes and a witness with one replicated volume, at a site of their own, and a load of writes. */
-import { printError } from "../../src/cli/output.ts";
-import { createKeyFile } from "../../src/config/key_file.ts";
+import { printError } from "../../src/cli/base/output.ts";
+import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { request } from "../../src/status/client.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";

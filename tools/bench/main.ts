@@ -6,7 +6,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { printError, printLine } from "../../src/cli/output.ts";
+import { printError, printLine } from "../../src/cli/base/output.ts";
 import { installed, output } from "./processes.ts";
 import { runWith } from "./run.ts";
 import { type Cell, type Run, runSuite } from "./rounds.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { formatTable, printLine } from "../../src/cli/output.ts";
+import { formatTable, printLine } from "../../src/cli/base/output.ts";
 import { AGENTS, MAIN } from "./failover/agents.ts";
 import type { HostName, Site } from "./failover/site.ts";
 import { atSite, LoadedCluster } from "./loaded_cluster.ts";

@@ -157,3 +157,13 @@ export function freePort(): number {
   listener.close();
   return port;
 }
+
+/** A contender that serves. */
+export interface Running {
+  readonly uri: string;
+  /** How it serves, for the table. */
+  readonly detail: string;
+  readonly servers: readonly (Server | Daemon)[];
+  /** Ends its processes. */
+  stop(): Promise<void>;
+}

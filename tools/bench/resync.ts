@@ -11,7 +11,7 @@
  */
 import { parseArgs } from "node:util";
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
-import { formatTable, printError, printLine } from "../../src/cli/output.ts";
+import { formatTable, printError, printLine } from "../../src/cli/base/output.ts";
 import type { VolumeRecord } from "../../src/cluster/protocol/messages.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { benchVolume, exportUri, type Plane, planeStarter } from "./bascule.ts";

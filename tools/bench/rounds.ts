@@ -1,9 +1,9 @@
 /** Interleaved rounds: a slow moment of the machine hits everybody. */
-import { printError } from "../../src/cli/output.ts";
-import type { Contender, Running } from "./contenders.ts";
+import { printError } from "../../src/cli/base/output.ts";
+import type { Contender } from "./contenders.ts";
 import { copyIn, copyOut } from "./copy.ts";
 import { fill, measure, sizeSeen, type Workload } from "./fio.ts";
-import { installed } from "./processes.ts";
+import { installed, type Running } from "./processes.ts";
 
 /** One round of one contender with one workload. */
 export interface Round {

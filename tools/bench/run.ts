@@ -1,5 +1,5 @@
 /** How a benchmark begins: with its settings, and in private namespaces where it needs hosts. */
-import { printError } from "../../src/cli/output.ts";
+import { printError } from "../../src/cli/base/output.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../../src/demo/namespaces.ts";
 
 /** Reads the settings and measures; where they make no sense, says how it is used. Gives the exit code. */

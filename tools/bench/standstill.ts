@@ -6,7 +6,7 @@
  */
 import { monotonicMs } from "../../src/os/clock.ts";
 import { libc } from "../../src/os/libc.ts";
-import { runInRealTime } from "../../src/os/scheduling.ts";
+import { runInRealTime } from "../../src/os/process/scheduling.ts";
 
 const POLLIN = 1;
 

@@ -1,5 +1,5 @@
 /** Medians as tables for people. */
-import { formatTable } from "../../src/cli/output.ts";
+import { formatTable } from "../../src/cli/base/output.ts";
 import type { Cell, Round } from "./rounds.ts";
 
 const REQUESTS = 100_000;

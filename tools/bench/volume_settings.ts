@@ -6,7 +6,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { formatTable, printLine } from "../../src/cli/output.ts";
+import { formatTable, printLine } from "../../src/cli/base/output.ts";
 import { type PlaneOptions, startPlanes } from "./bascule.ts";
 import { measure, type Measurement, type Workload } from "./fio.ts";
 import { median } from "./table.ts";

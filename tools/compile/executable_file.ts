@@ -64,7 +64,7 @@ const COMPILER_FLAGS = [
  * @throws naming the Debian packages to install when there is no compiler
  */
 export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
-  const source = new URL("launcher.c", import.meta.url).pathname;
+  const source = new URL("../../src/native/launcher.c", import.meta.url).pathname;
   const output = await Deno.makeTempFile({ prefix: "bascule-launcher-" });
   try {
     const command = new Deno.Command(compiler, {

@@ -6,9 +6,9 @@ import { getDocPageSync } from "@optique/core/parser";
 import { formatUsage, formatUsageTerm } from "@optique/core/usage";
 import { BRIEF } from "../../src/cli/cli.ts";
 import { commands } from "../../src/cli/commands.ts";
-import { DEFAULT_KEY_FILE } from "../../src/cli/config_key.ts";
-import { globalOptions } from "../../src/cli/options.ts";
-import { DEFAULT_PATHS } from "../../src/config/cluster.ts";
+import { DEFAULT_KEY_FILE } from "../../src/cli/config/config_key.ts";
+import { globalOptions } from "../../src/cli/base/options.ts";
+import { DEFAULT_PATHS } from "../../src/config/sections/cluster.ts";
 import { DEFAULT_CONFIG_FILE } from "../../src/config/load.ts";
 
 /** What roff would act on, or set as another character than a shell takes: groff_char(7). */

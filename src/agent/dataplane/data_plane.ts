@@ -2,8 +2,8 @@
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { NBD_STATE, type NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { createEngine } from "../../os/create_engine.ts";
-import type { Engine } from "../../os/engine.ts";
+import { createEngine } from "../../os/io/create_engine.ts";
+import type { Engine } from "../../os/io/engine.ts";
 import {
   RequestKind,
   type VolumeAsk,

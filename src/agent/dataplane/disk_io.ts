@@ -1,7 +1,7 @@
 /** The disk half of the volume's I/O. */
-import type { Engine } from "../../os/engine.ts";
+import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO } from "../../os/errno.ts";
-import { isCachedRange } from "../../os/files.ts";
+import { isCachedRange } from "../../os/disk/files.ts";
 import { Slab } from "../../os/memory.ts";
 import { RequestKind } from "../../volume/types.ts";
 import type { SectorWatch } from "../disk/sector_watch.ts";

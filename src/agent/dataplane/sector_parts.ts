@@ -5,7 +5,7 @@
  * that is done no other part of the same sectors begins: it would write back what it had read before. Who
  * writes whole sectors need not wait, since the volume never has two writes of one byte under way.
  */
-import type { Engine } from "../../os/engine.ts";
+import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { Completion, Operations } from "./memory/operations.ts";

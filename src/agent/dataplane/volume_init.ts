@@ -6,7 +6,7 @@ import { openReplicaDisk, type ReplicaDisk } from "../disk/replica_disk.ts";
 import { ReplicaMemory } from "../disk/replica_memory.ts";
 import type { ReplicationAddress } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
-import { listenTcp } from "../../os/sockets.ts";
+import { listenTcp } from "../../os/net/sockets.ts";
 import type { VolumeInit } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_server.ts";

@@ -1,6 +1,6 @@
 /** Entry of a volume's Worker: takes its orders' beginning by message, then serves without end. */
 import { closeQuietly } from "../../os/libc.ts";
-import { exemptFromWriteback } from "../../os/scheduling.ts";
+import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import { openVolume } from "../../volume/volume.ts";
 import type { WorkerInit, WorkerMessage } from "./control/messages.ts";
 import { DataPlane, type OpenVolume } from "./data_plane.ts";

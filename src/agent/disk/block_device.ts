@@ -1,5 +1,5 @@
 /** What the kernel says of block devices in sysfs. */
-import { isWithin, parseMountTable } from "../../resource/mount_table.ts";
+import { isWithin, parseMountTable } from "../../resource/mount/mount_table.ts";
 
 /** What tells a disk from others, by the attribute that says so; empty: nothing does. */
 export type DiskIdentity = Readonly<Record<string, string>>;

@@ -12,7 +12,7 @@
  * Missing evidence is never an alarm: older programs leave none, and a power loss destroys some.
  */
 import { createHash, randomBytes } from "node:crypto";
-import { replaceFile, syncDirectory } from "../../os/durable_file.ts";
+import { replaceFile, syncDirectory } from "../../os/disk/durable_file.ts";
 import type { Superblock } from "../../volume/disk/superblock.ts";
 import { count, object, optional, text } from "../../wire/shape.ts";
 import { type WriteStamp, writeStamp } from "./block_device.ts";

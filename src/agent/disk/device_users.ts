@@ -1,8 +1,8 @@
 /** Who uses a block device, and when nobody does any more. */
-import { isClaimed } from "../../os/claimed.ts";
-import { nameUsers, usersOf } from "../../resource/file_users.ts";
-import { foreignMounts, type Mount, mountTable } from "../../resource/mount_table.ts";
-import { pause } from "../../resource/process_group.ts";
+import { isClaimed } from "../../os/disk/claimed.ts";
+import { nameUsers, usersOf } from "../../resource/mount/file_users.ts";
+import { foreignMounts, type Mount, mountTable } from "../../resource/mount/mount_table.ts";
+import { pause } from "../../resource/process/process_group.ts";
 import { readAttribute } from "./block_device.ts";
 
 /** A file system that is only written back, out of sight, is waited for so long, in milliseconds. */

@@ -1,6 +1,6 @@
 /** Opens what a replica lives on, a file or a block device, and keeps everybody else off it. */
 import { ERRNO, errnoText } from "../../os/errno.ts";
-import { diskSize, extentAt, openDisk, sectorSize } from "../../os/files.ts";
+import { diskSize, extentAt, openDisk, sectorSize } from "../../os/disk/files.ts";
 import { closeQuietly, lastErrno, libc, OsError } from "../../os/libc.ts";
 import { BLOCK_BYTES, metadataSize } from "../../volume/disk/layout.ts";
 import { queueDirectory, readAttribute } from "./block_device.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { closeDisk, extentAt, openDisk } from "../../os/files.ts";
+import { closeDisk, extentAt, openDisk } from "../../os/disk/files.ts";
 import { META_PAGE_BYTES } from "../../volume/disk/layout.ts";
 import { decodeSuperblock } from "../../volume/disk/superblock.ts";
 import { findSignatures, HEAD_BYTES, TAIL_BYTES } from "./signatures.ts";

@@ -1,5 +1,5 @@
 /** What else on this machine has a backing disk in use, according to the kernel's own tables. */
-import { deviceOf, parseMountTable } from "../../resource/mount_table.ts";
+import { deviceOf, parseMountTable } from "../../resource/mount/mount_table.ts";
 import { readAttribute, sysfsDirectory } from "./block_device.ts";
 
 /** One user of a disk. */

@@ -1,5 +1,5 @@
 /** A replica's disk and metadata, opened, locked and read. */
-import { diskSize, forgetCached } from "../../os/files.ts";
+import { diskSize, forgetCached } from "../../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";

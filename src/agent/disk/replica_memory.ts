@@ -3,7 +3,7 @@
  * the data were. An old copy of the disk says of itself that it is whole, and so do metadata whose data
  * disk was replaced; the peer would only send what changed since it was last met.
  */
-import { replaceFile } from "../../os/durable_file.ts";
+import { replaceFile } from "../../os/disk/durable_file.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { count, flag, map, object, optional, ShapeError, text } from "../../wire/shape.ts";
 import { type DiskIdentity, diskIdentity } from "./block_device.ts";

@@ -8,7 +8,7 @@
  * its offset and its checksums before and after the latest write.
  */
 import { crc32 } from "node:zlib";
-import { writeAt } from "../../os/durable_file.ts";
+import { writeAt } from "../../os/disk/durable_file.ts";
 import { contentStarts } from "./content_starts.ts";
 import { readAt } from "./disk_content.ts";
 

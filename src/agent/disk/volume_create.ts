@@ -8,7 +8,7 @@ import { randomBytes } from "node:crypto";
 import { dirname } from "node:path";
 import type { VolumeConfig } from "../../config/types.ts";
 import { bootId } from "../../os/clock.ts";
-import { syncDirectory } from "../../os/files.ts";
+import { syncDirectory } from "../../os/disk/files.ts";
 import { OsError } from "../../os/libc.ts";
 import { formatMetadata, type MetadataChunk } from "../../volume/disk/format.ts";
 import {

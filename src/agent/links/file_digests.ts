@@ -13,7 +13,7 @@ import {
   furtherFiles,
   MAX_BYTES,
   type NamedFile,
-} from "../../resource/named_files.ts";
+} from "../../resource/host/named_files.ts";
 import type { FileStatus, NodeStatus } from "../../status/types.ts";
 
 /** How often the files are looked at, in milliseconds. */

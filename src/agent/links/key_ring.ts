@@ -11,11 +11,11 @@
  * @module
  */
 import type { Frame, Note } from "../../cluster/protocol/messages.ts";
-import { checkKeyFile, type ClusterKeys } from "../../config/key_file.ts";
-import { formatProblem } from "../../config/problem.ts";
+import { checkKeyFile, type ClusterKeys } from "../../config/secrets/key_file.ts";
+import { formatProblem } from "../../config/syntax/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { stampOf } from "../../os/file_stamp.ts";
+import { stampOf } from "../../os/disk/file_stamp.ts";
 import type { RemovedKey } from "../../status/types.ts";
 import { removedKeyText } from "../../status/removed_keys.ts";
 import { type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";

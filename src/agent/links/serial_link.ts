@@ -7,7 +7,7 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { SerialLinkConfig } from "../../config/types.ts";
 import { monotonicMs } from "../../os/clock.ts";
-import { SerialLine } from "../../os/serial.ts";
+import { SerialLine } from "../../os/device/serial.ts";
 import { MAX_DATAGRAM } from "../../wire/frame.ts";
 import { encodeSlip, SlipReader } from "../../wire/slip.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";

@@ -1,7 +1,7 @@
 /** A heartbeat link over a network: one UDP socket, bound to the node's own address. */
 import dgram from "node:dgram";
 import type { LinkConfig, UdpLinkConfig } from "../../config/types.ts";
-import { formatIp, parseIp } from "../../os/address.ts";
+import { formatIp, parseIp } from "../../os/net/address.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
 import { isPiece, Pieces } from "./pieces.ts";

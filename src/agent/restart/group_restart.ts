@@ -2,8 +2,8 @@
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
-import { pause } from "../../resource/process_group.ts";
-import type { Groups } from "../groups.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import type { Groups } from "../groups/groups.ts";
 
 /** Between two looks, milliseconds. */
 const LOOK = 50;

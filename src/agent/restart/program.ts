@@ -1,11 +1,11 @@
 /** The program as this process was started: the file at that path may be a newer one by now. */
 import { resolve } from "node:path";
 import type { ProtocolRange } from "../../cluster/protocol/messages.ts";
-import { SIGNAL } from "../../config/signals.ts";
-import { replaceProcess } from "../../os/exec.ts";
-import { runCommand } from "../../resource/child.ts";
-import { within } from "../../resource/process_group.ts";
-import { findProgram } from "../../resource/program.ts";
+import { SIGNAL } from "../../config/values/signals.ts";
+import { replaceProcess } from "../../os/process/exec.ts";
+import { runCommand } from "../../resource/process/child.ts";
+import { within } from "../../resource/process/process_group.ts";
+import { findProgram } from "../../resource/process/program.ts";
 
 /** In the environment: the run before was told to stop while it restarted. */
 const STOPS = "BASCULE_STOPS";

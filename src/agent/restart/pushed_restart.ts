@@ -4,7 +4,7 @@ import { pushedConfig } from "../../cluster/groups/missed_push.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { Config } from "../../config/types.ts";
-import { pause } from "../../resource/process_group.ts";
+import { pause } from "../../resource/process/process_group.ts";
 
 /** Milliseconds between two looks, and between two attempts. */
 const LOOK = 1000;

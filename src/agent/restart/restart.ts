@@ -8,10 +8,10 @@
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { unfitFor } from "../../cluster/protocol/versions.ts";
 import { knownCluster } from "../../cluster/state/cluster_state.ts";
-import { keepsVolumes } from "../../config/resource_changes.ts";
+import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { Config } from "../../config/types.ts";
 import type { FileState } from "../config_file.ts";
-import type { Groups, RunningGroup } from "../groups.ts";
+import type { Groups, RunningGroup } from "../groups/groups.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 import type { Program } from "./program.ts";
 

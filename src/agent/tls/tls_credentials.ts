@@ -1,8 +1,8 @@
 /** The files by which exports and their clients prove themselves, as TLS takes them. */
-import { parsePreSharedKeys } from "../../config/psk_file.ts";
-import { checkTlsFiles } from "../../config/tls_files.ts";
+import { parsePreSharedKeys } from "../../config/secrets/psk_file.ts";
+import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { TlsConfig } from "../../config/types.ts";
-import { TlsContext } from "../../os/tls.ts";
+import { TlsContext } from "../../os/crypto/tls.ts";
 
 interface Credentials {
   readonly context: TlsContext;

@@ -1,6 +1,6 @@
 /** Whether this machine has what exports over TLS need, before somebody needs them. */
 import type { Config } from "../../config/types.ts";
-import { openSsl } from "../../os/openssl.ts";
+import { openSsl } from "../../os/crypto/openssl.ts";
 
 /**
  * Why a node, if it is this machine, cannot serve the exports over TLS that it may have to; null: it

@@ -1,8 +1,8 @@
 /** One client within TLS: what it says goes to the volume's Worker, and back. */
 import { ERRNO } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno } from "../../os/libc.ts";
-import { endSending } from "../../os/sockets.ts";
-import { TLS_AGAIN, TLS_END, type TlsStream } from "../../os/tls.ts";
+import { endSending } from "../../os/net/sockets.ts";
+import { TLS_AGAIN, TLS_END, type TlsStream } from "../../os/crypto/tls.ts";
 
 /** Bytes that are on their way at most, in each direction; whoever sends more waits. */
 const BUFFER_BYTES = 64 * 1024;

@@ -1,10 +1,10 @@
 /** The Worker that ends TLS: see `tls_relay.ts`. It waits in the kernel, as volumes' Workers do. */
 import { OrderReader } from "../dataplane/control/messages.ts";
 import { monotonicMs } from "../../os/clock.ts";
-import { EPOLL, Epoll } from "../../os/epoll.ts";
+import { EPOLL, Epoll } from "../../os/io/epoll.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno, OsError } from "../../os/libc.ts";
-import { peerEndpoint, setNonblocking } from "../../os/sockets.ts";
+import { peerEndpoint, setNonblocking } from "../../os/net/sockets.ts";
 import { Strangers } from "../../status/strangers.ts";
 import { TlsCredentials } from "./tls_credentials.ts";
 import { RelayConnection, type RelayHost } from "./tls_relay_connection.ts";

@@ -1,5 +1,5 @@
 /** What the configuration says of a volume's device. */
-import { deviceLink } from "../../config/volumes.ts";
+import { deviceLink } from "../../config/sections/volumes.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { DeviceIdentity } from "./device_owner.ts";
 

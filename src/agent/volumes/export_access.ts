@@ -1,7 +1,7 @@
 /** Lets those to an export's unix socket whom the configuration names. Until then it has mode 0600. */
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
-import { setSocketAccess } from "../../os/files.ts";
-import { findAccount, findGroup } from "../../resource/account.ts";
+import { setSocketAccess } from "../../os/disk/files.ts";
+import { findAccount, findGroup } from "../../resource/process/account.ts";
 
 /** Of a socket that is there. Rejects with the reason. */
 export async function grantAccess({ path, access }: ExportConfig): Promise<void> {

@@ -11,9 +11,9 @@ import type { PassedClient } from "../dataplane/control/messages.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
-import { formatIp, parseIp } from "../../os/address.ts";
+import { formatIp, parseIp } from "../../os/net/address.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
-import { duplicate, listenTcp, listenUnix } from "../../os/sockets.ts";
+import { duplicate, listenTcp, listenUnix } from "../../os/net/sockets.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** How often a socket that could not be made is tried again, in milliseconds. */

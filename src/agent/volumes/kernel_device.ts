@@ -13,10 +13,15 @@ import { BUSY_PATIENCE, openedBy, whenUnused } from "../disk/device_users.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
-import { changeNbd, connectNbd, disconnectNbd, type NbdDevice } from "../../os/nbd_device.ts";
-import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/sockets.ts";
-import { mountTable } from "../../resource/mount_table.ts";
-import { pause } from "../../resource/process_group.ts";
+import {
+  changeNbd,
+  connectNbd,
+  disconnectNbd,
+  type NbdDevice,
+} from "../../os/device/nbd_device.ts";
+import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/net/sockets.ts";
+import { mountTable } from "../../resource/mount/mount_table.ts";
+import { pause } from "../../resource/process/process_group.ts";
 import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";

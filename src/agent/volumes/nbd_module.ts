@@ -1,5 +1,5 @@
 /** The kernel's module with the devices /dev/nbdN. */
-import { runCommand } from "../../resource/child.ts";
+import { runCommand } from "../../resource/process/child.ts";
 
 const MEND =
   "install the package with this kernel's module nbd, or a kernel that has it, or remove " +

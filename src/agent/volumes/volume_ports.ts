@@ -1,6 +1,6 @@
 /** What the volumes are given by the agent, and tell it. */
 import type { Note } from "../../cluster/protocol/messages.ts";
-import type { ClusterKeys } from "../../config/key_file.ts";
+import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 

@@ -8,14 +8,14 @@
  * @module
  */
 import { resolve } from "node:path";
-import { distrusted } from "../../config/trust.ts";
+import { distrusted } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../exit.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
 import { checkKey, nodeHere } from "../init/this_machine.ts";
-import { reasonOf } from "../new_file.ts";
-import type { GlobalOptions } from "../options.ts";
-import { printError, printLine } from "../output.ts";
-import type { SshOptions } from "../ssh.ts";
+import { reasonOf } from "../base/new_file.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+import type { SshOptions } from "../base/ssh.ts";
 import { namedFiles, parcelOf } from "./named_files.ts";
 import type { Parcel } from "./orders.ts";
 import { RemoteNode } from "./remote_node.ts";

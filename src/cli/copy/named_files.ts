@@ -7,9 +7,9 @@ import {
   furtherFiles,
   MAX_BYTES,
   type NamedFile,
-} from "../../resource/named_files.ts";
-import { CommandError } from "../exit.ts";
-import { reasonOf, statIfThere } from "../new_file.ts";
+} from "../../resource/host/named_files.ts";
+import { CommandError } from "../base/exit.ts";
+import { reasonOf, statIfThere } from "../base/new_file.ts";
 import type { Parcel } from "./orders.ts";
 
 /** Each once, the configuration last: an agent that finds it finds all that it names. */

@@ -1,18 +1,18 @@
 /** `bascule config receive`: the other end of a copy, which ssh starts. It is in no help. */
 import { command, constant } from "@optique/core/primitives";
-import { checkKeyFile, loadKeys, parseKeys } from "../../config/key_file.ts";
+import { checkKeyFile, loadKeys, parseKeys } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { parseConfig } from "../../config/parse.ts";
-import { formatProblem } from "../../config/problem.ts";
-import { checkTlsFiles } from "../../config/tls_files.ts";
+import { formatProblem } from "../../config/syntax/problem.ts";
+import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { Config, TlsConfig } from "../../config/types.ts";
-import { lackOf } from "../../resource/prerequisites.ts";
-import { hostFindings } from "../check_host.ts";
-import type { Command } from "../command.ts";
-import { CommandError, EXIT } from "../exit.ts";
-import { reasonOf, statIfThere } from "../new_file.ts";
-import { printLine } from "../output.ts";
-import { hasOneOf } from "../own_addresses.ts";
+import { lackOf } from "../../resource/host/prerequisites.ts";
+import { hostFindings } from "../check/check_host.ts";
+import type { Command } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { reasonOf, statIfThere } from "../base/new_file.ts";
+import { printLine } from "../base/output.ts";
+import { hasOneOf } from "../base/own_addresses.ts";
 import { lineOf, messagesIn, nextWithin, type Order, type Parcel } from "./orders.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";

@@ -1,8 +1,8 @@
 /** A node at the other end of ssh, for as long as a copy takes. */
 import type { NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../exit.ts";
-import { addressesOf } from "../own_addresses.ts";
-import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../ssh.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { addressesOf } from "../base/own_addresses.ts";
+import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
 import { lineOf, messagesIn, nextWithin, type Order, type Reply } from "./orders.ts";
 
 /** For a reply, and for the end of ssh, in milliseconds. */

@@ -1,8 +1,8 @@
 /** Files of one machine that are replaced together, and can be put back until that is final. */
 import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
-import { CommandError } from "../exit.ts";
-import { reasonOf, statIfThere, writeNewFile } from "../new_file.ts";
+import { CommandError } from "../base/exit.ts";
+import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
 import type { Parcel } from "./orders.ts";
 
 interface Entry {

@@ -1,6 +1,6 @@
 /** What `init` was told, and the configuration that it stands for. Its judge is that of `check`. */
 import { dirname, join } from "node:path";
-import { parseIp } from "../../config/address.ts";
+import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
 

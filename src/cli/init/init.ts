@@ -11,12 +11,12 @@ import { multiple, optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { integer, type NonEmptyString, string } from "@optique/core/valueparser";
 import { parseConfig } from "../../config/parse.ts";
-import { formatProblem } from "../../config/problem.ts";
-import { defineCommand } from "../command.ts";
-import { CommandError, EXIT } from "../exit.ts";
-import type { GlobalOptions } from "../options.ts";
-import { printError, printLine } from "../output.ts";
-import { type SshOptions, sshOptions } from "../ssh.ts";
+import { formatProblem } from "../../config/syntax/problem.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+import { type SshOptions, sshOptions } from "../base/ssh.ts";
 import {
   type Answers,
   configurationOf,

@@ -1,7 +1,7 @@
 /** The questions of `init`. A wrong answer is asked for again, and the earlier ones stand. */
-import { CommandError } from "../exit.ts";
-import { printError, writeText } from "../output.ts";
-import { ownAddresses } from "../own_addresses.ts";
+import { CommandError } from "../base/exit.ts";
+import { printError, writeText } from "../base/output.ts";
+import { ownAddresses } from "../base/own_addresses.ts";
 import { type Answers, DEFAULT_NAME, mistakesIn } from "./answers.ts";
 import { sizeThatFits } from "./own_disk.ts";
 

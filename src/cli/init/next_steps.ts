@@ -1,10 +1,10 @@
 /** What is left to type after `init`, machine by machine; a shell takes the indented lines as they are. */
 import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
-import { statIfThere } from "../new_file.ts";
-import { nodeOfHost } from "../options.ts";
-import { addressesOf } from "../own_addresses.ts";
-import { shellLine } from "../shell_line.ts";
+import { statIfThere } from "../base/new_file.ts";
+import { nodeOfHost } from "../base/options.ts";
+import { addressesOf } from "../base/own_addresses.ts";
+import { shellLine } from "../base/shell_line.ts";
 import { lookAtDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];

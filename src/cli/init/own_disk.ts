@@ -1,10 +1,10 @@
 /** What `init` sees of a disk. It only reads. */
 import { contentOf } from "../../agent/disk/disk_content.ts";
-import { parseIp } from "../../config/address.ts";
-import { formatSize } from "../../config/units.ts";
+import { parseIp } from "../../config/values/address.ts";
+import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
-import { statIfThere } from "../new_file.ts";
-import { hasOneOf } from "../own_addresses.ts";
+import { statIfThere } from "../base/new_file.ts";
+import { hasOneOf } from "../base/own_addresses.ts";
 import { type Answers, machineOf } from "./answers.ts";
 
 const MIB = 1 << 20;

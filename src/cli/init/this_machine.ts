@@ -1,14 +1,14 @@
 /** What `init` does with the machine that it runs on: finds its node, writes its files, looks around. */
 import { dirname } from "node:path";
 import { checkSize, DiskError } from "../../agent/disk/disk.ts";
-import { createKeyFile, loadKeys } from "../../config/key_file.ts";
+import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { hostFindings } from "../check_host.ts";
-import { CommandError, EXIT } from "../exit.ts";
-import { reasonOf, statIfThere, writeNewFile } from "../new_file.ts";
-import { findLocalNode, type GlobalOptions, localNode } from "../options.ts";
-import { printError, printLine } from "../output.ts";
-import { addressesOf, hasOneOf } from "../own_addresses.ts";
+import { hostFindings } from "../check/check_host.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
+import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
 import { lookAtDisk } from "./own_disk.ts";
 
 /** By `--node`, else by the host name, else by an address. */

@@ -1,15 +1,15 @@
 /** `bascule init --witness`: this machine becomes the witness that the cluster's file names. */
-import { parseKeys } from "../../config/key_file.ts";
+import { parseKeys } from "../../config/secrets/key_file.ts";
 import { parseConfig } from "../../config/parse.ts";
-import { formatProblem, type Problem } from "../../config/problem.ts";
+import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import { CommandError, EXIT } from "../exit.ts";
-import { statIfThere } from "../new_file.ts";
-import { type GlobalOptions, openConfig } from "../options.ts";
-import { askLine, printLine } from "../output.ts";
-import { ownAddresses } from "../own_addresses.ts";
-import { shellLine } from "../shell_line.ts";
-import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../ssh.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { statIfThere } from "../base/new_file.ts";
+import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { askLine, printLine } from "../base/output.ts";
+import { ownAddresses } from "../base/own_addresses.ts";
+import { shellLine } from "../base/shell_line.ts";
+import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
 import { DEFAULT_PORT, nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
 import { checkKey, checkRoom, nodeHere, reportLacks, writeFiles } from "./this_machine.ts";

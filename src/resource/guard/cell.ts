@@ -1,10 +1,10 @@
-/** The file that an agent and the guard of a group both map; tools/compile/guard_cell.h says what its words mean. */
+/** The file that an agent and the guard of a group both map; src/native/guard_cell.h says what its words mean. */
 
 import { Buffer } from "node:buffer";
-import { removeCgroup } from "../../os/cgroup.ts";
+import { removeCgroup } from "../../os/process/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { closeDisk } from "../../os/files.ts";
-import { mapFile } from "../../os/mapped_file.ts";
+import { closeDisk } from "../../os/disk/files.ts";
+import { mapFile } from "../../os/disk/mapped_file.ts";
 import { unmap } from "../../os/memory.ts";
 
 const VERSION = 1;

@@ -1,5 +1,5 @@
 /**
- * The agent's side of the guard, which lets nothing of a group run beyond its lease: tools/compile/guard.c.
+ * The agent's side of the guard, which lets nothing of a group run beyond its lease: src/native/guard.c.
  *
  * Each life of a group has a guard, a cell (`cell.ts`), a cgroup and a mark of its own, from its first start to
  * its stop or until the guard fires: so no guard can end what is started later. Only starts are guarded. What
@@ -10,12 +10,12 @@
 
 import { Buffer } from "node:buffer";
 import { resolve } from "node:path";
-import { cgroupDirectory, freezeCgroup, makeCgroup } from "../../os/cgroup.ts";
+import { cgroupDirectory, freezeCgroup, makeCgroup } from "../../os/process/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { addressDeletion } from "../../os/netlink.ts";
-import { identityOf } from "../../os/process.ts";
-import { LOOK_INTERVAL, pause } from "../process_group.ts";
-import { findProgram } from "../program.ts";
+import { addressDeletion } from "../../os/net/netlink.ts";
+import { identityOf } from "../../os/process/process.ts";
+import { LOOK_INTERVAL, pause } from "../process/process_group.ts";
+import { findProgram } from "../process/program.ts";
 import type { KeptAddress } from "../service_address.ts";
 import { Cell, DISMISSED, FIRED, NEVER } from "./cell.ts";
 import { PROVEN } from "./crash_loop.ts";

@@ -1,7 +1,7 @@
 /** Where systemd keeps processes. */
 
-import { cgroupDirectory, cgroupNameOf } from "../../os/cgroup.ts";
-import { hasSystemd } from "../systemctl.ts";
+import { cgroupDirectory, cgroupNameOf } from "../../os/process/cgroup.ts";
+import { hasSystemd } from "../kinds/systemctl.ts";
 import type { UnitPlace } from "../reach.ts";
 
 /** The name of systemd's topmost cgroup, which in a container need not be the root. */

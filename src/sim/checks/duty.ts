@@ -4,7 +4,7 @@
  * the group. Where the manual promises nothing, as while files differ about a group, nothing is demanded.
  */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
-import { canonical } from "../../config/canonical.ts";
+import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { names, volumesOf } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";

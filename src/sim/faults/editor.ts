@@ -3,7 +3,7 @@
  * operator copies the file, pushes it, restarts the agents in turn, and sometimes rolls the change back.
  * Whether a push is applied at once, needs restarts or is refused is decided by the real `diffConfigs`.
  */
-import { diffConfigs } from "../../config/diff.ts";
+import { diffConfigs } from "../../config/changes/diff.ts";
 import { Chance } from "../ground/chance.ts";
 import { fileOf } from "../ground/configuration.ts";
 import {

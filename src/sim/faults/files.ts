@@ -1,5 +1,5 @@
 /** What an operator does with the files of the nodes: copies an edited one, and in the end makes all agree. */
-import { diffConfigs } from "../../config/diff.ts";
+import { diffConfigs } from "../../config/changes/diff.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { groupRecordOf } from "../checks/contact.ts";
 import { planesOf } from "../checks/health.ts";

@@ -3,9 +3,9 @@
  * what it happens to, when, and for how long.
  */
 
-import { nearest } from "../../config/suggest.ts";
+import { nearest } from "../../config/syntax/suggest.ts";
 import type { Config } from "../../config/types.ts";
-import { parseDuration } from "../../config/units.ts";
+import { parseDuration } from "../../config/syntax/units.ts";
 import { EIO } from "../hardware/disk.ts";
 import { type Places, RouteError, routesOf } from "../hardware/routes.ts";
 import type { Duration, TimedFault } from "./faults.ts";

@@ -1,6 +1,6 @@
 /** The checked configuration of a simulated cluster, as the parser would give it. */
 
-import { DEFAULT_RESYNC } from "../../config/resync.ts";
+import { DEFAULT_RESYNC } from "../../config/sections/resync.ts";
 import type {
   Config,
   GroupConfig,

@@ -12,7 +12,7 @@ import type {
   VoterLogRecord,
 } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
-import { diffConfigs } from "../../config/diff.ts";
+import { diffConfigs } from "../../config/changes/diff.ts";
 import type { Config } from "../../config/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";

@@ -5,9 +5,9 @@
 import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
-import { firstChanged } from "../../config/resource_changes.ts";
+import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { Runner } from "../../resource/runner.ts";
+import { Runner } from "../../resource/runner/runner.ts";
 import {
   type Action,
   type ResourceStatus,
@@ -15,7 +15,7 @@ import {
   type RunnerEvent,
   type RunnerResource,
   startOf,
-} from "../../resource/runner_types.ts";
+} from "../../resource/runner/runner_types.ts";
 import { volumesOf } from "../ground/configuration.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";

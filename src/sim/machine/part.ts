@@ -1,5 +1,5 @@
 /** What the runner of a simulated group starts, stops and monitors: a service, or a volume. */
-import type { Action } from "../../resource/runner_types.ts";
+import type { Action } from "../../resource/runner/runner_types.ts";
 
 /** How an operation ended. */
 export interface Result {

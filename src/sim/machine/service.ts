@@ -1,6 +1,6 @@
 /** A simulated service or address: it starts and stops in its own time, fails, hangs, lies, dies. */
 
-import type { Action } from "../../resource/runner_types.ts";
+import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
 import type { Abort, Part, Result } from "./part.ts";
 

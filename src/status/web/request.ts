@@ -5,7 +5,7 @@
  * @module
  */
 
-import { parseIp } from "../../config/address.ts";
+import { parseIp } from "../../config/values/address.ts";
 
 /** A request that is to be answered. */
 export interface RequestHead {

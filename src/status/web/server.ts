@@ -5,7 +5,7 @@
  * @module
  */
 
-import { inNetwork, parseIp } from "../../config/address.ts";
+import { inNetwork, parseIp } from "../../config/values/address.ts";
 import type { IpNetwork } from "../../config/types.ts";
 import { parseHead, type Refusal, type RequestHead } from "./request.ts";
 

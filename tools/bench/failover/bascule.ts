@@ -1,5 +1,5 @@
 /** The contender from this repository: two nodes, a witness, a group of an address and a process. */
-import { createKeyFile } from "../../../src/config/key_file.ts";
+import { createKeyFile } from "../../../src/config/secrets/key_file.ts";
 import { request } from "../../../src/status/client.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { basculeExecutable } from "../../../tests/executable.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { printError, printLine } from "../../../src/cli/output.ts";
+import { printError, printLine } from "../../../src/cli/base/output.ts";
 import { installed } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";
 import { bascule } from "./bascule.ts";

@@ -7,7 +7,7 @@
  */
 import { monotonicMs } from "../../../src/os/clock.ts";
 import { check, libc } from "../../../src/os/libc.ts";
-import { encodeInetSockaddr } from "../../../src/os/sockets.ts";
+import { encodeInetSockaddr } from "../../../src/os/net/sockets.ts";
 import type { ProbeReport } from "./probe.ts";
 
 /** Milliseconds between two probes. */

@@ -1,5 +1,5 @@
 /** What a run gives: raw figures for the file, medians for the reader. */
-import { formatTable } from "../../../src/cli/output.ts";
+import { formatTable } from "../../../src/cli/base/output.ts";
 import type { AgentEnd, Idle, Measured, Ordeal } from "./trial.ts";
 
 /** One contender with one setting. */

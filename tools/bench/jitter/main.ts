@@ -6,7 +6,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { formatTable, printLine } from "../../../src/cli/output.ts";
+import { formatTable, printLine } from "../../../src/cli/base/output.ts";
 import { AGENTS } from "../failover/agents.ts";
 import type { Site } from "../failover/site.ts";
 import { atSite, LoadedCluster } from "../loaded_cluster.ts";

@@ -9,7 +9,7 @@ import type {
   NbdLimits,
   NbdNegotiated,
 } from "../../../nbd/mod.ts";
-import type { Engine } from "../../../os/engine.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import type { ClientMemory } from "./client_memory.ts";
 import type { RequestOwner, RequestSlot } from "./requests.ts";
 

@@ -1,12 +1,18 @@
 /** The socket by which clients come to an export, and who may come in. */
 import type { ExportInit, TcpExportInit } from "../control/messages.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
-import { inNetwork } from "../../../config/address.ts";
-import { parseIp } from "../../../os/address.ts";
-import type { Engine } from "../../../os/engine.ts";
+import { inNetwork } from "../../../config/values/address.ts";
+import { parseIp } from "../../../os/net/address.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../../os/errno.ts";
 import { closeQuietly, OsError } from "../../../os/libc.ts";
-import { listenTcp, listenUnix, peerEndpoint, tuneTcp, widenSends } from "../../../os/sockets.ts";
+import {
+  listenTcp,
+  listenUnix,
+  peerEndpoint,
+  tuneTcp,
+  widenSends,
+} from "../../../os/net/sockets.ts";
 import type { Rule } from "../../../journal/rules.ts";
 
 /** The one operation of the listener's own. */

@@ -16,10 +16,10 @@ import {
   type NbdNegotiated,
   negotiatedWith,
 } from "../../../nbd/mod.ts";
-import type { Engine } from "../../../os/engine.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import { closeQuietly } from "../../../os/libc.ts";
 import { Slab } from "../../../os/memory.ts";
-import { socketPair } from "../../../os/sockets.ts";
+import { socketPair } from "../../../os/net/sockets.ts";
 import type { RequestKind } from "../../../volume/types.ts";
 import { ClientMemory } from "./client_memory.ts";
 import type { ConnectionHost } from "./connection_host.ts";

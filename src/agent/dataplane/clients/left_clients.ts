@@ -7,8 +7,8 @@
  *
  * @module
  */
-import type { ConnectionEnds } from "../../../os/sockets.ts";
-import { promptPeer } from "../../../os/tcp_prompt.ts";
+import type { ConnectionEnds } from "../../../os/net/sockets.ts";
+import { promptPeer } from "../../../os/net/tcp_prompt.ts";
 
 /** How often it is looked whether the address has come, milliseconds. */
 const LOOK = 100;

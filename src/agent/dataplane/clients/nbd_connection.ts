@@ -15,7 +15,7 @@ import {
   TlsStage,
 } from "../../../nbd/mod.ts";
 import type { Slab } from "../../../os/memory.ts";
-import { endSending, hasHungUp, resetAtClose } from "../../../os/sockets.ts";
+import { endSending, hasHungUp, resetAtClose } from "../../../os/net/sockets.ts";
 import { RequestKind } from "../../../volume/types.ts";
 import { NEVER } from "./client_memory.ts";
 import type { ConnectionHost } from "./connection_host.ts";

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { listAddresses } from "../../../os/netlink.ts";
-import { type ConnectionEnds, connectionEnds } from "../../../os/sockets.ts";
+import { listAddresses } from "../../../os/net/netlink.ts";
+import { type ConnectionEnds, connectionEnds } from "../../../os/net/sockets.ts";
 import { LeftClients } from "./left_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
 import type { Rule } from "../../../journal/rules.ts";

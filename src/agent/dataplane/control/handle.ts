@@ -17,7 +17,7 @@
  */
 import { type IoSnapshot, IoStats } from "../memory/io_stats.ts";
 import type { Note } from "../../../cluster/protocol/messages.ts";
-import type { ClusterKeys } from "../../../config/key_file.ts";
+import type { ClusterKeys } from "../../../config/secrets/key_file.ts";
 import {
   type Config,
   DEFAULT_CONNECTIONS,
@@ -28,9 +28,9 @@ import {
 } from "../../../config/types.ts";
 import type { NbdExport } from "../../../nbd/mod.ts";
 import { boottimeMs } from "../../../os/clock.ts";
-import type { EngineName } from "../../../os/engine.ts";
+import type { EngineName } from "../../../os/io/engine.ts";
 import { closeQuietly } from "../../../os/libc.ts";
-import { pause } from "../../../resource/process_group.ts";
+import { pause } from "../../../resource/process/process_group.ts";
 import { Silence } from "../../../volume/silence.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";

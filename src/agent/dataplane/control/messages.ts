@@ -18,7 +18,7 @@ import type {
   VerifySettings,
 } from "../../../config/types.ts";
 import type { HeaderStyle, NbdExport } from "../../../nbd/mod.ts";
-import type { EngineName } from "../../../os/engine.ts";
+import type { EngineName } from "../../../os/io/engine.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 
 /** Where a peer's replica listens. `peer` arguments of the volume index the list of these. */

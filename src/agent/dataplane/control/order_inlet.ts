@@ -1,6 +1,6 @@
 /** The Worker's end of the socket pair: orders as they come. */
 import type { Completion, Operations } from "../memory/operations.ts";
-import type { Engine } from "../../../os/engine.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import { Slab } from "../../../os/memory.ts";
 import { OrderReader, type WorkerOrder } from "./messages.ts";
 

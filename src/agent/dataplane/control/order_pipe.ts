@@ -1,7 +1,7 @@
 /** The main thread's end of the socket pair that carries orders to a Worker. */
 import { ERRNO, errnoText } from "../../../os/errno.ts";
 import { closeQuietly, libc, negErrno } from "../../../os/libc.ts";
-import { setNonblocking, socketPair } from "../../../os/sockets.ts";
+import { setNonblocking, socketPair } from "../../../os/net/sockets.ts";
 import { encodeOrder, type WorkerOrder } from "./messages.ts";
 
 const MSG_NOSIGNAL = 0x4000;

@@ -2,7 +2,7 @@
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import { SendRing } from "../memory/send_ring.ts";
-import type { Engine } from "../../../os/engine.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import type { Slab } from "../../../os/memory.ts";
 import { MAX_HEAD_BYTES } from "../../../wire/block_frames.ts";
 import type { FrameProofs } from "../../../wire/frame_proofs.ts";

@@ -1,8 +1,8 @@
 /** Finds out whether a peer's kernel answers at an address: connects, says nothing, and hangs up. */
 import type { Operations } from "../memory/operations.ts";
 import type { ReplicationAddress } from "../../../config/types.ts";
-import type { Engine } from "../../../os/engine.ts";
-import { encodeInetSockaddr, tcpSocket, type TcpTuning } from "../../../os/sockets.ts";
+import type { Engine } from "../../../os/io/engine.ts";
+import { encodeInetSockaddr, tcpSocket, type TcpTuning } from "../../../os/net/sockets.ts";
 
 /** An address that does not answer for so long is asked anew, milliseconds: the kernel asks ever more rarely. */
 const PATIENCE = 1000;

@@ -2,7 +2,7 @@
  * Finds out why a connection stands still although it can be made anew: the cards send longer packets than
  * something on the way takes. Then short echo requests are answered and long ones are not.
  */
-import { EchoSocket, familyOf } from "../../../os/ping.ts";
+import { EchoSocket, familyOf } from "../../../os/net/ping.ts";
 
 /** So many rounds in which only the short request was answered tell a narrow path. */
 const MISSES = 2;

@@ -1,10 +1,10 @@
 /** One TCP connection to a peer's data plane: challenge first, then frames both ways. */
 import { randomBytes } from "node:crypto";
-import { systemGcm } from "../../../os/aes_gcm.ts";
-import { doNotPace } from "../../../os/congestion.ts";
-import type { Engine } from "../../../os/engine.ts";
+import { systemGcm } from "../../../os/crypto/aes_gcm.ts";
+import { doNotPace } from "../../../os/net/congestion.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import type { Slab } from "../../../os/memory.ts";
-import { pathMtu, retransmissions, silence } from "../../../os/tcp_info.ts";
+import { pathMtu, retransmissions, silence } from "../../../os/net/tcp_info.ts";
 import { FrameProofs } from "../../../wire/frame_proofs.ts";
 import {
   createChallenge,

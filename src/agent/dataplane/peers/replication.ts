@@ -1,9 +1,9 @@
 /** The replication links of a volume: who is connected, who is dialed, who knocks. */
 import type { ReplicationAddress } from "../../../config/types.ts";
-import type { Engine } from "../../../os/engine.ts";
+import type { Engine } from "../../../os/io/engine.ts";
 import { errnoText } from "../../../os/errno.ts";
 import { Slab } from "../../../os/memory.ts";
-import { encodeInetSockaddr, localEndpoint, tcpSocket, tuneTcp } from "../../../os/sockets.ts";
+import { encodeInetSockaddr, localEndpoint, tcpSocket, tuneTcp } from "../../../os/net/sockets.ts";
 import type { VolumeReport } from "../../../volume/types.ts";
 import type { LinkKeys, LinkNames } from "../../../wire/link_auth.ts";
 import type { ControlMessage } from "../../../wire/link_frames.ts";

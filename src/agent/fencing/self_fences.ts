@@ -1,0 +1,79 @@
+/**
+ * For which groups this machine had itself reset. Where that happens again and again the service, or its script, is
+ * broken on every node, and each takes its turn: then it has to rest before it is tried here again.
+ */
+import type { PastFailure } from "../../cluster/protocol/events.ts";
+import { bootId } from "../../os/clock.ts";
+import { replaceFile } from "../../os/disk/durable_file.ts";
+
+/** Name of the file in the state directory. */
+const FILE = "self-fences";
+/** Resets that are further apart have nothing to do with each other, milliseconds. */
+const APART = 6 * 3_600_000;
+
+interface Entry {
+  readonly group: string;
+  readonly reason: string;
+  /** Resets in a row. */
+  readonly count: number;
+  /** Of the group when it happened: a cleanup after that lets it run here at once. */
+  readonly cleanups: number;
+  /** Wall clock, milliseconds. */
+  readonly at: number;
+  /** The boot that was ended. */
+  readonly boot: string;
+}
+
+/** The record of own resets, by group, kept over boots. */
+export class SelfFences {
+  readonly #directory: string;
+  readonly #boot: string;
+
+  /** @param directory the agent's state directory */
+  constructor(directory: string, boot = bootId()) {
+    this.#directory = directory;
+    this.#boot = boot;
+  }
+
+  /** Before the reset. */
+  add(group: string, reason: string, cleanups: number, at = Date.now()): void {
+    const before = this.#read();
+    const last = before.find((entry) => entry.group === group && at - entry.at < APART);
+    const count = last === undefined || cleanups > last.cleanups ? 1 : last.count + 1;
+    const entry = { group, reason, count, cleanups, at, boot: this.#boot };
+    const entries = [...before.filter((each) => each.group !== group), entry];
+    this.#write(entries);
+  }
+
+  /** The groups that are not to be tried here at once. Told only to the first agent after the boot. */
+  takeBarred(now = Date.now()): PastFailure[] {
+    const entries = this.#read();
+    const fresh = entries.filter(({ at, boot }) => now - at < APART && boot !== this.#boot);
+    if (fresh.length > 0) this.#write(entries.map((entry) => ({ ...entry, boot: this.#boot })));
+    return fresh.filter(({ count }) => count > 1).map(({ group, reason, cleanups, count }) => ({
+      group,
+      reason: `this machine was reset for it ${count} times in a row: ${reason}`,
+      // Once may have been chance.
+      failures: count - 1,
+      cleanups,
+    }));
+  }
+
+  #write(entries: readonly Entry[]): void {
+    try {
+      const bytes = new TextEncoder().encode(`${JSON.stringify(entries)}\n`);
+      replaceFile(this.#directory, FILE, bytes).close();
+    } catch {
+      // A disk that refuses keeps no machine from its reset.
+    }
+  }
+
+  #read(): Entry[] {
+    try {
+      return JSON.parse(Deno.readTextFileSync(`${this.#directory}/${FILE}`));
+    } catch {
+      // None yet; or a torn one, which only says less.
+      return [];
+    }
+  }
+}

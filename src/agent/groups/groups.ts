@@ -1,0 +1,384 @@
+/**
+ * The groups that may run on this node: one runner each, told what the cluster core decided.
+ *
+ * @module
+ */
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
+import { replicaWait, stopTimeOf } from "../../cluster/groups/stop_time.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { GroupRunner } from "../../resource/runner/group_runner.ts";
+import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts";
+import type { GroupGuard } from "../../resource/guard/group_guard.ts";
+import { instanceOf } from "../../resource/process/marked.ts";
+import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
+import { ServedAddresses } from "../state/served_addresses.ts";
+import { keepsVolumes } from "../../config/changes/resource_changes.ts";
+import type { GroupContext } from "../../resource/runner/group_ports.ts";
+import { RunningResources } from "../../resource/runner/running_resources.ts";
+import { guardOf } from "./guard_of_group.ts";
+import { Leftovers } from "./leftovers.ts";
+
+/** What groups need of the agent. */
+export interface GroupsPorts {
+  /** Makes a volume Primary in the epoch of this record; rejects with the reason. */
+  promote(volume: string, record: GroupRecord): Promise<void>;
+  /** Makes it Secondary; `clean`: drained, and flushed on every member. */
+  demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
+  /** How the volume is now. */
+  health(volume: string): Health;
+  /** Its device of the kernel, if it is to have one. */
+  device?(volume: string): VolumeDevice | null;
+  /** Disconnects kernel devices of an earlier run, but those of these volumes. */
+  sweepDevices(spared: readonly string[]): Promise<void>;
+  /** See `ResourceContext.vacate`. */
+  vacate(address: string): Promise<() => void>;
+  /** See `ResourceContext.runsElsewhere`. */
+  runsElsewhere?(group: string): boolean;
+  /** Has this machine reset, for what did not stop; resolves only if that does not happen. */
+  selfFence(group: string, left: string): Promise<void>;
+  /** To the cluster core. */
+  event(event: ClusterEvent): void;
+  /** One line for the log and the journal. */
+  note(note: Note): void;
+}
+
+/** A group with what drives it here. */
+export interface RunningGroup {
+  config: GroupConfig;
+  readonly runner: GroupRunner;
+  readonly guard: GroupGuard | undefined;
+}
+
+interface Managed extends RunningGroup {
+  readonly leftovers: Leftovers;
+  /** The record under which the group was started last. */
+  started: GroupRecord | null;
+  /** Newest known-chosen record. */
+  known: GroupRecord | null;
+  /** Of CLOCK_BOOTTIME, milliseconds. */
+  leaseUntil: number;
+  /** To be told when it has stopped, beside the core. */
+  stopped?: () => void;
+}
+
+/** Every group of which this node is a candidate. */
+export class Groups {
+  readonly #ports: GroupsPorts;
+  readonly #node: string;
+  readonly #instance: string;
+  readonly #deadtime: number;
+  readonly #volumes: Config["volumes"];
+  readonly #managed = new Map<string, Managed>();
+  /** The cluster is in maintenance. */
+  #held = false;
+  #textHash: string | undefined;
+  readonly #runtimeDir: string;
+  /** Those that groups have had here. */
+  readonly addresses: ServedAddresses;
+
+  /**
+   * Nothing is started before the core says so.
+   *
+   * @param died an earlier run died while something ran
+   */
+  constructor(config: Config, node: string, ports: GroupsPorts, died = false) {
+    this.#ports = ports;
+    this.#node = node;
+    this.#deadtime = config.cluster.deadtime;
+    this.#volumes = config.volumes;
+    this.#instance = instanceOf(config.paths.state);
+    const configured = config.groups.flatMap(({ resources }) =>
+      resources.flatMap((each) => each.kind === "ip" ? [each.address] : [])
+    );
+    this.addresses = new ServedAddresses(config.paths.state, configured);
+    this.#textHash = config.textHash;
+    this.#runtimeDir = config.paths.runtime;
+    for (const group of config.groups) {
+      if (group.candidates.includes(node)) this.#manage(group, died);
+    }
+  }
+
+  /** By group: the epoch of what an earlier run has left, and waits for its adoption. */
+  get left(): Record<string, number> {
+    const all = [...this.#managed].map(([name, { leftovers }]) => [name, leftovers.epoch]);
+    return Object.fromEntries(all.filter(([, epoch]) => epoch !== null));
+  }
+
+  /** Whether something that is left is not yet under this run's watch. */
+  get adopts(): boolean {
+    return [...this.#managed.values()].some(({ leftovers, runner }) =>
+      leftovers.epoch !== null || runner.adopts
+    );
+  }
+
+  /** The groups of which something runs here. */
+  get running(): readonly RunningGroup[] {
+    return [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
+  }
+
+  /** Another configuration runs. */
+  follow({ groups, textHash }: Config): void {
+    this.#textHash = textHash;
+    for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
+      const managed = this.#managed.get(group.name);
+      if (managed === undefined) void this.#manage(group, false).leftovers.begin(Promise.resolve());
+      else managed.config = group;
+      if (managed?.leftovers.epoch === null) managed.runner.follow(group);
+    }
+  }
+
+  /** TAKE is known chosen: start in order; `part`: only these volumes. */
+  start(group: string, record: GroupRecord, part?: readonly string[]): void {
+    const managed = this.#expect(group);
+    managed.started = record;
+    const adopts = managed.leftovers.adopt();
+    managed.runner.start(record, { part, adopts });
+    if (adopts) managed.runner.follow(managed.config);
+  }
+
+  /** The group is about to be taken: its addresses are probed during the vote. */
+  warmUp(group: string): void {
+    this.#expect(group).runner.warmUp();
+  }
+
+  /** A newer record is known chosen. Comes before the `start` that follows from it. */
+  record(group: string, record: GroupRecord): void {
+    const managed = this.#managed.get(group);
+    if (!managed) return;
+    const cleanups = managed.known?.cleanups ?? 0;
+    managed.known = record;
+    if ((record.cleanups ?? 0) <= cleanups) return;
+    managed.runner.retryStop();
+    void managed.leftovers.sweepAgain();
+  }
+
+  /** The group's lease, in milliseconds of CLOCK_BOOTTIME; `kept`: what outlives this run. */
+  lease(group: string, until: number, kept = until): void {
+    const managed = this.#managed.get(group);
+    if (managed) managed.leaseUntil = until;
+    managed?.guard?.lease(until, kept);
+  }
+
+  /** Looks after what an earlier run left, see `Leftovers.begin`. Before any group is started. */
+  async sweep(known = Promise.resolve()): Promise<void> {
+    if (this.#managed.size === 0) return await known.then(() => this.#sweepWithoutGroups());
+    await Promise.all([...this.#managed.values()].map(({ leftovers }) => leftovers.begin(known)));
+  }
+
+  /** What is left of a group is not adopted; answered by a `swept` event. */
+  giveUp(group: string, reason: string): void {
+    this.#expect(group).leftovers.giveUp(reason);
+  }
+
+  /** Stops stray copies of a group's resources; answered by a `searched` event. */
+  async search(group: string): Promise<void> {
+    await this.#managed.get(group)?.leftovers.search();
+    this.#ports.event({ type: "searched", group });
+  }
+
+  /** While this is on, no resource of the group is started or restarted. */
+  deferStarts(group: string, on: boolean): void {
+    this.#managed.get(group)?.runner.deferStarts(on);
+  }
+
+  /** Stop in reverse; answered by a `stopped` event. */
+  stop(group: string, epoch: number, forced: boolean): void {
+    this.#expect(group).runner.stop({ epoch, forced });
+  }
+
+  /**
+   * Stops all that runs without the core, which decides nothing any more: addresses at once, the rest in order
+   * while nobody else can start it, then by force. In maintenance nobody does, and it stays.
+   */
+  async abandon(): Promise<void> {
+    const running = [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
+    if (this.#held) return;
+    const stop = (forced: boolean) => {
+      for (const { runner, known } of running) runner.stop({ epoch: known?.epoch ?? 0, forced });
+    };
+    const ends = running.map((managed) => new Promise<void>((end) => managed.stopped = end));
+    for (const { runner } of running) runner.suspend();
+    stop(false);
+    const timer = setTimeout(() => stop(true), this.#deadtime);
+    await Promise.all(ends);
+    clearTimeout(timer);
+  }
+
+  /** The lease is lost: addresses are gone when this returns. */
+  suspend(group: string): void {
+    this.#managed.get(group)?.runner.suspend();
+  }
+
+  /** The lease is back. */
+  resume(group: string): void {
+    this.#managed.get(group)?.runner.resume();
+  }
+
+  /** Maintenance begins or ends: what runs stays as it is. */
+  hold(on: boolean): void {
+    this.#held = on;
+    this.#sweepWithoutGroups();
+    if (!on) this.#managed.forEach(({ leftovers }) => leftovers.release());
+    for (const { runner } of this.#managed.values()) runner.hold(on);
+  }
+
+  /** Whether something runs here, or may, that another node could start as well. */
+  get active(): boolean {
+    return !this.#held &&
+      [...this.#managed.values()].some(({ leftovers, runner }) =>
+        leftovers.mayRun || !isStopped(runner)
+      );
+  }
+
+  /** Names of the volumes of a group. */
+  volumesOf(group: string): string[] {
+    const resources = this.#managed.get(group)?.config.resources ?? [];
+    return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
+  }
+
+  /** How often an operator has cleaned the group up, as far as is known. */
+  cleanups(group: string): number {
+    return this.#managed.get(group)?.known?.cleanups ?? 0;
+  }
+
+  /** State of a group's resources on this node; null where it cannot run here. */
+  resources(group: string): ResourceStatus[] | null {
+    return this.#managed.get(group)?.runner.resources() ?? null;
+  }
+
+  /** Stray copies of a group's resources that could not be stopped, each with the reason. */
+  strays(group: string): readonly string[] {
+    return this.#managed.get(group)?.leftovers.strays ?? [];
+  }
+
+  /** Ends timers. Resources stay as they are. */
+  close(): void {
+    for (const { leftovers } of this.#managed.values()) leftovers.close();
+    for (const { runner } of this.#managed.values()) runner.close();
+  }
+
+  /** The group of a device may have left the configuration. */
+  #sweepWithoutGroups(): void {
+    if (this.#managed.size === 0 && !this.#held) void this.#ports.sweepDevices([]);
+  }
+
+  /** What is left runs by the resources that it was started with, until it is adopted or swept. */
+  #manage(config: GroupConfig, died: boolean): Managed {
+    const { name: group } = config;
+    const guard = guardOf(config, {
+      runtimeDir: this.#runtimeDir,
+      deadtime: this.#deadtime,
+      note: (said) => this.#ports.note({ ...said, group, node: this.#node }),
+    });
+    const list = new RunningResources(this.#runtimeDir, group);
+    const configured = () => ({
+      resources: (this.#managed.get(group)?.config ?? config).resources,
+      textHash: this.#textHash,
+    });
+    const found = guard?.inheritance ?? null;
+    const ran = found && list.read(configured());
+    const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
+    const first = inheritance === null ? config : { ...config, resources: ran! };
+    const runner = new GroupRunner(first, { ...this.#contextOf(group), guard }, {
+      ...this.#callbacks(group),
+      steady: (epoch, resources) =>
+        guard?.bequeath(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
+    });
+    if (this.#held) runner.hold(true);
+    const others = () => [...this.#managed.keys()].filter((name) => name !== group);
+    const leftovers = new Leftovers({
+      ...{ group, node: this.#node, runner, guard, inheritance, died },
+      instance: this.#instance,
+      isHeld: () => this.#held,
+      sweepDevices: () =>
+        this.#ports.sweepDevices(others().flatMap((name) => this.volumesOf(name))),
+      givenUp: () => runner.follow(managed.config),
+      event: this.#ports.event,
+      note: (level, rule, text) =>
+        this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
+    });
+    const unknown = { started: null, known: null, leaseUntil: 0 };
+    const managed: Managed = { config, runner, guard, leftovers, ...unknown };
+    this.#managed.set(group, managed);
+    return managed;
+  }
+
+  #contextOf(group: string): GroupContext {
+    const [node, { note, vacate }] = [this.#node, this.#ports];
+    const about = (resource?: string) => ({ group, node, known: resource ? { resource } : {} });
+    return {
+      node,
+      instance: this.#instance,
+      runtimeDir: this.#runtimeDir,
+      addressLifetime: Math.ceil(this.#deadtime / 1000),
+      addresses: this.addresses,
+      leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
+      log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
+      output: (text, id) =>
+        note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
+      volumes: (volume) => this.#control(group, volume),
+      stopTime: (resource) => stopTimeOf(resource, this.#volumes),
+      runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
+      vacate,
+    };
+  }
+
+  #control(group: string, volume: string): VolumeControl {
+    return {
+      promote: () => {
+        const { started } = this.#expect(group);
+        if (started === null) throw new Error(`group ${group} was not started by a record`);
+        return this.#ports.promote(volume, started);
+      },
+      demote: (forced) => this.#ports.demote(volume, forced),
+      health: () => this.#ports.health(volume),
+      device: () => this.#ports.device?.(volume) ?? null,
+      replicaWait: replicaWait(this.#volumes, volume),
+    };
+  }
+
+  #callbacks(group: string) {
+    const { event, note } = this.#ports;
+    return {
+      started: (epoch: number) => event({ type: "started", group, epoch }),
+      startFailed: (epoch: number, reason: string) =>
+        event({ type: "startFailed", group, epoch, reason }),
+      stopped: (epoch: number, clean: boolean) => {
+        // Whatever was left has been stopped with the rest, or shows now.
+        void this.#expect(group).leftovers.sweepAgain();
+        const tell = () => {
+          event({ type: "stopped", group, epoch, clean });
+          this.#expect(group).stopped?.();
+        };
+        const left = this.#withstood(group);
+        if (left === "") tell();
+        // Until the reset the lease is held, so that nobody takes the group before.
+        else void this.#ports.selfFence(group, left).then(tell);
+      },
+      failed: (reason: string) => event({ type: "failed", group, reason }),
+      mended: () => event({ type: "mended", group }),
+      note,
+    };
+  }
+
+  /** What of a stopped group may still run, where this machine is to be reset for that; else nothing. */
+  #withstood(group: string): string {
+    const { config, runner } = this.#expect(group);
+    // In maintenance no other node starts it.
+    if (config.onStopFailure !== "self-fence" || this.#held) return "";
+    return runner.resources().filter(({ state }) => state === "unclean").map(({ id }) => id)
+      .join(", ");
+  }
+
+  #expect(group: string): Managed {
+    const managed = this.#managed.get(group);
+    if (!managed) throw new Error(`group ${group} has no candidate ${this.#node}`);
+    return managed;
+  }
+}
+
+function isStopped(runner: GroupRunner): boolean {
+  return runner.resources().every(({ state }) => state === "stopped");
+}

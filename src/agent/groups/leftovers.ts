@@ -1,0 +1,185 @@
+/**
+ * What an earlier run of the agent, the boot or an operator left running of one group: it is adopted,
+ * or swept.
+ */
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import type { GroupRunner } from "../../resource/runner/group_runner.ts";
+import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";
+import type { GroupGuard } from "../../resource/guard/group_guard.ts";
+import type { Inheritance } from "../../resource/guard/left_cells.ts";
+import { StopRetry } from "../../resource/runner/stop_retry.ts";
+import type { Swept } from "../../resource/sweep.ts";
+
+/** The group, and what is needed of the agent. */
+export interface LeftoversInit {
+  readonly group: string;
+  readonly node: string;
+  readonly runner: GroupRunner;
+  readonly guard: GroupGuard | undefined;
+  /** Null: nothing can be adopted. */
+  readonly inheritance: Inheritance | null;
+  /** The agent's state directory. */
+  readonly instance: string;
+  /** An earlier run died while something ran. */
+  readonly died: boolean;
+  /** Whether the cluster is in maintenance. */
+  readonly isHeld: () => boolean;
+  /** Disconnects the kernel's devices of the group's volumes. */
+  readonly sweepDevices: () => Promise<void>;
+  /** The resources of the earlier run are needed no more. */
+  readonly givenUp: () => void;
+  readonly event: (event: ClusterEvent) => void;
+  readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
+}
+
+/** Of one group. */
+export class Leftovers {
+  readonly #init: LeftoversInit;
+  #inheritance: Inheritance | null;
+  #known = Promise.resolve();
+  /** It is still there, for the cluster is in maintenance. */
+  #unswept = false;
+  /** Nobody has looked yet. */
+  #unseen: boolean;
+  /** Resources that the last sweep could not stop, each with the reason. */
+  #strays: readonly string[] = [];
+  /** The newest sweep, while it is in progress. */
+  #sweeping: Promise<unknown> | null = null;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #retry = new StopRetry();
+
+  constructor(init: LeftoversInit) {
+    this.#init = init;
+    this.#inheritance = init.inheritance;
+    this.#unseen = init.died;
+  }
+
+  /** The epoch of what waits for its adoption; null: nothing does. */
+  get epoch(): number | null {
+    return this.#inheritance?.epoch ?? null;
+  }
+
+  /** Resources that could not be stopped, each with the reason; none while the group runs on this node. */
+  get strays(): readonly string[] {
+    return this.#init.runner.isIdle ? this.#strays : [];
+  }
+
+  get #stays(): boolean {
+    return this.#strays.length > 0;
+  }
+
+  /** Whether something may run that no runner knows of. */
+  get mayRun(): boolean {
+    return this.#unseen || this.#stays || this.#inheritance !== null;
+  }
+
+  /**
+   * Sweeps, unless there is something to adopt. A start waits for that. In maintenance it may be an operator's
+   * work, and is left until that ends.
+   *
+   * @param known resolves when it is known whether the cluster is in maintenance
+   */
+  async begin(known: Promise<void>): Promise<void> {
+    this.#known = known;
+    if (this.#inheritance === null) return await this.#sweepAll();
+    const [{ until, deaths }, { group, event }] = [this.#inheritance, this.#init];
+    const late = () => this.giveUp("its lease ended before this run had the group");
+    this.#timer = setTimeout(late, until - boottimeMs());
+    if (deaths >= CRASH_LOOP) event({ type: "crashLoop", group, deaths });
+  }
+
+  /** The group starts: gives whether that is with what is left. */
+  adopt(): boolean {
+    const { guard, group, note } = this.#init;
+    if (this.#inheritance === null) return false;
+    if (!guard?.adopt()) {
+      this.giveUp("its guard has ended it");
+      return false;
+    }
+    clearTimeout(this.#timer);
+    note("info", "adopted", `${group} goes on as it was in epoch ${this.#inheritance.epoch}`);
+    this.#inheritance = null;
+    this.#unseen = false;
+    return true;
+  }
+
+  /** Sweeps what waited for its adoption. */
+  giveUp(reason: string): void {
+    const { group, event, givenUp, note } = this.#init;
+    if (this.#inheritance === null) return;
+    clearTimeout(this.#timer);
+    this.#inheritance = null;
+    note("warning", "not-adopted", `What an earlier run left of ${group} cannot go on: ${reason}`);
+    void this.#sweepAll().then(() => event({ type: "swept", group }));
+    givenUp();
+  }
+
+  /** Maintenance is over. */
+  release(): void {
+    if (this.#unswept) void this.#sweepAll();
+  }
+
+  /** Not while the group runs here, or an operator works: then it is looked at later. */
+  async sweepAgain(): Promise<void> {
+    const { isHeld, runner } = this.#init;
+    if (this.#stays && !isHeld() && runner.isIdle) await this.#sweep();
+  }
+
+  /**
+   * Stops and reports stray copies, unless the group runs on this node or waits for its adoption. A
+   * sweep that is in progress counts as the search.
+   */
+  async search(): Promise<void> {
+    const { group, node, runner, note } = this.#init;
+    if (this.#sweeping !== null) return void await this.#sweeping;
+    if (this.#inheritance !== null || !runner.isIdle) return;
+    const { removed, failed } = await this.#stopAll();
+    const found = `Stray copy of ${group} on ${node}, where the cluster has not started it`;
+    for (const text of removed) note("warning", "stray-stopped", `${found}: ${text}`);
+    for (const text of failed) {
+      const action = `Stop it on ${node}, then run "bascule cleanup ${group}"`;
+      note("error", "stray-stays", `${found}, cannot be stopped: ${text}. ${action}`);
+    }
+    this.#sweepLater();
+  }
+
+  /** Ends the timers. */
+  close(): void {
+    this.#retry.cancel();
+    clearTimeout(this.#timer);
+  }
+
+  /** Devices first, so that nothing waits for them. */
+  async #sweepAll(): Promise<void> {
+    const { isHeld, sweepDevices } = this.#init;
+    this.#unswept = false;
+    const begins = this.#known.then(() => !(this.#unswept = isHeld()));
+    await this.#sweep(begins.then((begins) => begins ? sweepDevices() : undefined), begins);
+    this.#unseen &&= this.#unswept;
+    this.#sweepLater();
+  }
+
+  async #sweep(devices?: Promise<void>, begins?: Promise<boolean>): Promise<void> {
+    const { note } = this.#init;
+    const { removed, failed } = await this.#stopAll(devices, begins);
+    for (const text of removed) note("info", "leftover-swept", text);
+    for (const text of failed) note("error", "leftover-stays", text);
+  }
+
+  async #stopAll(devices?: Promise<void>, begins?: Promise<boolean>): Promise<Swept> {
+    const { runner, instance } = this.#init;
+    const sweeping = this.#sweeping = runner.sweep(instance, devices, begins);
+    const swept = await sweeping;
+    if (this.#sweeping === sweeping) this.#sweeping = null;
+    this.#strays = swept.failed;
+    return swept;
+  }
+
+  #sweepLater(): void {
+    this.#retry.cancel();
+    if (!this.#stays) return this.#retry.reset();
+    this.#retry.schedule(() => this.sweepAgain().then(() => this.#sweepLater()));
+  }
+}

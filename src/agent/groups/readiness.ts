@@ -1,0 +1,82 @@
+/**
+ * Looks now and then whether this machine could start its groups, so that people learn what a standby lacks
+ * before the takeover. It keeps no group away: only a start can tell for certain.
+ */
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { volumesOf } from "../../cluster/state/group_state.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import { lackOf } from "../../resource/host/prerequisites.ts";
+import { unknownOwners } from "../volumes/export_access.ts";
+
+/** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
+const PAUSES = { ready: 60_000, unready: 5000 } as const;
+
+/** What it tells. */
+export interface ReadinessPorts {
+  /** By group: what is lacking. Told when that changes. */
+  unready(groups: Readonly<Record<string, string>>): void;
+  /** One line for the log and the journal. */
+  note(note: Note): void;
+}
+
+/** The looks of one agent; the first one is at once. */
+export class Readiness {
+  #groups: readonly GroupConfig[];
+  readonly #volumes: Config["volumes"];
+  readonly #node: string;
+  readonly #ports: ReadinessPorts;
+  readonly #lacks = new Map<string, string>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #closed = false;
+
+  constructor({ groups, volumes }: Config, node: string, ports: ReadinessPorts) {
+    this.#groups = groups.filter(({ candidates }) => candidates.includes(node));
+    this.#volumes = volumes;
+    this.#node = node;
+    this.#ports = ports;
+    void this.#look();
+  }
+
+  /** Another configuration runs. */
+  follow({ groups }: Config): void {
+    this.#groups = groups.filter(({ candidates }) => candidates.includes(this.#node));
+    void this.#look();
+  }
+
+  /** Nothing is told afterwards. */
+  close(): void {
+    this.#closed = true;
+    clearTimeout(this.#timer);
+  }
+
+  async #look(): Promise<void> {
+    for (const group of this.#groups) {
+      const { name, resources } = group;
+      const [unknown] = await unknownOwners(volumesOf(group, this.#volumes));
+      const lack = unknown ?? await lackOf(resources, this.#node);
+      if (this.#closed) return;
+      if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
+    }
+    const pause = this.#lacks.size === 0 ? PAUSES.ready : PAUSES.unready;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => void this.#look(), pause);
+  }
+
+  #tell(group: string, lack: string | null): void {
+    const about = { group, node: this.#node, known: {} };
+    if (lack === null) {
+      this.#lacks.delete(group);
+      this.#ports.note({
+        ...about,
+        level: "info",
+        rule: "ready",
+        text: "what it lacked here has come",
+      });
+    } else {
+      this.#lacks.set(group, lack);
+      const text = `a start would fail here: ${lack}`;
+      this.#ports.note({ ...about, level: "warning", rule: "unready", text });
+    }
+    this.#ports.unready(Object.fromEntries(this.#lacks));
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * Datagrams that came to the heartbeat links and were no frames of this cluster. One machine with another key, or
+ * a scanner, sends them for months: so the pauses between two lines in the journal grow.
+ */
+import type { FrameError } from "../../wire/frame.ts";
+
+/** Between two lines, milliseconds: at first, and at most. */
+const PAUSES = { first: 10_000, most: 12 * 3_600_000 } as const;
+/** Longer than the pauses of what keeps coming, as a probe of a monitor does; milliseconds. */
+const CALM = 3_600_000;
+/** For so long after the last one with another key its sender counts as there, milliseconds. */
+const RECENT = 30_000;
+
+/** Counts refused datagrams, and says when to tell of them. Times are monotonic milliseconds. */
+export class RefusedFrames {
+  readonly #counts = new Map<FrameError, number>();
+  #pause: number = PAUSES.first;
+  #toldAt = -Infinity;
+  #refusedAt = -Infinity;
+  #otherKeyAt = -Infinity;
+
+  /** How many there were since the start, by cause. */
+  get counts(): Readonly<Record<string, number>> {
+    return Object.fromEntries(this.#counts);
+  }
+
+  /** One came; gives whether it is worth a line. */
+  add(error: FrameError, now: number): boolean {
+    this.#counts.set(error, (this.#counts.get(error) ?? 0) + 1);
+    if (error === "key" || error === "hmac") this.#otherKeyAt = now;
+    // After a calm it is news again.
+    if (now - this.#refusedAt >= CALM && now - this.#toldAt >= this.#pause) {
+      this.#pause = PAUSES.first;
+    }
+    this.#refusedAt = now;
+    if (now - this.#toldAt < this.#pause) return false;
+    if (this.#toldAt > -Infinity) this.#pause = Math.min(PAUSES.most, 4 * this.#pause);
+    this.#toldAt = now;
+    return true;
+  }
+
+  /** Whether somebody who names this cluster seals with another key, just now. */
+  hasOtherKey(now: number): boolean {
+    return now - this.#otherKeyAt < RECENT;
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Tells the core whether clients can reach this node: by the ping targets and, in a pair that
+ * fences, by the carrier of the interfaces that the virtual IP addresses use.
+ *
+ * A node that has lost its network must let its peer fence first. The ordinary ping interval is
+ * too long to detect the loss before deadtime, so the checks are faster while the peer is late.
+ */
+import type { ClusterState } from "../../cluster/cluster.ts";
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config } from "../../config/types.ts";
+import { interfaceOf } from "../../resource/kinds/ip.ts";
+import { Pinger } from "./pinger.ts";
+
+/** What the watch needs of the agent. */
+export interface NetworkPorts {
+  /** A `reach` or `carrier` event for the core. */
+  event(event: ClusterEvent): void;
+  /** For the log and the event journal. */
+  note(level: Note["level"], rule: Note["rule"], text: string): void;
+}
+
+/** The ping targets and the carrier of this node. */
+export class NetworkWatch {
+  readonly #ports: NetworkPorts;
+  readonly #pinger: Pinger;
+  #carrierCheckedAt = -Infinity;
+
+  /** Checks nothing before `follow`. */
+  constructor(ports: NetworkPorts) {
+    this.#ports = ports;
+    this.#pinger = new Pinger({
+      reach: (targets) => ports.event({ type: "reach", targets }),
+      unable: (family, reason) => {
+        const text = `IPv${family} ping targets are ignored because they cannot be pinged: ` +
+          `${reason}. Run the agent as root, or add its group to net.ipv4.ping_group_range`;
+        ports.note("error", "ping-unable", text);
+      },
+    });
+  }
+
+  /** Uses the ping targets of this configuration from now on. */
+  follow(config: Config): void {
+    this.#pinger.follow(config);
+  }
+
+  /** Called after each step of the core. */
+  look({ config, membership, timing, now, self, fencing, quorumSince }: ClusterState): void {
+    if (config.cluster.quorum !== "fencing") return;
+    const isLate = [...membership.peers.values()].some(({ liveness }) => liveness === "late");
+    this.#pinger.hurry(isLate ? timing.deadtime - timing.warntime : Infinity);
+    const mayFence = isLate || quorumSince === null;
+    if (!mayFence || now - this.#carrierCheckedAt < timing.keepalive) return;
+    this.#carrierCheckedAt = now;
+    const present = hasCarrier(config, self.node);
+    if (present !== fencing.hasCarrier) this.#ports.event({ type: "carrier", present });
+  }
+
+  /** Ends all checks. */
+  close(): void {
+    this.#pinger.close();
+  }
+}
+
+function hasCarrier({ groups }: Config, node: string): boolean {
+  const own = groups.filter(({ candidates }) => candidates.includes(node));
+  return own.flatMap(({ resources }) => resources).every((resource) => {
+    if (resource.kind !== "ip") return true;
+    try {
+      const { running, loopback } = interfaceOf(resource, node);
+      return running || loopback;
+    } catch {
+      // The interface is gone, or has lost its own address together with the carrier.
+      return false;
+    }
+  });
+}

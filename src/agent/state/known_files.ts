@@ -1,0 +1,61 @@
+/**
+ * What a node remembers of configuration files from one run to the next: which ones it has run, and
+ * the reservations of its voter. No decision waits for this file to be written.
+ */
+import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
+import { reservation } from "../../wire/messages.ts";
+import { list, name, object, ShapeError } from "../../wire/shape.ts";
+import { LazyFile } from "./lazy_file.ts";
+
+const FILE = "known-files.json";
+/** Earlier releases wrote the hash of the configuration that ran into the first line of this file. */
+const EARLIER_FILE = "seen-push";
+const shape = object({ ran: list(name), reservations: list(reservation) }, "drop");
+
+/** The file in a state directory. */
+export class KnownFiles {
+  readonly #directory: string;
+  readonly #file: LazyFile;
+
+  /** In this state directory. */
+  constructor(directory: string) {
+    this.#directory = directory;
+    this.#file = new LazyFile(`${directory}/${FILE}`);
+  }
+
+  /** What earlier runs have written; nothing, if the file is missing or damaged. */
+  read(): FileMemory {
+    const text = this.#text(FILE);
+    if (text === null) {
+      const [ran = ""] = (this.#text(EARLIER_FILE) ?? "").split("\n");
+      return { ran: /^\w{1,64}$/.test(ran) ? [ran] : [], reservations: [] };
+    }
+    try {
+      return shape(JSON.parse(text), FILE);
+    } catch (error) {
+      if (error instanceof SyntaxError || error instanceof ShapeError) {
+        return { ran: [], reservations: [] };
+      }
+      throw error;
+    }
+  }
+
+  /** Writes it after any write that is under way. */
+  keep(memory: FileMemory): void {
+    this.#file.keep(JSON.stringify(memory));
+  }
+
+  /** Resolves when the last write has ended. */
+  close(): Promise<void> {
+    return this.#file.written();
+  }
+
+  #text(file: string): string | null {
+    try {
+      return Deno.readTextFileSync(`${this.#directory}/${file}`);
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return null;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * What a new run of the agent begins with: the state that it votes and decides by, made of what earlier
+ * runs left on the disk.
+ *
+ * @module
+ */
+import { type ClusterState, createCluster } from "../../cluster/cluster.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { votedLog } from "../../cluster/voters/copied_voter.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { inDirectory } from "../agent_error.ts";
+import { raiseIncarnation } from "./incarnation.ts";
+import { KnownFiles } from "./known_files.ts";
+import { readHold } from "./hold_file.ts";
+import type { SeenVotesFile } from "./seen_votes_file.ts";
+import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
+
+/** What a run is started with. */
+export interface RecoveryInit {
+  readonly config: Config;
+  readonly node: NodeConfig;
+  readonly voter: VoterStoreOpening;
+  readonly note: (note: Note) => void;
+}
+
+/**
+ * The core's state at the start of a run. What was lost on the way is noted.
+ *
+ * @throws {AgentError} if the incarnation cannot be raised
+ */
+export function recoverState(
+  { config, node: { name: node }, voter: { store, records, lost, torn }, note }: RecoveryInit,
+  seenVotes: SeenVotesFile,
+  left: Readonly<Record<string, number>> = {},
+): ClusterState {
+  if (lost) {
+    const text = `${lost.reason}; this node votes again when the others have listed its new id ` +
+      `(kept: ${lost.kept.join(", ")})`;
+    note({ level: "error", rule: "voter-state-lost", node, text, known: {} });
+  }
+  if (torn !== undefined) {
+    note({ level: "warning", rule: "voter-log-torn", node, text: torn, known: {} });
+  }
+  const { state } = config.paths;
+  return createCluster({
+    config,
+    node,
+    incarnation: inDirectory(state, "the agent's state", "--state-dir", () => {
+      const incarnation = raiseIncarnation(state, Date.now() / 1000);
+      store.reserve();
+      return incarnation;
+    }),
+    voterId: freshVoterId(),
+    now: boottimeMs(),
+    seed: crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
+    log: votedLog(records),
+    seenVotes: seenVotes.read(),
+    hold: readHold(state),
+    left,
+    files: new KnownFiles(state).read(),
+  });
+}

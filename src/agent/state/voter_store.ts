@@ -1,0 +1,317 @@
+/**
+ * Keeps the voter's state on disk: what this voter promised and accepted, in `voter.log`, and the
+ * length up to which it was answered for, in `voter.mark` (formats: `wire/voter_log.ts`).
+ *
+ * The order that never takes an answered promise back: the record is appended and made durable, then
+ * the mark, then {@linkcode VoterStore.append} returns and the answer may leave. A crash in between
+ * leaves a good record beyond the mark (it counts, nobody heard of it) or a torn one (it is cut).
+ * Opening rewrites the whole log into a new file: it drops what is no longer needed, and it makes
+ * sure that what was read is on the disk and not only in a cache that an earlier failed fsync left.
+ *
+ * The log has zeros to grow into. So a node whose disk is full, as logs of others fill it, goes on, and
+ * starts again; and a record waits for its own few bytes only: a file that grows would wait until the file
+ * system has written what all others wrote, for seconds in which no heartbeat leaves.
+ */
+import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import { replaceFile, syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
+import {
+  appendRecord,
+  compactRecords,
+  decodeMark,
+  encodeMark,
+  type LogState,
+  logVersionFor,
+  MARK_BYTES,
+  readLog,
+  recordSlot,
+  writeLog,
+} from "../../wire/voter_log.ts";
+import { AgentError } from "../agent_error.ts";
+
+const LOG = "voter.log";
+const MARK = "voter.mark";
+const LOCK = "voter.lock";
+/** Bytes of a log beyond which it is rewritten while running; so many zeros it gets to grow into. */
+const REWRITE_ABOVE = 1024 * 1024;
+
+/** The id of a voter without a state: 64 random bits, hex. */
+export function freshVoterId(): string {
+  return crypto.getRandomValues(new Uint8Array(8)).toHex();
+}
+
+/** How a state is opened. */
+export interface VoterStoreOptions {
+  /** Bytes; for tests. */
+  readonly rewriteAbove?: number;
+  /** Why these records are not this node's; null: they are. */
+  readonly foreign?: (records: readonly VoterLogRecord[]) => string | null;
+}
+
+/** What was found at the opening. */
+export interface VoterStoreOpening {
+  readonly store: VoterStore;
+  /** In order, already compacted. Empty for a new or a lost state. */
+  readonly records: readonly VoterLogRecord[];
+  /** The id in the identity record; null: this voter has no state and needs a new id. */
+  readonly voterId: string | null;
+  /** Why an earlier state could not be read. The files were moved aside under the given names. */
+  readonly lost?: { readonly reason: string; readonly kept: readonly string[] };
+  /** A record that was never answered for was cut. For the log. */
+  readonly torn?: string;
+}
+
+/** The voter's log of one node run. One process at a time holds it. */
+export class VoterStore {
+  readonly #dir: string;
+  readonly #lock: Deno.FsFile;
+  readonly #live = new Map<string, VoterLogRecord>();
+  readonly #rewriteAbove: number;
+  #log: Deno.FsFile;
+  readonly #mark: Deno.FsFile;
+  #state: LogState;
+  #failure: string | null = null;
+  #reserves = false;
+
+  /** Use {@linkcode VoterStore.open}. */
+  private constructor(
+    dir: string,
+    lock: Deno.FsFile,
+    generation: number,
+    records: readonly VoterLogRecord[],
+    rewriteAbove: number,
+  ) {
+    this.#dir = dir;
+    this.#lock = lock;
+    this.#rewriteAbove = rewriteAbove;
+    for (const record of records) this.#live.set(recordSlot(record), record);
+    const written = rewrite(dir, generation, records);
+    this.#log = written.log;
+    this.#state = written.state;
+    try {
+      this.#mark = openMark(dir);
+    } catch (error) {
+      this.#log.close();
+      throw error;
+    }
+    try {
+      this.#writeMark();
+    } catch (error) {
+      this.#log.close();
+      this.#mark.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Opens the state in `dir`, which is created if it is missing. Throws when another process holds
+   * it, when the log is another version's, or when the disk refuses; the message names the way out.
+   */
+  static open(
+    dir: string,
+    options: VoterStoreOptions = {},
+  ): VoterStoreOpening {
+    Deno.mkdirSync(dir, { recursive: true, mode: 0o700 });
+    const lock = Deno.openSync(`${dir}/${LOCK}`, { create: true, write: true, mode: 0o600 });
+    try {
+      if (!lock.tryLockSync(true)) {
+        throw new AgentError(
+          `${dir}/${LOCK} is held by another process: one agent per state directory, stop the ` +
+            "other one or give this one its own with --state-dir",
+        );
+      }
+      const { rewriteAbove = REWRITE_ABOVE, foreign = () => null } = options;
+      const create: Create = (generation, records) =>
+        new VoterStore(dir, lock, generation, records, rewriteAbove);
+      return openLocked(dir, create, foreign);
+    } catch (error) {
+      lock.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Appends records; resolves when they are durable, without holding up this thread, and is not to be called
+   * before. Rejects when the disk refuses: from then on every call does, because nobody knows what a failed
+   * fsync left; the agent has to start again.
+   */
+  async append(...records: readonly VoterLogRecord[]): Promise<void> {
+    if (this.#failure !== null) throw new AgentError(this.#failure);
+    try {
+      const version = Math.max(this.#state.version, logVersionFor(records));
+      if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {
+        this.#compact(version);
+      }
+      for (const record of records) {
+        const { bytes, state } = appendRecord(this.#state, record);
+        writeAt(this.#log, this.#state.length, bytes);
+        this.#state = state;
+        const slot = recordSlot(record);
+        // Delete first: the map keeps the order of the log.
+        this.#live.delete(slot);
+        this.#live.set(slot, record);
+      }
+      await this.#log.syncData();
+      this.#putMark();
+      await this.#mark.syncData();
+    } catch (error) {
+      this.#failure = `the voter's log in ${this.#dir} cannot be written (${
+        error instanceof Error ? error.message : String(error)
+      }): mend the disk or free space on it, then start the agent again`;
+      throw new AgentError(this.#failure, { cause: error });
+    }
+  }
+
+  /** What this voter knew is of the past: the state is moved away, and the next run begins another. Throws. */
+  forget(reason: string): never {
+    const kept = moveAside(this.#dir);
+    this.#failure =
+      `${reason}; start the agent again: it votes when the others have listed its new id ` +
+      `(kept: ${kept.join(", ")})`;
+    throw new AgentError(this.#failure);
+  }
+
+  /**
+   * Gives the log its zeros. To be called when all else that a start needs is written: on a full disk that has
+   * no more than the zeros of the run before.
+   */
+  reserve(): void {
+    this.#reserves = true;
+    try {
+      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
+    } catch (error) {
+      if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
+    }
+    this.#log.syncSync();
+  }
+
+  /** Closes the files and lets another process open them. */
+  close(): void {
+    this.#log.close();
+    this.#mark.close();
+    this.#lock.close();
+  }
+
+  #compact(version: number): void {
+    this.#log.truncateSync(this.#state.length);
+    const written = rewrite(
+      this.#dir,
+      this.#state.generation + 1,
+      [...this.#live.values()],
+      version,
+    );
+    this.#log.close();
+    this.#log = written.log;
+    this.#state = written.state;
+    this.#writeMark();
+    if (this.#reserves) this.reserve();
+  }
+
+  #writeMark(): void {
+    this.#putMark();
+    this.#mark.syncDataSync();
+  }
+
+  #putMark(): void {
+    const { generation, length } = this.#state;
+    writeAt(this.#mark, 0, encodeMark({ generation, length }));
+  }
+}
+
+type Create = (generation: number, records: readonly VoterLogRecord[]) => VoterStore;
+
+function openLocked(
+  dir: string,
+  create: Create,
+  foreign: NonNullable<VoterStoreOptions["foreign"]>,
+): VoterStoreOpening {
+  const bytes = readIfThere(`${dir}/${LOG}`);
+  if (bytes === null && readIfThere(`${dir}/${MARK}`) === null) {
+    return { store: create(1, []), records: [], voterId: null };
+  }
+  const markBytes = readIfThere(`${dir}/${MARK}`);
+  const reading = bytes === null
+    ? { verdict: "lost" as const, detail: `${LOG} is missing`, records: [] }
+    : readLog(bytes, markBytes === null ? null : decodeMark(markBytes));
+  if (reading.verdict === "foreign") {
+    throw new AgentError(`${dir}/${LOG}: ${reading.detail}; run the version that wrote it`);
+  }
+  if (reading.verdict === "lost") return startAnew(dir, create, reading.detail);
+  const records = compactRecords(reading.records);
+  const copied = foreign(records);
+  if (copied !== null) return startAnew(dir, create, copied);
+  if (bytes!.length > reading.validLength) cut(`${dir}/${LOG}`, reading.validLength);
+  const identity = records.find((record) => record.kind === "identity");
+  return {
+    store: create(reading.state!.generation + 1, records),
+    records,
+    voterId: identity?.voterId ?? null,
+    ...(reading.verdict === "torn" ? { torn: reading.detail } : {}),
+  };
+}
+
+function startAnew(dir: string, create: Create, reason: string): VoterStoreOpening {
+  const kept = moveAside(dir);
+  return { store: create(1, []), records: [], voterId: null, lost: { reason, kept } };
+}
+
+/** What was zeros to grow into is space for the new log. */
+function cut(path: string, length: number): void {
+  const log = Deno.openSync(path, { write: true });
+  try {
+    log.truncateSync(length);
+  } finally {
+    log.close();
+  }
+}
+
+/** Puts a new log into place: a crash leaves the old one whole or the new one whole. */
+function rewrite(
+  dir: string,
+  generation: number,
+  records: readonly VoterLogRecord[],
+  version?: number,
+): { log: Deno.FsFile; state: LogState } {
+  const { bytes, state } = writeLog(generation, records, version);
+  const log = replaceFile(dir, LOG, bytes);
+  return { log, state };
+}
+
+/** The mark's file; its name is made durable at once, since only its content is synced later. */
+function openMark(dir: string): Deno.FsFile {
+  const mark = Deno.openSync(`${dir}/${MARK}`, { create: true, write: true, mode: 0o600 });
+  try {
+    if (mark.statSync().size !== MARK_BYTES) mark.truncateSync(0);
+    syncDirectory(dir);
+  } catch (error) {
+    mark.close();
+    throw error;
+  }
+  return mark;
+}
+
+/** Keeps unreadable files for a look at what happened, under the first free number. */
+function moveAside(dir: string): string[] {
+  for (let number = 1; number < 10_000; number++) {
+    if (readIfThere(`${dir}/${LOG}.lost-${number}`) !== null) continue;
+    if (readIfThere(`${dir}/${MARK}.lost-${number}`) !== null) continue;
+    const kept: string[] = [];
+    for (const file of [LOG, MARK]) {
+      const from = `${dir}/${file}`;
+      if (readIfThere(from) === null) continue;
+      Deno.renameSync(from, `${from}.lost-${number}`);
+      kept.push(`${from}.lost-${number}`);
+    }
+    syncDirectory(dir);
+    return kept;
+  }
+  throw new AgentError(`${dir} is full of ${LOG}.lost-N files: look at them and remove them`);
+}
+
+function readIfThere(path: string): Uint8Array | null {
+  try {
+    return Deno.readFileSync(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return null;
+    throw error;
+  }
+}

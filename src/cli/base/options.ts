@@ -1,0 +1,114 @@
+/**
+ * The options that every command takes, and what follows from them.
+ *
+ * @module
+ */
+import { resolve } from "node:path";
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { map, optional, withDefault } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import { path } from "@optique/run/valueparser";
+import { DEFAULT_CONFIG_FILE, loadConfig } from "../../config/load.ts";
+import { formatProblem } from "../../config/syntax/problem.ts";
+import type { Config, NodeConfig, PathsConfig } from "../../config/types.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { nodeName } from "./names.ts";
+
+/** Values of the global options. */
+export interface GlobalOptions {
+  /** `-c`, `--config`. */
+  readonly config: string;
+  /** `--node`; without it the host name decides. */
+  readonly node: string | undefined;
+  /** `--state-dir` and `--runtime-dir`, absolute; they go before `[paths]`. */
+  readonly paths: Partial<PathsConfig>;
+}
+
+/** Parser of the global options, accepted before and after the command. */
+export const globalOptions = map(
+  object("Global options", {
+    config: withDefault(
+      option("-c", "--config", path({ metavar: "FILE" }), {
+        description: message`The configuration.`,
+      }),
+      DEFAULT_CONFIG_FILE,
+    ),
+    node: optional(option("--node", nodeName, {
+      description:
+        message`Which node of the configuration this machine is; default: its host name.`,
+    })),
+    stateDir: optional(option("--state-dir", path({ metavar: "DIR" }), {
+      description: message`Where state is kept; goes before paths.state in the configuration.`,
+    })),
+    runtimeDir: optional(option("--runtime-dir", path({ metavar: "DIR" }), {
+      description: message`Where sockets are made; goes before paths.runtime in the configuration.`,
+    })),
+  }),
+  ({ config, node, stateDir, runtimeDir }): GlobalOptions => ({
+    config,
+    node,
+    paths: {
+      ...(stateDir !== undefined && { state: resolve(stateDir) }),
+      ...(runtimeDir !== undefined && { runtime: resolve(runtimeDir) }),
+    },
+  }),
+);
+
+/**
+ * The configuration named by the options, for commands that cannot go on without.
+ *
+ * @throws {CommandError} with every problem, one a line, and exit code 2
+ */
+export function openConfig(options: GlobalOptions): Config {
+  const { config, problems } = loadConfig(options.config, options.paths);
+  if (config !== undefined) return config;
+  const lines = problems.map((problem) => formatProblem(options.config, problem));
+  throw new CommandError(lines.join("\n"), EXIT.usage);
+}
+
+/**
+ * The node that this machine is: the one that `--node` names, else the one that the host name names,
+ * see {@linkcode nodeOfHost}.
+ *
+ * @throws {CommandError} with exit code 2 if the configuration has no such node
+ */
+export function localNode(config: Config, options: GlobalOptions): NodeConfig {
+  const node = findLocalNode(config, options);
+  if (node !== undefined) return node;
+  const names = config.nodes.map((node) => node.name).join(", ");
+  const who = options.node === undefined ? `this host, ${Deno.hostname()},` : options.node;
+  throw new CommandError(
+    `${config.file}: ${who} is not a node of the cluster; name one of ${names} with --node`,
+    EXIT.usage,
+  );
+}
+
+/** The node of `--node` or of this host, for commands that work elsewhere, too; undefined: no node. */
+export function findLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
+  if (options.node === undefined) return nodeOfHost(config.nodes, Deno.hostname());
+  return nodeNamed(config.nodes, options.node);
+}
+
+/** Names are host names, whose case means nothing. */
+export function nodeNamed<Node extends { readonly name: string }>(
+  nodes: readonly Node[],
+  wanted: string,
+): Node | undefined {
+  return nodes.find(({ name }) => name.toLowerCase() === wanted.toLowerCase());
+}
+
+/**
+ * The node that a host is by its name, whose case and domain DHCP or an installer may have changed since the
+ * file was written.
+ */
+export function nodeOfHost(
+  nodes: readonly NodeConfig[],
+  hostname: string,
+): NodeConfig | undefined {
+  const host = hostname.toLowerCase();
+  const found = nodeNamed(nodes, host) ?? nodeNamed(nodes, host.split(".")[0]!);
+  if (found !== undefined) return found;
+  const inDomains = nodes.filter(({ name }) => name.toLowerCase().startsWith(`${host}.`));
+  return inDomains.length === 1 ? inDomains[0] : undefined;
+}

@@ -1,0 +1,24 @@
+/** Which node a machine is, where its host name may not tell yet. */
+import type { NodeConfig } from "../../config/types.ts";
+import { missingAddresses } from "../../resource/host/findings.ts";
+
+/** The addresses of a node's links. */
+export function addressesOf({ links }: NodeConfig): string[] {
+  return links.flatMap((link) => "host" in link ? [link.host] : []);
+}
+
+/** Whether an interface of this machine has one of these addresses. */
+export function hasOneOf(addresses: readonly string[]): boolean {
+  return missingAddresses(addresses).length < addresses.length;
+}
+
+/** What other machines may reach this one by: of one family, one for each interface. */
+export function ownAddresses(): string[] {
+  const all = Deno.networkInterfaces().filter(({ name, address }) =>
+    !/^(lo$|docker|virbr|podman)/.test(name) && !/^(fe80:|169\.254\.)/.test(address)
+  );
+  const { IPv4, IPv6 = [] } = Object.groupBy(all, ({ family }) => family);
+  return [...Map.groupBy(IPv4 ?? IPv6, ({ name }) => name).values()].map(([first]) =>
+    first!.address
+  );
+}

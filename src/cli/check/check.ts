@@ -1,0 +1,118 @@
+/**
+ * `bascule check`: everything that is wrong with a configuration, each with its line and the mend,
+ * and the parts that could not be checked on this machine by name.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import { whyNoTls } from "../../agent/tls/tls_library.ts";
+import { checkKeyFile } from "../../config/secrets/key_file.ts";
+import { loadConfig } from "../../config/load.ts";
+import { formatProblem } from "../../config/syntax/problem.ts";
+import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
+import { distrusted } from "../../config/secrets/trust.ts";
+import type { Config } from "../../config/types.ts";
+import { count } from "../../status/amounts.ts";
+import { hostFindings } from "./check_host.ts";
+import { defineCommand } from "../base/command.ts";
+import { EXIT } from "../base/exit.ts";
+import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+
+/** The command `check`. */
+export const checkCommand = defineCommand(
+  "check",
+  message`Check the configuration, the key file, and what exports need for TLS.`,
+  object({
+    host: optional(option("--host", {
+      description:
+        message`What this machine lacks is an error: for a node, before its agent starts.`,
+    })),
+  }),
+  runCheck,
+);
+
+/** Exit code 0 without errors, warnings or not; 2 with errors, and with `--host` for what is missing here. */
+export async function runCheck(
+  options: GlobalOptions & { readonly host?: boolean | undefined },
+): Promise<number> {
+  const { config, problems } = loadConfig(options.config, options.paths);
+  for (const problem of problems) printError(formatProblem(options.config, problem));
+  if (config === undefined) {
+    const errors = problems.filter((problem) => problem.severity === "error").length;
+    printError(`${options.config}: ${count(errors, "error")}; the key file was not checked`);
+    return EXIT.usage;
+  }
+  if (options.host || options.node !== undefined) localNode(config, options);
+  const trust = distrusted({
+    "the configuration": options.config,
+    ...(findLocalNode(config, options) &&
+      { "the agent's state": config.paths.state, "the agent's sockets": config.paths.runtime }),
+  });
+  for (const { severity, text } of trust) {
+    printError(severity === "error" ? text : `warning: ${text}`);
+  }
+  if (trust.some(({ severity }) => severity === "error")) return EXIT.usage;
+  if (!reportKeyFile(config.cluster.keyFile, options.host === true)) return EXIT.usage;
+  if (!reportTls(config, options)) return EXIT.usage;
+  const lacks = await hostFindings(config, findLocalNode(config, options));
+  for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
+  if (options.host && lacks.length > 0) {
+    printError(`${options.config}: good, but this machine lacks ${count(lacks.length, "thing")}`);
+    return EXIT.usage;
+  }
+  printLine(`${options.config}: good; ${summary(config)}`);
+  return EXIT.done;
+}
+
+/** Says what is wrong with the key file. Returns false if it is unusable, or missing where it is `needed`. */
+function reportKeyFile(path: string, needed: boolean): boolean {
+  const check = checkKeyFile(path);
+  switch (check.state) {
+    case "good":
+      return true;
+    case "absent":
+      printError(
+        `${needed ? "" : "warning: "}key file ${path} does not exist here; make one with ` +
+          `bascule config key ${path}`,
+      );
+      return !needed;
+    case "unchecked":
+      printError(`warning: key file ${path} was not checked, ${check.why}; check as root`);
+      return true;
+    case "bad":
+      for (const problem of check.problems) printError(formatProblem(path, problem));
+      return false;
+  }
+}
+
+/**
+ * Says what is wrong with the library and the files that exports over TLS need. Returns false if one of
+ * them is unusable here.
+ */
+function reportTls(config: Config, options: GlobalOptions): boolean {
+  const all = config.volumes.flatMap((volume) => volume.export.tcp?.tls ?? []);
+  const distinct = new Map(all.map((tls) => [JSON.stringify(tls), tls]));
+  const findings = [...distinct.values()].flatMap((tls) => checkTlsFiles(tls, new Date()));
+  const node = findLocalNode(config, options)?.name;
+  const missing = whyNoTls(config, node);
+  if (missing !== null) {
+    findings.push({ severity: node === undefined ? "warning" : "error", text: missing });
+  }
+  for (const { severity, text } of findings) {
+    printError(severity === "warning" ? `warning: ${text}` : text);
+  }
+  return findings.every(({ severity }) => severity === "warning");
+}
+
+function summary(config: Config): string {
+  const parts = [
+    count(config.nodes.length, "node"),
+    count(config.volumes.length, "volume"),
+    count(config.groups.length, "group"),
+  ];
+  return `cluster ${config.cluster.name}, ${parts.join(", ")}, hash ${config.hash.slice(0, 12)}`;
+}

@@ -1,0 +1,156 @@
+/** What the machine on which `bascule check` runs lacks of a configuration. */
+import { whyNoLine } from "../../agent/links/serial_link.ts";
+import { takenPorts } from "../../agent/network/taken_ports.ts";
+import { unknownOwners } from "../../agent/volumes/export_access.ts";
+import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
+import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
+import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
+import { hasSocket } from "../base/ask_agent.ts";
+import { exposureOf } from "./disk_exposure.ts";
+
+/** Each with what would fail here, and the mend. `node`: the one that this machine is; undefined: none. */
+export async function hostFindings(
+  config: Config,
+  node: NodeConfig | undefined,
+): Promise<string[]> {
+  const anywhere = [...fencePrograms(config), ...alertProgram(config)];
+  if (node === undefined) {
+    const text =
+      `this host, ${Deno.hostname()}, is no node of the file, so disks, addresses and services ` +
+      "were not looked for; if it is one, name it with --node";
+    return [...anywhere, text];
+  }
+  const own = config.volumes.filter(({ replicas }) =>
+    replicas.some((one) => one.node === node.name)
+  );
+  return [
+    ...anywhere,
+    ...addresses(config, node),
+    ...(hasSocket(config.paths.runtime) ? [] : await takenPorts(config, node)),
+    ...await unknownOwners(own),
+    ...disks(config, node.name),
+    ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
+    ...kernelDevices(config, node.name),
+    ...serialLines(node),
+    ...watchdogDevice(config, node.name),
+    ...await services(config, node.name),
+  ];
+}
+
+/** Addresses that heartbeats and replication go out from, and that no interface has. */
+function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
+  const wanted = new Map<string, string>();
+  for (const [index, link] of links.entries()) {
+    if ("host" in link) wanted.set(link.host, `nodes.${name}.links[${index}]`);
+  }
+  for (const volume of volumes) {
+    const replica = volume.replicas.find((one) => one.node === name);
+    for (const { host } of replica === undefined ? [] : [replica, ...replica.more ?? []]) {
+      if (!wanted.has(host)) wanted.set(host, `volumes.${volume.name}.replicas.${name}`);
+    }
+  }
+  return missingAddresses([...wanted.keys()]).map((host) =>
+    `${
+      wanted.get(host)
+    }: no interface of this machine has ${host}; bring it up, or correct the address`
+  );
+}
+
+/** Disks that are not here, and files whose directory is missing. */
+function disks({ volumes }: Config, node: string): string[] {
+  return volumes.flatMap(({ name, replicas }) => {
+    const replica = replicas.find((one) => one.node === node);
+    if (replica === undefined) return [];
+    const { disk, metaDisk } = replica;
+    return [disk, ...(metaDisk === "internal" ? [] : [metaDisk])].flatMap((path) => {
+      // Files are made by "volume create".
+      const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
+      return isMissing(needed)
+        ? [`volumes.${name}.replicas.${node}: there is no ${needed} on this machine`]
+        : [];
+    });
+  });
+}
+
+function isMissing(path: string): boolean {
+  try {
+    Deno.statSync(path);
+    return false;
+  } catch (error) {
+    return error instanceof Deno.errors.NotFound;
+  }
+}
+
+/** What the services of this node's groups lack here. The other nodes may have it. */
+async function services({ groups }: Config, node: string): Promise<string[]> {
+  const found: string[] = [];
+  for (const { name, candidates, resources } of groups) {
+    if (!candidates.includes(node)) continue;
+    for (const [index, resource] of resources.entries()) {
+      for (const text of await findingsOf(resource, resources.slice(0, index), node)) {
+        found.push(`groups.${name}: ${resource.id}: on this machine, ${text}`);
+      }
+    }
+  }
+  return found;
+}
+
+/** Whether a volume's device could not be had on this node. */
+function kernelDevices({ volumes }: Config, node: string): string[] {
+  const here = volumes.find(({ device, replicas }) =>
+    device !== undefined && replicas.some((replica) => replica.node === node)
+  );
+  const missing = here === undefined ? null : whyNoNbdModule();
+  return missing === null ? [] : [`the device of volume ${here!.name}: ${missing}`];
+}
+
+/** Serial lines that would carry no heartbeats. */
+function serialLines({ links }: NodeConfig): string[] {
+  return links.flatMap((link) => {
+    const reason = "device" in link ? whyNoLine(link.device) : null;
+    return reason === null ? [] : [`link ${link.address}: ${reason}`];
+  });
+}
+
+/** A watchdog that would have to be armed and is not there. Opening it would arm it. */
+function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string): string[] {
+  if (watchdog === undefined || !groups.some(({ candidates }) => candidates.includes(node))) {
+    return [];
+  }
+  const { device } = watchdog;
+  return isMissing(device)
+    ? [`cluster.watchdog: there is no ${device} on this machine; ${NO_DEVICE}`]
+    : [];
+}
+
+/** Fence programs that are not here, where the agent would have to run them. */
+function fencePrograms({ nodes, cluster }: Config): string[] {
+  if (cluster.quorum !== "fencing") return [];
+  const programs = nodes.flatMap(({ name, fence }) =>
+    fence.map(({ command }) => ({ name, program: command[0]! }))
+  );
+  return programs.filter(({ program }) => !isProgram(program)).map(({ name, program }) =>
+    `nodes.${name}.fence: ${program} is no program on this machine, so ${name} could not be fenced from ` +
+    "here; install it, and try it before it is needed"
+  );
+}
+
+/** Whether nobody would be told of anything from here. */
+function alertProgram({ cluster: { alert } }: Config): string[] {
+  const program = alert?.command[0];
+  return program === undefined || isProgram(program) ? [] : [
+    `cluster.alert: ${program} is no program on this machine, so nobody would be alerted from here; ` +
+    "install it",
+  ];
+}
+
+function isProgram(path: string): boolean {
+  try {
+    const { isFile, mode } = Deno.statSync(path);
+    return isFile && ((mode ?? 0) & 0o111) !== 0;
+  } catch {
+    // Whatever keeps it from being looked at keeps it from being run.
+    return false;
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * `bascule config rotate-key`: a new key on all nodes, and the former ones on none, while everything runs.
+ *
+ * The new key joins the former ones in every file; only when every running agent is heard to hold it do those go.
+ * So any two files have a key in common wherever this is cut short, and it can be said again. The key travels by
+ * ssh: whoever knows the former one must not learn it.
+ *
+ * @module
+ */
+import { resolve } from "node:path";
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { keyFileTexts } from "../../config/secrets/key_file.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { defineCommand } from "../base/command.ts";
+import { onAll } from "../copy/copy.ts";
+import type { Parcel } from "../copy/orders.ts";
+import { RemoteNode } from "../copy/remote_node.ts";
+import { lockFolderOf, Replacement } from "../copy/replacement.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { checkKey } from "../init/this_machine.ts";
+import { reasonOf } from "../base/new_file.ts";
+import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+import { type SshOptions, sshOptions } from "../base/ssh.ts";
+
+/** How long agents may take to read their file, beside the time of their heartbeats, in milliseconds. */
+const PATIENCE = 30_000;
+const LOOK_INTERVAL = 100;
+const UNTOUCHED = "no key has changed";
+const AGAIN =
+  "the cluster goes on, and the former key still opens; say the same again when that is mended";
+
+/** The command `config rotate-key`. */
+export const configRotateKeyCommand = defineCommand(
+  "rotate-key",
+  message`Give all nodes a new key over ssh and retire the former ones, without a pause or a restart.`,
+  object({ ...sshOptions }),
+  runRotateKey,
+);
+
+/** Exit code 0 when every agent holds the new key and no other. */
+async function runRotateKey(options: GlobalOptions & SshOptions): Promise<number> {
+  const config = openConfig(options);
+  const path = resolve(config.cluster.keyFile);
+  const directory = runtimeDirectory(options);
+  const status = async () => await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const before = await status();
+  const refusal = whyNoRotation(before, config.nodes.map(({ name }) => name));
+  if (refusal !== null) throw new CommandError(`${refusal}\n${UNTOUCHED}`);
+  checkKey(path);
+  const lock = lockFolderOf(path);
+  const remotes: RemoteNode[] = [];
+  try {
+    const { id, beside, alone } = textsFor(path, before);
+    const others = config.nodes.filter(({ name }) => name !== before.node);
+    await onAll(
+      others,
+      async (node) => remotes.push(await RemoteNode.reach(node, options)),
+      () => UNTOUCHED,
+    );
+    const patience = PATIENCE + 2 * config.cluster.deadtime;
+    await putOnAll(remotes, path, beside, UNTOUCHED);
+    await untilAll(
+      status,
+      patience,
+      (held) => held.includes(id),
+      `has not taken key ${id}; see bascule events there, and restart it if its program was upgraded`,
+    );
+    printLine(`key ${id} is in use on ${before.nodes.map(({ name }) => name).join(", ")}`);
+    await putOnAll(remotes, path, alone, AGAIN);
+    await untilAll(
+      status,
+      patience,
+      (held) => held.every((each) => each === id),
+      "keeps a former key; see with bascule status there that it hears every node",
+    );
+    printLine(`no agent takes another key any more; renew your backup of ${path}`);
+    return EXIT.done;
+  } finally {
+    await Promise.all(remotes.map((remote) => remote.close()));
+    lock.close();
+  }
+}
+
+/** Why some node would be locked out; null: none would. `named`: the nodes of the file. */
+export function whyNoRotation(
+  { node, nodes, keys }: StatusDocument,
+  named: readonly string[],
+): string | null {
+  if (keys === undefined) {
+    return `the agent of ${node} is too old to tell its keys; restart it with this program`;
+  }
+  if (nodes.map(({ name }) => name).sort().join() !== named.toSorted().join()) {
+    return "the file names other nodes than the configuration that runs; bascule config push first";
+  }
+  const away = nodes.find(({ state }) => state === "offline");
+  if (away === undefined) return null;
+  return `${away.name} is offline and would be locked out; start its agent, or take it out of the configuration`;
+}
+
+function textsFor(path: string, { keys = {} }: StatusDocument): ReturnType<typeof keyFileTexts> {
+  try {
+    return keyFileTexts(path, Object.values(keys).flat());
+  } catch (error) {
+    throw new CommandError(reasonOf(error), EXIT.usage);
+  }
+}
+
+/** `otherwise`: how things are when a node refuses. */
+async function putOnAll(
+  remotes: readonly RemoteNode[],
+  path: string,
+  text: string,
+  otherwise: string,
+): Promise<void> {
+  const base64 = new TextEncoder().encode(text).toBase64();
+  const parcel: Parcel = { path, kind: "key", base64, mode: 0o600, folderMode: 0o755 };
+  const here = new Replacement();
+  try {
+    here.stage(parcel);
+    await onAll(remotes, (remote) => remote.ask({ type: "stageKey", parcel }), () => otherwise);
+    here.replace();
+    here.keepOnlyNew();
+    await onAll(remotes, (remote) => remote.ask({ type: "replaceKey" }), () => AGAIN);
+  } finally {
+    here.undo();
+  }
+}
+
+/** Waits until the keys of every agent pass a test; throws with the `complaint` about those whose do not. */
+export async function untilAll(
+  status: () => Promise<StatusDocument>,
+  patience: number,
+  passes: (held: readonly number[]) => boolean,
+  complaint: string,
+): Promise<void> {
+  for (const end = performance.now() + patience;; await pause(LOOK_INTERVAL)) {
+    const complaints = await status().then(
+      ({ nodes, keys = {} }) =>
+        nodes.filter(({ name }) => !Object.hasOwn(keys, name) || !passes(keys[name]!))
+          .map(({ name }) => `${name}: its agent ${complaint}`),
+      // The agent here may be restarted meanwhile.
+      (error) => [reasonOf(error)],
+    );
+    if (complaints.length === 0) return;
+    if (performance.now() > end) throw new CommandError([...complaints, AGAIN].join("\n"));
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * What `config push` says about a mount that an existing group gains. A start never formats, so the
+ * whole group fails on every node if the mount's volume has no file system.
+ */
+import { Buffer } from "node:buffer";
+import { readAt, signaturesOf } from "../../agent/disk/disk_content.ts";
+import type { Config, VolumeConfig } from "../../config/types.ts";
+import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
+import { CommandError } from "../base/exit.ts";
+
+/** Every file system has something other than zeroes within so many bytes. */
+const BEGINNING = 1 << 20;
+
+/**
+ * The warnings about new mounts whose volumes may have no file system.
+ *
+ * @throws {CommandError} if the push would at once stop a running group for a volume that is blank
+ */
+export function checkNewMounts(
+  config: Config,
+  { groups = [], restart }: ConfigStatus,
+  status: StatusDocument,
+): string[] {
+  return groups.filter(({ isNew }) => !isNew).flatMap(({ group, starts }) => {
+    const { resources = [] } = config.groups.find(({ name }) => name === group) ?? {};
+    const { owner = null, state } = status.groups.find(({ name }) => name === group) ?? {};
+    return resources.flatMap((mount) => {
+      if (mount.kind !== "mount" || !starts.includes(mount.id)) return [];
+      const volume = config.volumes.find(({ name }) => name === mount.volume);
+      if (volume === undefined) return [];
+      if (starts.includes(`volume:${volume.name}`)) return newVolumeLines(group, mount.id, volume);
+      const content = contentOf(volume, status);
+      if (content === "signature") return [];
+      const format = `"bascule volume format ${volume.name}" on ${owner ?? "a data node"}`;
+      if (content === "zeroes" && state === "running" && restart.length === 0) {
+        throw new CommandError(
+          `nothing is pushed: volume ${volume.name} has no file system, so ${mount.id} would fail ` +
+            `and stop ${group} on every node. Run ${format}, then push again`,
+        );
+      }
+      return [
+        `WARNING: ${status.node} cannot confirm that volume ${volume.name} has a file system. ` +
+        `If it has none, ${mount.id} will fail, and ${group} will be down until you run ${format}.`,
+      ];
+    });
+  });
+}
+
+function newVolumeLines(group: string, mount: string, { name, replicas }: VolumeConfig): string[] {
+  const nodes = replicas.map(({ node }) => node).join(" and ");
+  return [
+    `WARNING: ${group} gains volume ${name} together with ${mount}. If ${name} has no file system yet,`,
+    `${group} will be DOWN ON EVERY NODE from the restart of the agents until you run`,
+    `"bascule volume format ${name}". To avoid this outage, follow these steps before you restart an agent:`,
+    `  1. In the configuration file, keep "volume:${name}" but remove ${mount} and any new resource that needs it.`,
+    `     Set device = "auto" under [volumes.${name}], unless it names a device.`,
+    `  2. Copy the file to every node, and run "bascule config push".`,
+    `  3. Run "bascule volume create ${name}" on ${nodes}, unless you have already done so.`,
+    `  4. Run "systemctl restart bascule" on one node after the other, the owner of ${group} last.`,
+    `  5. Run "bascule volume format ${name}" on the node that now runs ${group}.`,
+    `  6. Create the mount point, add ${mount} again, copy the file to every node, and run "bascule config push".`,
+  ];
+}
+
+/** A replica's disk holds the volume from its first byte, so any node that is in sync can look. */
+function contentOf(
+  { name, size, replicas }: VolumeConfig,
+  { node, volumes }: StatusDocument,
+): "signature" | "zeroes" | "unknown" {
+  const disk = replicas.find((replica) => replica.node === node)?.disk;
+  const isInSync = volumes.find((each) => each.name === name)?.upToDate.includes(node);
+  if (disk === undefined || !isInSync) return "unknown";
+  try {
+    if (signaturesOf(disk, size).length > 0) return "signature";
+    const beginning = readAt(disk, 0, BEGINNING);
+    return Buffer.alloc(BEGINNING).equals(beginning) ? "zeroes" : "unknown";
+  } catch {
+    return "unknown"; // This user may not read the disk.
+  }
+}

@@ -1,0 +1,222 @@
+/**
+ * `bascule events`: what this node decided and saw, in order, also in earlier runs of its agent, and
+ * also while none runs.
+ *
+ * @module
+ */
+import { readFileSync } from "node:fs";
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { multiple, optional, withDefault } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { choice, integer } from "@optique/core/valueparser";
+import { path } from "@optique/run/valueparser";
+import { formatFacts } from "../../status/amounts.ts";
+import { AgentUnreachable } from "../../status/client.ts";
+import { PAGE } from "../../status/journal.ts";
+import { type JournalEntry, parseJournal, readJournal } from "../../status/journal_entries.ts";
+import { formatLine } from "../../status/logging.ts";
+import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupName } from "../base/names.ts";
+import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+
+/** Time between two looks while following, in milliseconds. */
+const FOLLOW_INTERVAL = 500;
+/** Above every id that a journal gives. */
+const BEYOND = 10 ** 14;
+const LEVELS = ["info", "warning", "error"] as const;
+
+/** The command `events`. */
+export const eventsCommand = defineCommand(
+  "events",
+  message`Show what this node decided and saw, in order: the journal of its agent, of earlier runs too.`,
+  object({
+    group: optional(argument(groupName, {
+      description: message`Only what is about this group; default: everything.`,
+    })),
+    last: withDefault(
+      option("--last", integer({ metavar: "N", min: 0 }), {
+        description: message`How many to show.`,
+      }),
+      20,
+    ),
+    level: withDefault(
+      option("--level", choice(LEVELS, { metavar: "LEVEL" }), {
+        description: message`The least level to show: info, warning or error.`,
+      }),
+      "info" as const,
+    ),
+    with: multiple(option("--with", path({ metavar: "FILE" }), {
+      description:
+        message`Put what another node's ${"events --json"} gave in between, by the clock; - reads
+        the standard input.`,
+    })),
+    follow: optional(option("-f", "--follow", {
+      description: message`Go on with what happens from now, until interrupted.`,
+    })),
+    json: optional(option("--json", { description: message`For programs: one entry a line.` })),
+  }),
+  runEvents,
+);
+
+type Events = GlobalOptions & {
+  readonly group: string | undefined;
+  readonly last: number;
+  readonly level: typeof LEVELS[number];
+  readonly with: readonly string[];
+  readonly follow: boolean | undefined;
+  readonly json: boolean | undefined;
+};
+
+/** Exit code 0 when there is a journal; otherwise throws a {@link CommandError}. */
+export async function runEvents(options: Events): Promise<number> {
+  const matches = ({ group, level }: JournalEntry) =>
+    group === (options.group ?? group) && (LEVELS as readonly string[]).indexOf(level) >=
+      LEVELS.indexOf(options.level);
+  const print = (entries: readonly JournalEntry[]) => {
+    for (const entry of entries) {
+      printLine(options.json === true ? JSON.stringify(entry) : formatEntry(entry));
+    }
+  };
+  const directory = runtimeDirectory(options);
+  const others = options.with.map((file) => entriesOf(file).filter(matches));
+  const { entries: own, last } = await lastEntries(directory, options, matches);
+  const entries = others.length === 0 ? own : newest(merged([own, ...others]), options.last);
+  print(entries);
+  if (options.follow !== true) {
+    if (entries.length > 0 || options.last === 0) return EXIT.done;
+    throw new CommandError(`the journal has nothing ${aboutWhat(options)}; see "bascule status"`);
+  }
+  for (let seen = last;;) {
+    await new Promise((resolve) => setTimeout(resolve, FOLLOW_INTERVAL));
+    const page = await nextPage(directory, seen);
+    print(page.filter(matches));
+    seen = page.at(-1)?.id ?? seen;
+  }
+}
+
+function aboutWhat({ group, level }: Events): string {
+  const about = group === undefined ? "" : ` about a group ${group}`;
+  return `of level ${level} or above${about}`;
+}
+
+/** The journal of another node. */
+function entriesOf(file: string): JournalEntry[] {
+  const entries = parseJournal(readFile(file));
+  if (entries.length > 0) return entries;
+  const what = file === "-" ? "the standard input" : file;
+  throw new CommandError(
+    `${what} holds no entry of a journal; write it with bascule events --json`,
+  );
+}
+
+function readFile(file: string): Uint8Array {
+  try {
+    return readFileSync(file === "-" ? 0 : file);
+  } catch (error) {
+    throw new CommandError(error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** In the order of the nodes' clocks. What a node saw of another one says who saw it. */
+function merged(journals: readonly (readonly JournalEntry[])[]): JournalEntry[] {
+  return journals.flat()
+    .map((entry) => entry.by ? { ...entry, text: `${entry.text} (seen by ${entry.by})` } : entry)
+    .sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0);
+}
+
+/** From the agent; without one, from what it left on the disk. */
+async function lastEntries(
+  directory: string,
+  options: Events,
+  matches: (entry: JournalEntry) => boolean,
+): Promise<Found> {
+  try {
+    return await newestEntries(directory, options.last, matches);
+  } catch (error) {
+    const absent = error instanceof CommandError && error.cause instanceof AgentUnreachable;
+    if (!absent || options.follow === true) throw error;
+    const state = options.paths.state ?? openConfig(options).paths.state;
+    const all = readableJournal(state);
+    if (all.length === 0) throw error;
+    printError(`${error.message}; from the journal in ${state}:`);
+    return { entries: newest(all.filter(matches), options.last), last: all.at(-1)!.id };
+  }
+}
+
+/** The journal on the disk; empty for who may not read it, as the socket's error says already. */
+function readableJournal(state: string): readonly JournalEntry[] {
+  try {
+    return readJournal(state);
+  } catch (error) {
+    if (error instanceof Deno.errors.PermissionDenied) return [];
+    throw error;
+  }
+}
+
+/** What came since; nothing while the agent is started anew. */
+async function nextPage(directory: string, after: number): Promise<readonly JournalEntry[]> {
+  try {
+    return (await ask(directory, after)).events;
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
+  }
+}
+
+function newest<T>(entries: readonly T[], count: number): readonly T[] {
+  return entries.slice(Math.max(0, entries.length - count));
+}
+
+interface Found {
+  readonly entries: readonly JournalEntry[];
+  /** Id of the newest entry of all. */
+  readonly last: number;
+}
+
+/**
+ * The newest entries of the agent's journal that match, oldest first.
+ *
+ * @param pages so many times 1,000 entries are looked through, from the end
+ */
+export async function newestEntries(
+  directory: string,
+  wanted: number,
+  matches: (entry: JournalEntry) => boolean,
+  pages = Infinity,
+): Promise<Found> {
+  const { last } = await ask(directory, BEYOND);
+  let found: JournalEntry[] = [];
+  for (let end = last, page = 0; end > 0 && found.length < wanted && page < pages; page++) {
+    const after = Math.max(0, end - PAGE);
+    const entries = (await ask(directory, after)).events.filter(({ id }) => id <= end);
+    // Older ones were rotated away.
+    if (entries.length === 0) break;
+    found = [...entries.filter(matches), ...found];
+    end = after;
+  }
+  return { entries: newest(found, wanted), last };
+}
+
+async function ask(
+  directory: string,
+  after: number,
+): Promise<{ readonly events: readonly JournalEntry[]; readonly last: number }> {
+  return await askAgent(directory, "GET", `/v1/events?after=${after}`) as {
+    readonly events: readonly JournalEntry[];
+    readonly last: number;
+  };
+}
+
+/** The line that the log has for it, with what was known. */
+export function formatEntry({ time, level, rule, group, node, text, known }: JournalEntry): string {
+  const said = group === undefined ? text : `${group}: ${text}`;
+  const facts = formatFacts(known);
+  return formatLine(
+    { time: new Date(time), level, node, rule },
+    facts ? `${said} [${facts}]` : said,
+  );
+}

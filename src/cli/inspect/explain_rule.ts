@@ -1,0 +1,24 @@
+/** `bascule explain --rule`: what a rule of the journal means. Needs no agent. */
+import { didYouMean } from "../../config/syntax/suggest.ts";
+import { URGENCIES } from "../../journal/page.ts";
+import { RULES } from "../../journal/rules.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { printLine } from "../base/output.ts";
+
+/** Exit code 0; a rule that the program does not write throws a {@link CommandError}. */
+export function runExplainRule(rule: string, json: boolean): number {
+  const explanation = RULES.get(rule);
+  if (explanation === undefined) {
+    throw new CommandError(
+      `no line of the journal has the rule ${rule}${didYouMean(rule, RULES.keys())}`,
+      EXIT.usage,
+    );
+  }
+  const { urgency, means, mend } = explanation;
+  if (json) printLine(JSON.stringify({ rule, urgency, means, mend: mend ?? null }, null, 2));
+  else {
+    printLine(`${rule}: ${means}`);
+    printLine(`  ${URGENCIES[urgency]}${mend === undefined ? "" : `: ${mend}`}`);
+  }
+  return EXIT.done;
+}

@@ -1,0 +1,160 @@
+/**
+ * `bascule logs`: what the programs of a group have printed on this node, whether or not an agent runs.
+ *
+ * @module
+ */
+import { basename, dirname } from "node:path";
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional, withDefault } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { integer, string } from "@optique/core/valueparser";
+import { directoryDespiteMistakes, loadConfig } from "../../config/load.ts";
+import type { ResourceConfig } from "../../config/types.ts";
+import { idOf } from "../../resource/process/output/file_name.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import { type LogLine, LogReader } from "../../status/log_reader.ts";
+import { formatTime, harmless, isOutputRead } from "../../status/logging.ts";
+import { logFilesOf } from "../../status/resource_logs.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupName } from "../base/names.ts";
+import { reasonOf, statIfThere } from "../base/new_file.ts";
+import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+
+/** Time between two looks while following, in milliseconds. */
+const FOLLOW_INTERVAL = 200;
+
+/** The command `logs`. */
+export const logsCommand = defineCommand(
+  "logs",
+  message`Show what the programs and scripts of a group have printed on this node.`,
+  object({
+    group: argument(groupName, { description: message`The group.` }),
+    resource: optional(argument(string({ metavar: "RESOURCE" }), {
+      description: message`Only this one, as status names it, or without its kind; default: all.`,
+    })),
+    last: withDefault(
+      option("--last", integer({ metavar: "N", min: 0 }), {
+        description: message`How many lines to show.`,
+      }),
+      100,
+    ),
+    follow: option("-f", "--follow", {
+      description: message`Go on with what is printed from now, until interrupted.`,
+    }),
+    json: option("--json", { description: message`For programs: one entry a line.` }),
+  }),
+  runLogs,
+);
+
+interface LogsOptions extends GlobalOptions {
+  readonly group: string;
+  readonly resource: string | undefined;
+  readonly last: number;
+  readonly follow: boolean;
+  readonly json: boolean;
+}
+
+/** Exit code 0, also when nothing was printed; 2 for a name that the configuration does not have. */
+async function runLogs(options: LogsOptions): Promise<number> {
+  const { group, last, follow, json } = options;
+  const { state, written } = sourceOf(options);
+  const resources = written.filter(({ id }) => isMeant(id, options));
+  const readers = new Map<string, LogReader>();
+  // A push brings resources and takes them away, so the files say which there are.
+  const look = () =>
+    readable(state, () => {
+      for (const id of [...resources.map(({ id }) => id), ...idsWithLog(state, group)]) {
+        if (!isMeant(id, options) || readers.has(id)) continue;
+        readers.set(id, new LogReader(state, group, id));
+      }
+      return newLines([...readers.values()]);
+    });
+  const print = (lines: readonly LogLine[]) => {
+    for (const line of lines) printLine(json ? JSON.stringify(line) : formatLogLine(line));
+  };
+  try {
+    const lines = look();
+    if (readers.size === 0) {
+      const known = [...new Set([...written.map(({ id }) => id), ...idsWithLog(state, group)])];
+      throw unknown(options.config, `${group} has no resource ${options.resource}`, known);
+    }
+    print(lines.slice(Math.max(0, lines.length - last)));
+    for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
+    if (lines.length === 0) {
+      const who = options.resource ?? group;
+      printError(`${who} has printed nothing on this node; bascule status says where it runs`);
+    }
+    while (follow && isOutputRead()) {
+      await pause(FOLLOW_INTERVAL);
+      print(look());
+    }
+    return EXIT.done;
+  } finally {
+    for (const reader of readers.values()) reader.close();
+  }
+}
+
+/** The state directory, and the group's resources in the file. A mistake in the file keeps no log from being read. */
+function sourceOf(options: LogsOptions): { state: string; written: readonly ResourceConfig[] } {
+  const { config: file, group } = options;
+  if (loadConfig(file, options.paths).config === undefined) {
+    const state = options.paths.state ?? directoryDespiteMistakes(file, "state");
+    if (state !== undefined && readable(state, () => idsWithLog(state, group)).length > 0) {
+      return { state, written: [] };
+    }
+  }
+  const { paths, groups } = openConfig(options);
+  const written = groups.find(({ name }) => name === group)?.resources;
+  if (written !== undefined) return { state: paths.state, written };
+  throw unknown(file, `there is no group ${group}`, groups.map(({ name }) => name));
+}
+
+function unknown(file: string, what: string, known: readonly string[]): CommandError {
+  const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
+  return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
+}
+
+function isMeant(id: string, { resource = id }: LogsOptions): boolean {
+  return resource === id || resource === id.slice(id.indexOf(":") + 1);
+}
+
+function idsWithLog(state: string, group: string): string[] {
+  const folder = dirname(logFilesOf(state, group, "").now);
+  if (statIfThere(folder) === undefined) return [];
+  return [...Deno.readDirSync(folder)].filter(({ name }) => name.endsWith(".log"))
+    .flatMap(({ name }) => idOf(basename(name, ".log")) ?? []);
+}
+
+/** By the clock; but each resource keeps its order where that was set back. */
+function newLines(readers: readonly LogReader[]): LogLine[] {
+  return readers.flatMap((reader) => {
+    let at = 0;
+    return reader.read().map((line) => ({ line, at: at = Math.max(at, Date.parse(line.time)) }));
+  }).sort((a, b) => a.at - b.at).map(({ line }) => line);
+}
+
+function readable<T>(state: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    const mend = error instanceof Deno.errors.PermissionDenied
+      ? "become root"
+      : "mend that, or give --state-dir";
+    throw new CommandError(`${state}/logs cannot be read: ${reasonOf(error)}; ${mend}`);
+  }
+}
+
+function formatLogLine({ time, resource, text }: LogLine): string {
+  return `${formatTime(new Date(time))} ${resource} ${text.split("\t").map(harmless).join("\t")}`;
+}
+
+function keptElsewhere(resource: ResourceConfig): string[] {
+  const what = `what ${resource.id} prints is kept by`;
+  if (resource.kind === "systemd") return [`${what} systemd: journalctl -u ${resource.unit}`];
+  return resource.kind === "container"
+    ? [`${what} its engine: see podman logs or docker logs`]
+    : [];
+}

@@ -1,0 +1,117 @@
+/**
+ * `bascule report`: all that somebody who is asked for help will want to know of this node, as one text.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { selfCommand } from "../../agent/self.ts";
+import { loadConfig } from "../../config/load.ts";
+import { runCommand } from "../../resource/process/child.ts";
+import { defineCommand } from "../base/command.ts";
+import { EXIT } from "../base/exit.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+
+/** What the program itself is asked. */
+const OWN = [
+  ["version"],
+  ["check"],
+  ["status"],
+  ["explain"],
+  ["volume", "status"],
+  ["events", "--last", "1000"],
+];
+/** What the system is asked. */
+const SYSTEM = [
+  ["uname", "-a"],
+  ["cat", "/etc/os-release"],
+  ["uptime"],
+  ["free", "-m"],
+  ["df", "-h"],
+  ["lsblk", "-o", "NAME,SIZE,TYPE,FSTYPE,MOUNTPOINTS,RO,MODEL"],
+  ["ip", "-brief", "address"],
+  ["ip", "-stats", "link"],
+  ["systemctl", "--no-pager", "status", "bascule"],
+  ["dmesg", "--level=emerg,alert,crit,err,warn"],
+];
+/** Milliseconds for each question: a disk that hangs must not keep back what others say. */
+const PATIENCE = 20_000;
+/** Of what is longer, the end is shown; lines. */
+const MOST_LINES = 1000;
+
+/** The command `report`. */
+export const reportCommand = defineCommand(
+  "report",
+  message`Gather what is known of this node and its system, for somebody who is asked for help. Secrets are left out.`,
+  object({}),
+  runReport,
+);
+
+/** Exit code 0, whatever could not be told. */
+export async function runReport(options: GlobalOptions): Promise<number> {
+  const globals = [
+    ...["--config", options.config],
+    ...(options.node === undefined ? [] : ["--node", options.node]),
+    ...(options.paths.state === undefined ? [] : ["--state-dir", options.paths.state]),
+    ...(options.paths.runtime === undefined ? [] : ["--runtime-dir", options.paths.runtime]),
+  ];
+  for (const words of OWN) {
+    await answer(`bascule ${words.join(" ")}`, [...selfCommand(), ...words, ...globals]);
+  }
+  heading(`${options.config}, as it was understood`);
+  printLine(configuration(options));
+  for (const command of SYSTEM) await answer(command.join(" "), command);
+  return EXIT.done;
+}
+
+function heading(text: string): void {
+  printLine(`\n== ${text}`);
+}
+
+/** Shows what a command says, whether it succeeds or not. */
+async function answer(title: string, command: readonly string[]): Promise<void> {
+  heading(title);
+  const lines: string[] = [];
+  try {
+    const { code } = await runCommand({
+      command,
+      environment: { LC_ALL: "C.UTF-8", NO_COLOR: "1" },
+      onLine: (line) => {
+        lines.push(line);
+        if (lines.length > MOST_LINES) lines.shift();
+      },
+    }, AbortSignal.timeout(PATIENCE));
+    if (code !== 0) lines.push(`(exit code ${code})`);
+  } catch (error) {
+    lines.push(`(${error instanceof Error ? error.message : error})`);
+  }
+  for (const line of lines) printLine(withoutValues(line));
+}
+
+/** Words about the configuration may quote it, and systemd shows the arguments of processes. */
+function withoutValues(line: string): string {
+  const told = line.replace(/ was .*, becomes .*/, " changes")
+    .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
+  return /:\d+:\d+: \S/.test(told) ? told.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : told;
+}
+
+/** What the file says, without what may be secret in it. */
+function configuration(options: GlobalOptions): string {
+  const { config } = loadConfig(options.config, options.paths);
+  if (config === undefined) return "(it has errors, see above)";
+  return JSON.stringify(config, withoutSecrets, 2);
+}
+
+/** Passwords stand in arguments of commands, environments, parameters of agents and options of mounts. */
+function withoutSecrets(key: string, value: unknown): unknown {
+  const isCommand = ["command", "start", "stop", "status", "health", "args"].includes(key);
+  if (isCommand && Array.isArray(value)) {
+    return value.map((word, index) => index === 0 && key !== "args" ? word : "…");
+  }
+  if (key === "options" && typeof value === "string") {
+    return value.replace(/\b(\w*(?:pass|cred|secret)\w*)=[^,]*/gi, "$1=…");
+  }
+  if ((key !== "environment" && key !== "parameters") || typeof value !== "object") return value;
+  return Object.fromEntries(Object.keys(value ?? {}).map((name) => [name, "…"]));
+}

@@ -1,0 +1,328 @@
+/**
+ * `bascule drill`: a rehearsal. A group moves to every other node that may run it, and back, while its
+ * service is watched. Only orderly moves; a person may end it at any time.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { string } from "@optique/core/valueparser";
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import { count } from "../../status/amounts.ts";
+import { AgentRefused } from "../../status/client.ts";
+import type { JournalEntry } from "../../status/journal_entries.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { confirm } from "./by_hand.ts";
+import { defineCommand } from "../base/command.ts";
+import { objections, type Route, routeOf, unsettled } from "./drill_checks.ts";
+import { AgentWatch, ClientWatch, type Probe, probeOf } from "./drill_watch.ts";
+import { newestEntries } from "../inspect/events.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupName } from "../base/names.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { formatTable, printError, printLine } from "../base/output.ts";
+
+/** All has to be well again so long after a move was answered, in milliseconds. */
+const PATIENCE = 120_000;
+/** An agent that ended is started again so long after, in milliseconds, or not by itself. */
+const RESTART = 15_000;
+const PAUSE = 100;
+/** No group stops on one node and serves on another in less, in milliseconds. */
+const NO_GAP = 50;
+
+/** The command `drill`. */
+export const drillCommand = defineCommand(
+  "drill",
+  message`Rehearse takeovers: move a group to every other node that may run it and back, and say how long clients saw nothing.`,
+  object({
+    group: argument(groupName, { description: message`A group of the configuration.` }),
+    probe: optional(option("--probe", string({ metavar: "URL" }), {
+      description:
+        message`What clients use: tcp://ADDRESS:PORT, or a URL of HTTP. It is asked every 10 ms.`,
+    })),
+    yes: optional(option("--yes", { description: message`Do not ask.` })),
+  }),
+  runDrill,
+);
+
+/** Exit code 0 when everything was as it should be, else 1; throws a {@link CommandError} before it begins. */
+export async function runDrill(
+  options: GlobalOptions & {
+    readonly group: string;
+    readonly probe: string | undefined;
+    readonly yes: boolean | undefined;
+  },
+): Promise<number> {
+  const probe = options.probe === undefined ? undefined : probeOf(options.probe);
+  const drill = new Drill(runtimeDirectory(options), options.group, probe);
+  const before = await drill.group();
+  const route = await drill.prepare();
+  const path = [route.home, ...route.stops].join(" → ");
+  printLine(`${options.group} moves ${path}: ${count(route.stops.length, "move")}.`);
+  printLine(
+    "At each one its clients get no answer while it stops on one node and starts on the next.",
+  );
+  if (probe === undefined) {
+    printLine("Nobody asks as a client does: --probe tcp://ADDRESS:PORT would.");
+  }
+  confirm("Begin?", options.yes === true);
+  return await drill.run(route, before.movedTo ?? null);
+}
+
+/** One row of the result. */
+interface Move {
+  readonly from: string;
+  readonly to: string;
+  /** Milliseconds. */
+  readonly stood: number;
+  readonly unanswered: number | null;
+  readonly slowest: string;
+}
+
+class Drill {
+  readonly #directory: string;
+  readonly #name: string;
+  readonly #probe: Probe | undefined;
+  readonly #moves: Move[] = [];
+  #interrupted = false;
+  /** Where the drill moved the group last: another mark in the record is another operator's. */
+  #asked: string | null = null;
+  /** Whether no question went unanswered while the group moved. */
+  #asksOthers = false;
+
+  constructor(directory: string, name: string, probe: Probe | undefined) {
+    this.#directory = directory;
+    this.#name = name;
+    this.#probe = probe;
+  }
+
+  /** The group as it is. */
+  async group(): Promise<GroupStatus> {
+    const { groups } = await this.#status();
+    const group = groups.find(({ name }) => name === this.#name);
+    if (group !== undefined) return group;
+    const names = groups.map(({ name }) => name).join(", ");
+    throw new CommandError(
+      `there is no group ${this.#name}; the configuration has ${names}`,
+      EXIT.usage,
+    );
+  }
+
+  /** Where it will go, if the cluster could stand it. */
+  async prepare(): Promise<Route> {
+    const group = await this.group();
+    const found = objections(await this.#status(), group);
+    if (this.#probe !== undefined && !await this.#probe()) {
+      found.push(
+        "the probe is not answered: is it the address of the group, and reached from here?",
+      );
+    }
+    if (found.length === 0) return routeOf(group);
+    const lines = found.map((line) => `  ${line}`);
+    throw new CommandError(
+      [`${this.#name} is not fit for a drill, and nothing was moved:`, ...lines].join("\n"),
+    );
+  }
+
+  /** Exit code 0 when everything was as it should be. */
+  async run({ home, stops }: Route, movedBefore: string | null): Promise<number> {
+    const interrupt = () => this.#interrupt();
+    // The last one: a terminal or its connection is gone.
+    const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+    for (const signal of signals) Deno.addSignalListener(signal, interrupt);
+    let problem: string | null = null;
+    try {
+      let from = home;
+      for (const to of stops) {
+        problem = await this.#move(from, to).catch(textOf);
+        if (problem !== null || this.#interrupted) break;
+        from = to;
+      }
+      this.#report();
+      if (problem !== null) printError(problem);
+      if (this.#asksOthers) {
+        printError(
+          `the probe was answered all the while that ${this.#name} moved: it asks somebody else; ` +
+            "give it an address of the group",
+        );
+      }
+      const isHome = await this.#tidy(home, movedBefore);
+      const isWhole = this.#moves.length === stops.length && problem === null && isHome &&
+        !this.#asksOthers;
+      if (isWhole) printLine(`${this.#name} runs on ${home} again; everything was as it should be`);
+      return isWhole ? EXIT.done : EXIT.failed;
+    } finally {
+      for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
+    }
+  }
+
+  /** What was not as it should be; null: nothing. */
+  async #move(from: string, to: string): Promise<string | null> {
+    printLine(`${from} → ${to} …`);
+    const { last } = await newestEntries(this.#directory, 0, () => false, 1);
+    const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
+    const client = this.#probe && new ClientWatch(this.#probe);
+    let problem: string | null = null;
+    this.#asked = to;
+    try {
+      await this.#tell({ type: "move", group: this.#name, to });
+    } catch (error) {
+      // A long stop or start goes on after the answer; whether it succeeds shows.
+      if (!isUnderWay(error)) problem = `the move to ${to} failed: ${textOf(error)}`;
+    }
+    problem ??= await this.#settle(to);
+    const stood = await agents.stop();
+    const unanswered = await client?.stop() ?? null;
+    const slowest = await this.#slowest(last).catch(() => "-");
+    this.#moves.push({ from, to, stood, unanswered, slowest });
+    if (problem === null && unanswered !== null && unanswered < NO_GAP && client?.missed === 0) {
+      this.#asksOthers = true;
+    }
+    return problem;
+  }
+
+  /** The group once it runs somewhere, or as it is after a while. */
+  async #atRest(): Promise<GroupStatus> {
+    const deadline = performance.now() + PATIENCE;
+    let heard = performance.now();
+    for (;;) {
+      try {
+        const group = await this.group();
+        heard = performance.now();
+        const isOver = group.state === "running" || group.state === "failed";
+        if (isOver || heard > deadline) return group;
+      } catch (error) {
+        if (performance.now() - heard > RESTART || this.#interrupted) throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, PAUSE));
+    }
+  }
+
+  /** Waits until the group runs whole on the node, with its replicas up to date. */
+  async #settle(node: string): Promise<string | null> {
+    const deadline = performance.now() + PATIENCE;
+    let isMarked = false;
+    for (;;) {
+      let left: string[];
+      try {
+        const document = await this.#status();
+        left = unsettled(document, this.#name, node);
+        const { owner = null, movedTo } = document.groups.find(({ name }) => name === this.#name) ??
+          {};
+        if (isMarked && movedTo !== node && owner !== null && owner !== node) {
+          return `${this.#name} went to ${owner} meanwhile: see bascule explain ${this.#name}`;
+        }
+        isMarked ||= movedTo === node;
+      } catch (error) {
+        left = [textOf(error)];
+      }
+      if (left.length === 0 && this.#probe !== undefined && !await this.#probe()) {
+        left = ["the probe is not answered"];
+      }
+      // Who interrupts is told where the group is, whatever is still to come there.
+      if (left.length === 0 || this.#interrupted) return null;
+      if (performance.now() > deadline) {
+        const waited = `${PATIENCE / 1000} s after the move`;
+        return `not as it should be on ${node}, ${waited}: ${left.join("; ")}`;
+      }
+      await new Promise((resolve) => setTimeout(resolve, PAUSE));
+    }
+  }
+
+  /** What took longest to stop or start on this node since that entry of its journal. */
+  async #slowest(after: number): Promise<string> {
+    const isEnd = ({ id, group, rule }: JournalEntry) =>
+      id > after && group === this.#name && /^resource-(start|stop|forcedStop)$/.test(rule);
+    const { entries } = await newestEntries(this.#directory, Infinity, isEnd, 1);
+    const times = entries.map(({ text }) => ({
+      text,
+      seconds: Number(/ in ([\d.]+) s$/.exec(text)?.[1] ?? 0),
+    }));
+    return times.toSorted((a, b) => b.seconds - a.seconds)[0]?.text ?? "-";
+  }
+
+  #report(): void {
+    const header = [
+      "FROM",
+      "TO",
+      "DID NOT RUN",
+      "CLIENT SAW NOTHING",
+      "SLOWEST RESOURCE ON THIS NODE",
+    ];
+    const rows = this.#moves.map(({ from, to, stood, unanswered, slowest }) => [
+      from,
+      to,
+      seconds(stood),
+      unanswered === null ? "-" : seconds(unanswered),
+      slowest,
+    ]);
+    for (const line of formatTable(header, rows)) printLine(line);
+  }
+
+  /** Takes away what the moves left in the record, and says where the group is. Whether it is at home. */
+  async #tidy(home: string, movedBefore: string | null): Promise<boolean> {
+    const back = `bascule move ${this.#name} ${home}`;
+    try {
+      const { owner, state, movedTo = null, failures = {} } = await this.#atRest();
+      const isHome = owner === home && state === "running";
+      if (movedTo !== null && movedTo !== this.#asked) {
+        printError(`another operator moved ${this.#name} to ${movedTo} meanwhile: that counts`);
+        return false;
+      }
+      // An operator's move to where it is counts as it did before.
+      if (!isHome || movedBefore !== home) await this.#tell({ type: "unmove", group: this.#name });
+      if (!isHome) {
+        printError(
+          `${this.#name} is ${state}${
+            owner === null ? "" : ` on ${owner}`
+          }; bring it back with: ${back}` +
+            (movedBefore === home ? "" : ` && bascule unmove ${this.#name}`),
+        );
+      }
+      for (const node of Object.keys(failures)) {
+        printError(`it failed on ${node}: mend that, then bascule cleanup ${this.#name}`);
+      }
+      return isHome;
+    } catch (error) {
+      printError(
+        `${textOf(error)}; see bascule status, then: ${back} && bascule unmove ${this.#name}`,
+      );
+      return false;
+    }
+  }
+
+  #interrupt(): void {
+    if (this.#interrupted) {
+      printError(`left at once: see bascule status, then bascule unmove ${this.#name}`);
+      Deno.exit(EXIT.failed);
+    }
+    this.#interrupted = true;
+    printError("interrupted: the move that is under way ends first; once more to leave at once");
+  }
+
+  async #status(): Promise<StatusDocument> {
+    return await askAgent(this.#directory, "GET", "/v1/status") as StatusDocument;
+  }
+
+  async #tell(command: OperatorCommand): Promise<void> {
+    await askAgent(this.#directory, "POST", "/v1/command", command);
+  }
+}
+
+function isUnderWay(error: unknown): boolean {
+  return error instanceof CommandError && error.cause instanceof AgentRefused &&
+    error.cause.status === 504;
+}
+
+/** What the agent, or the lack of one, has to say; any other error is a mistake of the program's. */
+function textOf(error: unknown): string {
+  if (error instanceof CommandError) return error.message;
+  throw error;
+}
+
+function seconds(milliseconds: number): string {
+  return `${(milliseconds / 1000).toFixed(2)} s`;
+}

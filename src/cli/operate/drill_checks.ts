@@ -1,0 +1,103 @@
+/**
+ * What a drill looks at before it begins and after each move. Pure functions of the status document.
+ *
+ * @module
+ */
+
+import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
+
+/** Where a drill takes a group, in order; the last one is where it was. */
+export interface Route {
+  readonly home: string;
+  readonly stops: readonly string[];
+}
+
+/** Every other node that may run the group, and back. */
+export function routeOf({ owner, candidates = [] }: GroupStatus): Route {
+  const home = owner ?? "";
+  const others = candidates.map(({ node }) => node).filter((node) => node !== home);
+  return { home, stops: others.length === 0 ? [] : [...others, home] };
+}
+
+/** Why the cluster should not be put to the test now, each with the mend. */
+export function objections(document: StatusDocument, group: GroupStatus): string[] {
+  const { quorum, nodes, config, maintenance } = document;
+  const found: string[] = [];
+  if (maintenance === true) found.push("the cluster is in maintenance: bascule maintenance off");
+  if (!quorum.have) found.push(`there is no quorum, ${quorum.votes} of ${quorum.expected} votes`);
+  for (const { name, state, links } of nodes) {
+    const down = links.filter(({ up }) => !up).map(({ address }) => address);
+    if (state === "standby") found.push(`${name} is in standby: bascule unstandby ${name}`);
+    else if (state !== "online") {
+      found.push(`${name} is ${state}: start its agent, or mend its links`);
+    } else if (down.length > 0) {
+      found.push(`${name} is not heard on ${down.join(", ")}: mend that link`);
+    }
+  }
+  if (config?.waitsFor) found.push(`a pushed configuration waits for ${config.waitsFor}`);
+  const others = nodes.filter(({ sameConfig }) => sameConfig === false).map(({ name }) => name);
+  if (others.length > 0) {
+    found.push(
+      `${others.join(", ")} runs another configuration: bascule config push, or restart its agent`,
+    );
+  }
+  found.push(...groupObjections(group));
+  for (const volume of volumesOf(document, group)) found.push(...volumeObjections(volume));
+  return found;
+}
+
+function groupObjections(
+  { name, owner, state, candidates = [], failures = {} }: GroupStatus,
+): string[] {
+  if (owner === null || state !== "running") {
+    return [`${name} is ${state}: see bascule explain ${name}`];
+  }
+  const failed = Object.keys(failures);
+  const found = failed.map((node) =>
+    `${name} failed on ${node}: mend it, then bascule cleanup ${name}`
+  );
+  const others = candidates.filter(({ node }) => node !== owner);
+  if (others.length === 0) found.push(`no other node may run ${name}`);
+  const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
+  for (const { node, against, reaches, of } of others) {
+    if (against !== null && !failed.includes(node)) {
+      found.push(`${node} cannot run ${name}: it ${against}`);
+    }
+    if ((reaches ?? of) < reached) found.push(`${node} reaches fewer ping targets than ${owner}`);
+  }
+  return found;
+}
+
+/** The volumes of a group, as the node that answers sees them. */
+function volumesOf({ volumes }: StatusDocument, { resources }: GroupStatus): VolumeStatus[] {
+  return volumes.filter(({ name }) => resources.some(({ id }) => id === `volume:${name}`));
+}
+
+function volumeObjections(
+  { name, role, disk, connection, peers, upToDate }: VolumeStatus,
+): string[] {
+  // A witness has no replica of its own and names all others as peers.
+  const own = role === "Unknown" ? 0 : 1;
+  if (own > 0 && connection !== "Connected") return [`volume ${name} is ${connection}`];
+  if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} here`];
+  const missing = peers.length + own - upToDate.length;
+  if (missing <= 0) return [];
+  return [
+    `volume ${name} is up to date on ${upToDate.join(", ") || "no node"} only: wait for the resync`,
+  ];
+}
+
+/** What is not yet as it should be after a move to `node`; empty: everything is. */
+export function unsettled(document: StatusDocument, name: string, node: string): string[] {
+  const group = document.groups.find((each) => each.name === name);
+  if (group === undefined) return [`the configuration has no group ${name} any more`];
+  if (group.owner !== node || group.state !== "running") {
+    return [`${name} is ${group.state}${group.owner === null ? "" : ` on ${group.owner}`}`];
+  }
+  // Resources are told by the node where they are.
+  const here = document.node === node ? group.resources : [];
+  return [
+    ...here.filter(({ state }) => state !== "running").map(({ id, state }) => `${id} is ${state}`),
+    ...volumesOf(document, group).flatMap(volumeObjections),
+  ];
+}

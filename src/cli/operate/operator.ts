@@ -1,0 +1,174 @@
+/**
+ * What an operator tells the cluster: `bascule standby`, `unstandby`, `move`, `unmove`, `stop`, `start` and
+ * `cleanup`. Each returns when the cluster has done it, or says why not.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument } from "@optique/core/primitives";
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupName, nodeName } from "../base/names.ts";
+import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+
+const nodeArgument = optional(argument(nodeName, {
+  description: message`Default: this machine.`,
+}));
+const groupArgument = argument(groupName, {
+  description: message`A group of the configuration.`,
+});
+
+/** The command `standby`. */
+export const standbyCommand = defineCommand(
+  "standby",
+  message`Move all groups off a node and keep them off.`,
+  object({ target: nodeArgument }),
+  (options) => runStandby(options, true),
+);
+
+/** The command `unstandby`. */
+export const unstandbyCommand = defineCommand(
+  "unstandby",
+  message`Let a node run groups again.`,
+  object({ target: nodeArgument }),
+  (options) => runStandby(options, false),
+);
+
+/** The command `move`. */
+export const moveCommand = defineCommand(
+  "move",
+  message`Move a group to another node.`,
+  object({
+    group: groupArgument,
+    to: optional(argument(nodeName, {
+      description: message`Default: the best of the others.`,
+    })),
+  }),
+  runMove,
+);
+
+/** The command `unmove`. */
+export const unmoveCommand = defineCommand(
+  "unmove",
+  message`Let a group that was moved go back by itself, as failback and prefer say.`,
+  object({ group: groupArgument }),
+  runUnmove,
+);
+
+/** The command `stop`. */
+export const stopCommand = defineCommand(
+  "stop",
+  message`Stop a group and keep it stopped on all nodes; its volumes stay served, for a restore or an fsck.`,
+  object({ group: groupArgument }),
+  runStop,
+);
+
+/** The command `start`. */
+export const startCommand = defineCommand(
+  "start",
+  message`Start a group that was stopped.`,
+  object({ group: groupArgument }),
+  runStart,
+);
+
+/** The command `cleanup`. */
+export const cleanupCommand = defineCommand(
+  "cleanup",
+  message`Forget that a group failed, after the cause is fixed. Nodes that do not run the group stop any stray copies of its resources.`,
+  object({ group: groupArgument }),
+  runCleanup,
+);
+
+/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
+export async function runStandby(
+  options: GlobalOptions & { readonly target: string | undefined },
+  on: boolean,
+): Promise<number> {
+  const node = options.target ?? await ownName(options);
+  const before = on ? await groups(options) : [];
+  await tell(options, { type: "standby", node, on });
+  printLine(on ? `${node} is in standby` : `${node} may run groups again`);
+  const emptied = before.filter(({ owner }) => owner === node).map(({ name }) => name);
+  if (emptied.length === 0) return EXIT.done;
+  for (const { name, owner, state, reason } of await groups(options)) {
+    if (!emptied.includes(name)) continue;
+    const why = reason === undefined ? "" : `: ${reason}`;
+    // In maintenance they stay: who switches the machine off now would take them down.
+    if (owner === node && ["starting", "running", "frozen"].includes(state)) {
+      throw new CommandError(`${name} still runs on ${node}${why}`);
+    }
+    // It may have been the last that could run them.
+    if (owner === null) printLine(`${name} runs nowhere now${why}`);
+  }
+  return EXIT.done;
+}
+
+/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
+export async function runMove(
+  options: GlobalOptions & { readonly group: string; readonly to: string | undefined },
+): Promise<number> {
+  const { group, to } = options;
+  await tell(options, { type: "move", group, ...(to !== undefined && { to }) });
+  const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
+  printLine(owner ? `${group} has moved to ${owner}` : `${group} has moved`);
+  return EXIT.done;
+}
+
+/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
+export async function runUnmove(
+  options: GlobalOptions & { readonly group: string },
+): Promise<number> {
+  await tell(options, { type: "unmove", group: options.group });
+  printLine(`${options.group} may go back by itself, as failback and prefer say`);
+  return EXIT.done;
+}
+
+/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
+export async function runCleanup(
+  options: GlobalOptions & { readonly group: string },
+): Promise<number> {
+  await tell(options, { type: "cleanup", group: options.group });
+  printLine(`failures of ${options.group} are forgotten`);
+  return EXIT.done;
+}
+
+async function runStop(options: GlobalOptions & { readonly group: string }): Promise<number> {
+  const { group } = options;
+  await tell(options, { type: "stop", group });
+  printLine(`${group} is stopped, until bascule start ${group}`);
+  const { owner, why } = (await groups(options)).find(({ name }) => name === group) ?? {};
+  if (owner) printLine(`${owner} serves its volumes`);
+  else if (why?.rule === "no-candidate") printLine(`its volumes are not served. ${why.text}`);
+  return EXIT.done;
+}
+
+async function runStart(options: GlobalOptions & { readonly group: string }): Promise<number> {
+  const { group } = options;
+  await tell(options, { type: "start", group });
+  const owner = (await groups(options)).find(({ name }) => name === group)?.owner;
+  printLine(owner ? `${group} runs on ${owner}` : `${group} runs`);
+  return EXIT.done;
+}
+
+/** While the file has a mistake, the agent knows which node this is. */
+async function ownName(options: GlobalOptions): Promise<string> {
+  if (!isBrokenUnderAgent(options)) return localNode(openConfig(options), options).name;
+  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  const { node = status.node } = options;
+  return nodeNamed(status.nodes, node)?.name ?? node;
+}
+
+async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {
+  const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+  return status.groups;
+}
+
+async function tell(options: GlobalOptions, command: OperatorCommand): Promise<void> {
+  await askAgent(runtimeDirectory(options), "POST", "/v1/command", command);
+}

@@ -1,0 +1,120 @@
+/**
+ * `bascule restart`: of this machine's agent, whose groups go on; or of a group, where it runs.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { string } from "@optique/core/valueparser";
+import { pause } from "../../resource/process/process_group.ts";
+import { AgentRefused, request } from "../../status/client.ts";
+import type { JournalEntry } from "../../status/journal_entries.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupName } from "../base/names.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+
+/** Milliseconds for which the new run is waited for, and between two looks. */
+const PATIENCE = 60_000;
+const LOOK = 100;
+const TROUBLE = ["not-adopted", "restart", "failed", "deposed", "guard-ended"];
+
+/** The command `restart`. */
+export const restartCommand = defineCommand(
+  "restart",
+  message`Restart this node's agent in place, with the program that is installed now: its groups go on. Or restart a group where it runs.`,
+  object({
+    group: optional(argument(groupName, {
+      description: message`Stop and start this group, but for its volumes. Default: the agent.`,
+    })),
+    resource: optional(argument(string({ metavar: "RESOURCE" }), {
+      description: message`Only this one, and those that stand behind it.`,
+    })),
+    disconnect: option("--disconnect", {
+      description:
+        message`Also while NBD clients are connected: they have to connect anew by themselves.`,
+    }),
+  }),
+  runRestart,
+);
+
+/** Exit code 0 when all runs here again; otherwise throws a `CommandError`. */
+export async function runRestart(
+  options: GlobalOptions & {
+    readonly group: string | undefined;
+    readonly resource: string | undefined;
+    readonly disconnect: boolean;
+  },
+): Promise<number> {
+  const [directory, { group, resource, disconnect }] = [runtimeDirectory(options), options];
+  const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
+  const { last } = await eventsAfter(directory, 10 ** 14);
+  await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
+    .catch(
+      explainAge,
+    );
+  if (group !== undefined) {
+    printLine(`${resource ?? group} was restarted on ${before.node}`);
+    return EXIT.done;
+  }
+  const own = before.groups.filter(({ owner, state }) =>
+    owner === before.node && state === "running"
+  )
+    .map(({ name }) => name);
+  const began = performance.now();
+  await untilBack(directory, before, own);
+  const seconds = ((performance.now() - began) / 1000).toFixed(1);
+  printLine(`the agent of ${before.node} was restarted in ${seconds} s`);
+  const { events } = await eventsAfter(directory, last);
+  for (const name of own) {
+    const its = events.filter(({ group }) => group === name);
+    const trouble = its.find(({ rule }) => TROUBLE.includes(rule));
+    if (trouble !== undefined || !its.some(({ rule }) => rule === "adopted")) {
+      const why = trouble?.text ?? "it was started anew";
+      throw new CommandError(
+        `${name} has not gone on as it was: ${why}; see "bascule explain ${name}"`,
+      );
+    }
+    printLine(`${name} has gone on`);
+  }
+  return EXIT.done;
+}
+
+function explainAge(error: Error): never {
+  const { cause } = error;
+  if (!(cause instanceof AgentRefused && cause.message.startsWith("command.type"))) throw error;
+  throw new CommandError(
+    'the agent that runs is too old to restart in place; "systemctl restart bascule" hands its groups over',
+  );
+}
+
+async function eventsAfter(directory: string, id: number) {
+  const answer = await askAgent(directory, "GET", `/v1/events?after=${id}`);
+  return answer as { readonly events: readonly JournalEntry[]; readonly last: number };
+}
+
+/** Until a new run answers, hears as much of a majority, and these groups run somewhere. */
+async function untilBack(
+  directory: string,
+  before: StatusDocument,
+  own: readonly string[],
+): Promise<void> {
+  for (const end = performance.now() + PATIENCE; performance.now() < end; await pause(LOOK)) {
+    const now = await request(directory, "GET", "/v1/status").catch(() => null) as
+      | StatusDocument
+      | null;
+    if (now === null || now.incarnation === before.incarnation) continue;
+    const run = now.groups.every(({ name, state }) => !own.includes(name) || state === "running");
+    if (run && (now.quorum.have || !before.quorum.have)) return;
+  }
+  throw new CommandError(
+    `the agent of ${before.node} is not back with its groups after ${
+      PATIENCE / 1000
+    } s; see its log, and "bascule status" on another node`,
+  );
+}

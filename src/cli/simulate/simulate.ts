@@ -1,0 +1,209 @@
+/**
+ * `bascule simulate`: whole clusters in simulated time, with everything going wrong, and a check that
+ * no promise was broken. One seed is one world and can be replayed exactly; what went wrong in it can
+ * be saved, and shrunk to what is needed to break the promise. With `-c FILE` and things to let happen
+ * it shows what the user's own cluster would do.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { multiple, optional, withDefault } from "@optique/core/modifiers";
+import { flag, option } from "@optique/core/primitives";
+import { choice, float, integer } from "@optique/core/valueparser";
+import { path } from "@optique/run/valueparser";
+import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
+import { describeOptions, type FaultName, FAULTS } from "../../sim/ground/options.ts";
+import { drawWorld, type Theme, THEMES } from "../../sim/ground/themes.ts";
+import type { Outcome } from "../../sim/simulation.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+import { type Batch, reportBatch, runBatch } from "./simulate_batch.ts";
+import { readWorld, runWorld } from "./simulate_world.ts";
+import { happeningOptions, type Happenings, isWhatIf, runWhatIf } from "./what_if.ts";
+
+/** Options of `simulate`. */
+export interface SimulateOptions {
+  readonly seed?: number | undefined;
+  /** A saved world. */
+  readonly faults?: string | undefined;
+  readonly trace: boolean;
+  readonly shrink: boolean;
+  readonly save?: string | undefined;
+  /** Default {@linkcode SEEDS}. */
+  readonly seeds?: number | undefined;
+  readonly from?: number | undefined;
+  /** Only worlds in which all of these may go wrong. */
+  readonly with?: readonly FaultName[];
+  /** Short worlds about this subject. */
+  readonly theme?: Theme | undefined;
+  /** Default: as many as there are cores. */
+  readonly jobs?: number | undefined;
+  /** Simulated minutes in which things go wrong; default {@linkcode MINUTES}. */
+  readonly minutes?: number | undefined;
+  /** One of several processes: it takes every n-th seed and reports each as a line of JSON. */
+  readonly stride?: number | undefined;
+  readonly happenings: Happenings;
+}
+
+const SEEDS = 200;
+const MINUTES = 10;
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+
+/** The command `simulate`. */
+export const simulateCommand = defineCommand(
+  "simulate",
+  message`Run whole clusters in simulated time, let everything go wrong, and check every promise.`,
+  object({
+    seeds: optional(option("--seeds", integer({ min: 1 }), {
+      description: message`So many worlds; default: 200.`,
+    })),
+    from: optional(option("--from", integer({ min: 0 }), {
+      description: message`The first seed; default: a random one.`,
+    })),
+    with: multiple(option("--with", choice(FAULTS, { metavar: "FAULT" }), {
+      description: message`Only worlds in which this may go wrong; may be repeated.`,
+    })),
+    theme: optional(option("--theme", choice(THEMES, { metavar: "THEME" }), {
+      description: message`Short worlds about one subject, which end with faults that last.`,
+    })),
+    jobs: optional(option("--jobs", integer({ min: 1, max: 256 }), {
+      description: message`Processes at a time; default: as many as there are cores.`,
+    })),
+    minutes: optional(option("--minutes", float({ min: 0.1 }), {
+      description: message`Simulated minutes of trouble in each world; default: 10.`,
+    })),
+    seed: optional(option("--seed", integer({ min: 0 }), {
+      description: message`Replay this one world.`,
+    })),
+    faults: optional(option("--faults", path({ metavar: "FILE" }), {
+      description: message`Replay a world that was saved with what went wrong in it.`,
+    })),
+    trace: withDefault(
+      flag("--trace", { description: message`Show the timeline of the one world.` }),
+      false as boolean,
+    ),
+    shrink: withDefault(
+      flag("--shrink", {
+        description:
+          message`Leave out what is not needed to break the promise that the one world breaks.`,
+      }),
+      false as boolean,
+    ),
+    save: optional(option("--save", path({ metavar: "FILE" }), {
+      description: message`Write the one world and what goes wrong in it to a file.`,
+    })),
+    stride: optional(option("--stride", integer({ min: 1 }), { hidden: true })),
+    happenings: happeningOptions,
+  }),
+  runSimulate,
+);
+
+/** Exit code 0 only if no promise was broken. */
+export async function runSimulate(options: SimulateOptions & GlobalOptions): Promise<number> {
+  const { seed, faults, stride, theme, trace, shrink, save, happenings } = options;
+  const { seeds = SEEDS, jobs = navigator.hardwareConcurrency } = options;
+  const duration = (options.minutes ?? MINUTES) * MINUTE;
+  refuseUseless(options);
+  if (isWhatIf(happenings)) return runWhatIf(happenings, { ...options, seed: seed ?? 1 });
+  const one = { trace, shrink, save };
+  if (faults !== undefined) return runWorld(readWorld(faults), one);
+  if (seed !== undefined) {
+    return runWorld({ options: drawWorld(seed, duration, theme), faults: null }, one);
+  }
+  const from = options.from ?? crypto.getRandomValues(new Uint32Array(1))[0]!;
+  const batch: Batch = { seeds, from, jobs, duration, theme, with: options.with ?? [] };
+  return stride === undefined ? await runSeeds(batch) : reportBatch(batch, stride);
+}
+
+/** What an option is of use for. */
+const USES = {
+  seed: ["--seed N", "what if"],
+  trace: ["--seed N", "--faults FILE", "what if"],
+  shrink: ["--seed N", "--faults FILE"],
+  save: ["--seed N", "--faults FILE"],
+  minutes: ["--seed N", "many"],
+  theme: ["--seed N", "many"],
+  seeds: ["many"],
+  from: ["many"],
+  with: ["many"],
+  jobs: ["many"],
+} as const;
+
+/** Whoever says something that has no effect has something else in mind than what would happen. */
+function refuseUseless(options: SimulateOptions & GlobalOptions): void {
+  const { seed, faults, config, happenings } = options;
+  const refuse = (text: string) => {
+    throw new CommandError(text, EXIT.usage);
+  };
+  const played = isWhatIf(happenings);
+  if (faults !== undefined && played) {
+    refuse("--faults replays what went wrong in its file; let nothing else happen");
+  }
+  if (seed !== undefined && faults !== undefined) {
+    refuse("--seed draws a world and --faults reads one; leave one of them out");
+  }
+  if (options.theme !== undefined && options.minutes !== undefined) {
+    refuse("--theme determines the length of its worlds; leave out --minutes");
+  }
+  if (!played && config !== DEFAULT_CONFIG_FILE) {
+    refuse(`-c ${config}: say what happens to that cluster, as in --crash NODE@5s; see --help`);
+  }
+  const mode = played
+    ? "what if"
+    : seed !== undefined
+    ? "--seed N"
+    : faults !== undefined
+    ? "--faults FILE"
+    : "many";
+  for (const [name, uses] of Object.entries(USES)) {
+    const given = options[name as keyof typeof USES];
+    if (given === undefined || given === false || Array.isArray(given) && !given.length) continue;
+    if ((uses as readonly string[]).includes(mode)) continue;
+    refuse(
+      mode === "many"
+        ? `--${name} is about one world; name it with --seed N or --faults FILE`
+        : `--${name} has no effect on ${played ? "your own configuration" : mode}; leave it out`,
+    );
+  }
+}
+
+async function runSeeds(batch: Batch): Promise<number> {
+  const { seeds, from, duration, theme } = batch;
+  const minutes = duration / MINUTE;
+  const kind = theme === undefined ? `${minutes} minutes each` : `theme ${theme}`;
+  printLine(`${seeds} worlds from seed ${from} on, ${kind}`);
+  const began = performance.now();
+  const total = { seeds: 0, simulated: 0, violations: 0, faults: 0, starts: 0, answered: 0 };
+  await runBatch(batch, (outcome: Outcome) => {
+    total.seeds++;
+    total.simulated += outcome.simulated;
+    total.faults += outcome.faultCount;
+    total.starts += outcome.starts;
+    total.answered += outcome.answered;
+    if (outcome.violation === null) return;
+    total.violations++;
+    printLine(`seed ${outcome.seed}: ${outcome.violation}`);
+    printLine(`  ${describeOptions(drawWorld(outcome.seed, duration, theme))}`);
+    const length = minutes === 10 ? "" : ` --minutes ${minutes}`;
+    const which = theme === undefined ? length : ` --theme ${theme}`;
+    printLine(`  replay: bascule simulate --seed ${outcome.seed}${which} --trace`);
+  });
+  const { simulated, violations, faults, starts, answered } = total;
+  const each = (number: number) => Math.round(number / total.seeds);
+  const speed = total.seeds / (performance.now() - began) * MINUTE;
+  printLine(
+    `${speed.toFixed(0)} seeds a minute; on average ${each(faults)} faults, ${
+      each(starts)
+    } starts ` +
+      `of groups and ${each(answered)} answered requests in each`,
+  );
+  printLine(
+    `${total.seeds} seeds, ${(simulated / HOUR).toFixed(1)} simulated hours, ` +
+      `${violations} violations`,
+  );
+  return violations === 0 ? EXIT.done : EXIT.failed;
+}

@@ -1,0 +1,143 @@
+/** Many worlds at a time, spread over processes of this program. */
+import { selfCommand } from "../../agent/self.ts";
+import type { FaultName } from "../../sim/ground/options.ts";
+import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
+import { type Outcome, simulate } from "../../sim/simulation.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+
+/** Which worlds. */
+export interface Batch {
+  readonly seeds: number;
+  /** The first seed. */
+  readonly from: number;
+  /** Only worlds in which all of these may go wrong. */
+  readonly with?: readonly FaultName[];
+  /** Short worlds about this subject. */
+  readonly theme?: Theme | undefined;
+  /** Processes at a time. */
+  readonly jobs: number;
+  /** Simulated milliseconds of trouble in each world. */
+  readonly duration: number;
+  /** Real milliseconds that a world may take; default: far more than any needs. */
+  readonly limit?: number;
+  /** The command line of this program, for its processes. */
+  readonly program?: readonly string[];
+}
+
+/** A world that takes longer in real time loops for ever: so much, and this share of its trouble. */
+const PATIENCE = 60_000;
+const PATIENCE_SHARE = 0.2;
+/** Faults that none of so many worlds has together exclude each other. */
+const RARE = 100_000;
+
+/**
+ * Runs the worlds; `count` is called with each outcome, without its list of faults. One that does not end
+ * counts as a broken promise, and the others go on.
+ */
+export async function runBatch(batch: Batch, count: (outcome: Outcome) => void): Promise<void> {
+  const jobs = Math.min(batch.jobs, batch.seeds);
+  const worlds = seedsOf(batch);
+  await Promise.all(Array.from({ length: jobs }, async (_, job) => {
+    for (let next = job; next < worlds.length;) {
+      next = await runProcess({ ...batch, jobs }, worlds, next, count);
+    }
+  }));
+}
+
+/** Seeds of the worlds. */
+function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): number[] {
+  const found: number[] = [];
+  for (let seed = from; found.length < seeds; seed++) {
+    const { weights } = drawWorld(seed, duration, theme);
+    if (faults.every((name) => weights[name] > 0)) found.push(seed);
+    else if (seed - (found.at(-1) ?? from) > RARE) {
+      throw new CommandError(
+        `no world has ${faults.join(" and ")} together; leave one of them out`,
+        EXIT.usage,
+      );
+    }
+  }
+  return found;
+}
+
+/** The part of one of several processes; it ends when nobody listens any more. */
+export function reportBatch(batch: Batch, stride: number): number {
+  const encoder = new TextEncoder();
+  const worlds = seedsOf(batch);
+  for (let i = 0; i < worlds.length; i += stride) {
+    const outcome = simulate(drawWorld(worlds[i]!, batch.duration, batch.theme));
+    try {
+      // Shorter than a pipe's atomic write.
+      Deno.stdout.writeSync(encoder.encode(JSON.stringify(shortened(outcome)) + "\n"));
+    } catch (error) {
+      if (error instanceof Deno.errors.BrokenPipe) return EXIT.failed;
+      throw error;
+    }
+  }
+  return EXIT.done;
+}
+
+/** An outcome whose violation, perhaps with a stack, fits a line. */
+function shortened(outcome: Outcome): Outcome {
+  return { ...outcome, faults: [], violation: outcome.violation?.slice(0, 1000) ?? null };
+}
+
+/**
+ * Runs every `jobs`-th world from the `first` on in a process of this program, until all are done or one
+ * does not end. Gives the first that is left.
+ */
+async function runProcess(
+  { jobs, duration, theme, with: faults = [], limit, program: self = selfCommand() }: Batch,
+  worlds: readonly number[],
+  first: number,
+  count: (outcome: Outcome) => void,
+): Promise<number> {
+  const patience = limit ?? PATIENCE + PATIENCE_SHARE * duration;
+  const [program, ...before] = self;
+  const end = new AbortController();
+  const child = new Deno.Command(program!, {
+    args: [
+      ...before,
+      "simulate",
+      ...["--seeds", `${worlds.length - first}`, "--from", `${worlds[first]}`],
+      ...faults.flatMap((name) => ["--with", name]),
+      ...(theme === undefined ? ["--minutes", `${duration / 60_000}`] : ["--theme", theme]),
+      ...["--stride", `${jobs}`],
+    ],
+    stdin: "null",
+    stdout: "piped",
+    stderr: "inherit",
+    signal: end.signal,
+  }).spawn();
+  let next = first;
+  let rest = "";
+  let timer = setTimeout(() => end.abort(), patience);
+  for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
+    const lines = (rest + text).split("\n");
+    rest = lines.pop()!;
+    for (const line of lines) {
+      clearTimeout(timer);
+      timer = setTimeout(() => end.abort(), patience);
+      next += jobs;
+      count(JSON.parse(line) as Outcome);
+    }
+  }
+  clearTimeout(timer);
+  const { code } = await child.status;
+  if (next >= worlds.length) return next;
+  const seed = worlds[next]!;
+  if (!end.signal.aborted) {
+    throw new CommandError(
+      `simulate: ${program} ended with code ${code} in the world of seed ${seed}; see above`,
+    );
+  }
+  count(endless(seed, patience));
+  return next + jobs;
+}
+
+/** The outcome of a world that was given up. */
+function endless(seed: number, patience: number): Outcome {
+  const violation = `it did not end within ${patience / 1000} s of real time`;
+  const nothing = { simulated: 0, events: 0, answered: 0, starts: 0, faultCount: 0, recovery: 0 };
+  return { seed, ...nothing, faults: [], rules: [], violation };
+}

@@ -1,0 +1,299 @@
+/**
+ * `bascule volume create` and `bascule volume status`: the replicas of this node.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { DiskError } from "../../agent/disk/disk.ts";
+import { type CreatedReplica, createReplica } from "../../agent/disk/volume_create.ts";
+import { readReplica, type ReplicaOnDisk } from "../../agent/disk/volume_inspect.ts";
+import type { Config, VolumeConfig } from "../../config/types.ts";
+import { count, formatBytes } from "../../status/amounts.ts";
+import { AgentUnreachable, request } from "../../status/client.ts";
+import { progressLines } from "../../status/progress.ts";
+import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
+import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { confirm } from "../operate/by_hand.ts";
+import { defineCommand } from "../base/command.ts";
+import { exposureOf } from "../check/disk_exposure.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { volumeName } from "../base/names.ts";
+import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import { formatTable, printError, printLine } from "../base/output.ts";
+import { splitLines } from "./split_lines.ts";
+import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
+
+/** The command `volume create`. */
+export const volumeCreateCommand = defineCommand(
+  "create",
+  message`Make this node's replica of a volume: make its file or check its device, and write metadata.`,
+  object({
+    volume: argument(volumeName, {
+      description: message`A volume of the configuration.`,
+    }),
+    keepData: optional(option("--keep-data", {
+      description: message`Begin the volume with what the disk holds; on one node only.`,
+    })),
+    force: optional(option("--force", {
+      description: message`Take the disk whatever is on it. What is on it is lost.`,
+    })),
+    yes: optional(option("--yes", {
+      description: message`Do not ask, even if it was the only up-to-date replica.`,
+    })),
+  }),
+  runVolumeCreate,
+);
+
+/** The command `volume status`. */
+export const volumeStatusCommand = defineCommand(
+  "status",
+  message`Show volumes: from the agent if it runs, else from the disks of this node.`,
+  object({
+    volume: optional(argument(volumeName, {
+      description: message`Only this one.`,
+    })),
+    json: optional(option("--json", { description: message`For programs.` })),
+  }),
+  runVolumeStatus,
+);
+
+/** Exit code 0 when the replica was made; otherwise throws a {@link CommandError}. */
+export async function runVolumeCreate(
+  options: GlobalOptions & {
+    readonly volume: string;
+    readonly keepData: boolean | undefined;
+    readonly force: boolean | undefined;
+    readonly yes: boolean | undefined;
+  },
+): Promise<number> {
+  const config = openConfig(options);
+  const node = localNode(config, options).name;
+  const volume = findVolume(config, options.volume);
+  if (options.force === true && options.keepData !== true && isOnlyGoodCopy(volume, node)) {
+    const question =
+      `When it was told last, the replica of ${node} was the only up-to-date one of ` +
+      `${volume.name}. Give up its data?`;
+    confirm(question, options.yes === true);
+  }
+  for (const text of await exposureOf(volume, node)) printError(`warning: ${text}`);
+  makeStateDirectory(config.paths.state, volume, node);
+  const created = attempt(volume, () =>
+    createReplica(volume, node, {
+      force: options.force === true,
+      keepData: options.keepData === true,
+    }));
+  for (const line of creationLines(volume, node, created)) printLine(line);
+  return EXIT.done;
+}
+
+/** Before its first start no agent has made it, and imported configurations have their metadata there. */
+function makeStateDirectory(state: string, { replicas }: VolumeConfig, node: string): void {
+  const own = replicas.find((replica) => replica.node === node);
+  if (![own?.disk, own?.metaDisk].some((path) => path?.startsWith(`${state}/`))) return;
+  try {
+    Deno.mkdirSync(state, { recursive: true, mode: 0o700 });
+  } catch {
+    // What is to be made in it says why it cannot be.
+  }
+}
+
+/** Whether the other replica lacks what this one holds, as far as this disk knows. */
+function isOnlyGoodCopy(volume: VolumeConfig, node: string): boolean {
+  if (volume.replicas.length < 2) return false;
+  try {
+    const { replicaId, upToDate } = readReplica(volume, node);
+    return upToDate.length === 1 && upToDate[0] === replicaId;
+  } catch (error) {
+    // Nothing that could be lost is found.
+    if (error instanceof DiskError) return false;
+    throw error;
+  }
+}
+
+/** Exit code 0 when something could be shown of every volume asked for. */
+export async function runVolumeStatus(
+  options: GlobalOptions & {
+    readonly volume: string | undefined;
+    readonly json: boolean | undefined;
+  },
+): Promise<number> {
+  if (isBrokenUnderAgent(options)) {
+    const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
+    const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
+    if (known.length > 0) {
+      printVolumes(known, status.node, options.json === true);
+      return EXIT.done;
+    }
+  }
+  const config = openConfig(options);
+  const wanted = options.volume === undefined
+    ? config.volumes
+    : [findVolume(config, options.volume)];
+  const names = new Set(wanted.map((volume) => volume.name));
+  try {
+    const answer = await request(config.paths.runtime, "GET", "/v1/status");
+    const { volumes, node } = answer as StatusDocument;
+    printVolumes(volumes.filter((volume) => names.has(volume.name)), node, options.json === true);
+    return EXIT.done;
+  } catch (error) {
+    if (!(error instanceof AgentUnreachable)) throw error;
+    printError(`${error.message}; from the disks of this node:`);
+    const node = localNode(config, options).name;
+    return offline(wanted, node, config.paths.state, options.json === true);
+  }
+}
+
+/** A volume of the configuration by its name, or what is wrong with the name. */
+export function findVolume(config: Config, name: string): VolumeConfig {
+  const volume = config.volumes.find((candidate) => candidate.name === name);
+  if (volume !== undefined) return volume;
+  const names = config.volumes.map((candidate) => candidate.name).join(", ");
+  throw new CommandError(
+    `${config.file}: there is no volume ${name}; ${
+      names === "" ? "none is named" : `name one of ${names}`
+    }`,
+    EXIT.usage,
+  );
+}
+
+function attempt<T>(volume: VolumeConfig, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`volume ${volume.name}: ${error.message}`);
+  }
+}
+
+function creationLines(volume: VolumeConfig, node: string, created: CreatedReplica): string[] {
+  const { disk, newFile, metaDisk, metaStart, metaBytes, replicaId, blank, copied } = created;
+  const content = copied ? "a copy of the other replica, which sends what differs" : {
+    zero: "empty: it reads as zeroes, so that two new replicas need no first resync",
+    unknown: "taken as unknown: one replica is copied to the other at the start",
+    no: "kept: the volume begins with it, and the other replica is copied from here",
+  }[blank];
+  const other = volume.replicas.find((replica) => replica.node !== node)?.node;
+  const next = other === undefined || copied
+    ? "next: bascule run"
+    : `next: bascule run. If ${other} has a replica already, this one is copied from it; else bascule ` +
+      `volume create ${volume.name} there, too`;
+  return [
+    `volume ${volume.name}: replica ${replicaId} made on ${disk}${newFile ? ", a new file" : ""}`,
+    `  data      ${volume.size} bytes, ${content}`,
+    `  metadata  ${metaBytes} bytes at byte ${metaStart} of ${metaDisk}`,
+    next,
+  ];
+}
+
+function printVolumes(volumes: readonly VolumeStatus[], node: string, json: boolean): void {
+  if (json) return printLine(JSON.stringify(volumes, null, 2));
+  for (const line of volumeLines(volumes, node)) printLine(line);
+}
+
+/** What `volume status` shows of the volumes, as the agent of `node` knows them. */
+export function volumeLines(volumes: readonly VolumeStatus[], node: string): string[] {
+  const rows = volumes.map((volume) => [
+    volume.name,
+    roleOf(volume),
+    volume.disk,
+    volume.connection,
+    volume.peers.map(({ node, disk, outOfSyncBytes }) =>
+      `${node} ${disk}${outOfSyncBytes > 0 ? `, ${outOfSyncBytes} bytes out of sync` : ""}`
+    ).join("; "),
+    volume.upToDate.join(", "),
+  ]);
+  const header = ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEERS", "UP TO DATE"];
+  return [
+    ...formatTable(header, rows),
+    // The first line of a split says what its warning has said.
+    ...volumes.flatMap((each) => [...progressLines(each), ...splitLines(each, node).slice(1)]),
+    ...volumes.flatMap(({ name, device }) => device ? [`volume ${name} is ${device} here`] : []),
+    ...volumes.flatMap(sizeLines),
+    ...volumes.flatMap(ioLines),
+  ];
+}
+
+/**
+ * How large it is, what that takes in memory, and which facility of the kernel carries its I/O; nothing
+ * where there is no replica.
+ */
+export function sizeLines({ name, size, memory, engine }: VolumeStatus): string[] {
+  if (size === undefined || memory === undefined) return [];
+  const { bitmap, log } = memory;
+  const by = engine === undefined
+    ? ""
+    : engine.name === "io_uring"
+    ? "; I/O by io_uring"
+    : `; I/O by ${engine.name}: ${engine.why}`;
+  return [
+    "",
+    `volume ${name}: ${formatBytes(size)}; in memory ${
+      formatBytes(bitmap)
+    } for the dirty bitmap, ` +
+    `${formatBytes(log)} for the activity log${by}`,
+  ];
+}
+
+/** What clients have asked for, and how long it took; nothing before the first request. */
+function ioLines({ name, clients, io }: VolumeStatus): string[] {
+  const used = Object.entries(io ?? {}).filter(([, { requests }]) => requests > 0);
+  if (used.length === 0) return [];
+  const rows = used.map(([kind, { requests, errors, bytes, latency }]) => [
+    kind,
+    String(requests),
+    String(errors),
+    kind === "flush" ? "-" : formatBytes(bytes),
+    ...[latency.total, latency.queue, latency.disk, latency.replica].map(({ p50, p99 }) =>
+      p50 === null || p99 === null ? "-" : `${formatMicroseconds(p50)}, ${formatMicroseconds(p99)}`
+    ),
+  ]);
+  const header = ["REQUEST", "COUNT", "ERRORS", "BYTES", "TOTAL", "QUEUE", "DISK", "REPLICA"];
+  return [
+    "",
+    `volume ${name}: ${
+      count(clients ?? 0, "NBD client")
+    }; latencies up to which 50 and 99 of 100 took`,
+    ...formatTable(header, rows),
+  ];
+}
+
+function offline(
+  volumes: readonly VolumeConfig[],
+  node: string,
+  state: string,
+  json: boolean,
+): number {
+  const found: ReplicaOnDisk[] = [];
+  let failed = false;
+  for (const volume of volumes) {
+    if (!volume.replicas.some((replica) => replica.node === node)) continue;
+    try {
+      found.push(attempt(volume, () => readReplica(volume, node, state)));
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      failed = true;
+      printError(error.message);
+    }
+  }
+  if (json) {
+    printLine(JSON.stringify(found, null, 2));
+  } else if (found.length === 0) {
+    if (!failed) printLine(`${node} has no replica`);
+  } else {
+    const rows = found.map((one) => [
+      one.name,
+      one.disk,
+      one.state,
+      String(one.epoch),
+      one.generation,
+      one.replicaId,
+      one.clean ? "clean" : "not closed in order",
+    ]);
+    const header = ["VOLUME", "DISK", "STATE", "EPOCH", "GENERATION", "REPLICA", "STOP"];
+    for (const line of formatTable(header, rows)) printLine(line);
+  }
+  return failed ? EXIT.failed : EXIT.done;
+}

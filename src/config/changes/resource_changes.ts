@@ -1,0 +1,19 @@
+/** How much of a running group another list of resources leaves alone. */
+import type { ResourceConfig } from "../types.ts";
+import { canonical } from "../syntax/canonical.ts";
+
+type Resources = readonly ResourceConfig[];
+
+/** Index of the first resource that differs, comes or goes: all behind it stand on it. Null: none does. */
+export function firstChanged(before: Resources, after: Resources): number | null {
+  for (let index = 0; index < Math.max(before.length, after.length); index++) {
+    if (canonical(before[index]) !== canonical(after[index])) return index;
+  }
+  return null;
+}
+
+/** Whether a running group can go from one list to the other: a volume is Primary only once in an epoch. */
+export function keepsVolumes(before: Resources, after: Resources): boolean {
+  const from = firstChanged(before, after) ?? Infinity;
+  return [...before.slice(from), ...after.slice(from)].every(({ kind }) => kind !== "volume");
+}

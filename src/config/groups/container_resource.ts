@@ -1,0 +1,71 @@
+/**
+ * Reads containers as resources, and warns of those that commands start.
+ *
+ * @module
+ */
+import type { Problems } from "../syntax/problem.ts";
+import type { ResourceContext, Times } from "./resource_context.ts";
+import {
+  absolutePath,
+  fail,
+  type Field,
+  type Reader,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import type { ContainerResource } from "../types.ts";
+
+/** `{ kind = "container", name = "NAME", … }`. */
+export function readContainer(
+  reader: TableReader,
+  times: () => Times,
+  context: ResourceContext,
+): ContainerResource | undefined {
+  const name = reader.required("name", text, `"web"`);
+  const given = reader.optional("engine", engine);
+  const base = times();
+  const resource = name && containerResource(name, base, context);
+  return resource && { ...resource, ...(given && { engine: given.value }) };
+}
+
+/** The container of this name. */
+export function containerResource(
+  { value: name, at }: Field<string>,
+  base: Times,
+  { claims, problems }: ResourceContext,
+): ContainerResource | undefined {
+  if (!/^[A-Za-z0-9][\w.-]{0,127}$/.test(name)) {
+    const mend =
+      `make one of an image on each node, podman create --name web IMAGE, and write "container:web"`;
+    problems.error(at, `${JSON.stringify(name)} is not the name of a container; ${mend}`);
+    return undefined;
+  }
+  claims.claim(`container ${name}`, at, problems);
+  return { kind: "container", id: `container:${name}`, ...base, name };
+}
+
+const engine: Reader<string> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined || written === "podman" || written === "docker") return written;
+  if (written.startsWith("/")) return absolutePath(value, problems);
+  const mend = `write "podman", "docker", or the path of a program with their commands`;
+  return fail(value, `${JSON.stringify(written)} is no engine; ${mend}`, problems);
+};
+
+/** Up to the end of that command, if a shell reads the line. */
+const RUN =
+  /(?<![\w.-])(docker|podman)(?: +-\S+(?: +[^-\s]\S*)??)*(?: +container)? +run ([^;&|\n]*)/g;
+
+/** An engine puts a container into a cgroup of its own choice. */
+export function warnOfEngine({ value, at }: Field<readonly string[]>, problems: Problems): void {
+  const loose = [...value.join(" ").replaceAll("\\\n", " ").matchAll(RUN)]
+    .find(([, , rest]) => !/--cgroup-parent|--cgroups[= ](split|disabled)/.test(rest!));
+  if (loose === undefined) return;
+  problems.warning(
+    at,
+    `${
+      loose[1]
+    } run starts a container outside the group's cgroup, where it may outlive the lease and ` +
+      `run on two nodes; write "container:NAME", or give --cgroup-parent "$BASCULE_CGROUP" in a shell`,
+  );
+}

@@ -1,0 +1,104 @@
+/** Reads `after`, `together_with` and `never_with` of groups, and refuses what could never be kept. */
+import { MOST_PLACED, place } from "../ties/placement.ts";
+import { tiesOf } from "../ties/ties.ts";
+import type { Problems } from "../syntax/problem.ts";
+import { array, type Field, placed, type TableReader, text } from "../syntax/schema.ts";
+import type { GroupConfig } from "../types.ts";
+
+const KEYS = [
+  ["after", "after"],
+  ["togetherWith", "together_with"],
+  ["neverWith", "never_with"],
+] as const;
+
+/** One name in one of the three lists of a group. */
+export interface WrittenTie extends Field<string> {
+  readonly group: string;
+  readonly key: typeof KEYS[number][0];
+}
+
+/** The ties that the table of a group names. */
+export function readTies(group: string, reader: TableReader): WrittenTie[] {
+  return KEYS.flatMap(([key, written]) => {
+    const names = reader.optional(written, array(placed(text), 0, "group names"))?.value ?? [];
+    return names.map((field) => ({ ...field, group, key }));
+  });
+}
+
+/**
+ * The groups with their ties. These are added one by one, so the one that makes a contradiction is blamed. A group
+ * without any keeps its keys, and the configuration its hash.
+ *
+ * @param declared names of all groups, also of those with mistakes
+ */
+export function tieGroups(
+  groups: GroupConfig[],
+  declared: readonly string[],
+  ties: readonly WrittenTie[],
+  problems: Problems,
+): GroupConfig[] {
+  for (const tie of ties) {
+    const { group, key, value, at } = tie;
+    if (!declared.includes(value)) {
+      problems.error(
+        at,
+        `there is no group ${JSON.stringify(value)}; the groups are ${declared.join(", ")}`,
+      );
+    }
+    const isGood = (name: string) =>
+      groups.some((each) => each.name === name && each.candidates.length > 0);
+    if (!isGood(group) || !isGood(value)) continue;
+    const next = groups.map((each) =>
+      each.name === group ? { ...each, [key]: [...each[key] ?? [], value] } : each
+    );
+    const against = objection(next, tie);
+    if (against === null) groups = next;
+    else problems.error(at, against);
+  }
+  return groups;
+}
+
+function objection(
+  groups: readonly GroupConfig[],
+  { group, key, value }: WrittenTie,
+): string | null {
+  if (value === group) return `${group} is this group itself; name another one`;
+  const list = groups.find(({ name }) => name === group)![key]!;
+  if (list.indexOf(value) < list.length - 1) return `${value} is named twice; remove one`;
+  return key === "after" ? circle(groups, group) : contradiction(groups, group);
+}
+
+function circle(groups: readonly GroupConfig[], group: string): string | null {
+  const ways = new Map([[group, [group]]]);
+  for (const [name, way] of ways) {
+    for (const next of groups.find((each) => each.name === name)!.after ?? []) {
+      if (next === group) {
+        return `${
+          [...way, next].join(" after ")
+        } is a circle, in which none could start first; remove one of these`;
+      }
+      if (!ways.has(next)) ways.set(next, [...way, next]);
+    }
+  }
+  return null;
+}
+
+function contradiction(groups: readonly GroupConfig[], group: string): string | null {
+  const names = tiesOf(groups, group).placed;
+  if (names.length > MOST_PLACED) {
+    return `together_with and never_with tie ${names.length} groups to each other, and ${MOST_PLACED} ` +
+      "is the most; make one group of those that always run together";
+  }
+  const claims = groups.filter(({ name }) => names.includes(name))
+    .map(({ name, candidates }) => ({ name, nodes: candidates, ...tiesOf(groups, name) }));
+  for (const { name, partners, rivals } of claims) {
+    const both = rivals.find((rival) => partners.includes(rival));
+    if (both === undefined) continue;
+    return `never_with parts ${name} and ${both}, and together_with joins ${
+      partners.join(", ")
+    }; remove one of these`;
+  }
+  if (place(claims).size === claims.length) return null;
+  const where = claims.map(({ name, nodes }) => `${name} on ${nodes.join(" or ")}`).join("; ");
+  return `with this the groups could never all run (${where}); remove it, or give them other nodes`;
+}

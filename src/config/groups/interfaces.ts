@@ -1,0 +1,46 @@
+/** Reads the `interface` of an address: one name, or one for each node. */
+import type { NodeSet } from "../sections/nodes.ts";
+import type { Problems } from "../syntax/problem.ts";
+import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
+import type { IpResource, ResourceConfig } from "../types.ts";
+import { checkDataNode } from "../sections/volumes.ts";
+
+/** `"eth0"`, or `{ serveur-a = "ens3", serveur-b = "eth0" }`. */
+export function interfaces(nodes: NodeSet): Reader<NonNullable<IpResource["interface"]>> {
+  return (value, problems) => {
+    if (value.kind !== "table") return interfaceName(value, problems);
+    const named = [...value.entries].flatMap(([node, entry]) => {
+      const name = interfaceName(entry.value, problems);
+      const isNode = checkDataNode(node, entry.at, "run a group", nodes, problems);
+      return isNode && name !== undefined ? [[node, name] as const] : [];
+    });
+    // In one order: another one in the file is no difference.
+    return named.length < value.entries.size ? undefined : Object.fromEntries(named.sort());
+  };
+}
+
+/** Where interfaces are named by node, each of the `candidates` needs its own. */
+export function checkInterfaces(
+  resources: Field<readonly ResourceConfig[]>,
+  candidates: readonly string[],
+  problems: Problems,
+): void {
+  for (const resource of resources.value) {
+    if (resource.kind !== "ip" || typeof resource.interface !== "object") continue;
+    for (const node of candidates) {
+      if (Object.hasOwn(resource.interface, node)) continue;
+      problems.error(
+        resources.at,
+        `${resource.id} has no interface on ${node}, which may run the group; add "${node}" = "eth0"`,
+      );
+    }
+  }
+}
+
+/** IFNAMSIZ is 16 with its NUL; the kernel's dev_valid_name() excludes these characters. */
+const interfaceName: Reader<string> = (value, problems) => {
+  const name = text(value, problems);
+  if (name === undefined) return undefined;
+  if (/^[^\s/:]{1,15}$/.test(name) && name !== "." && name !== "..") return name;
+  return fail(value, `${JSON.stringify(name)} cannot be an interface; see ip link`, problems);
+};

@@ -1,0 +1,228 @@
+/**
+ * Reads mounts: which file system, and where.
+ *
+ * @module
+ */
+
+import type { Claims } from "../values/claims.ts";
+import type { Problems } from "../syntax/problem.ts";
+import {
+  absolutePath,
+  choice,
+  fail,
+  type Field,
+  normalPath,
+  type Reader,
+  type TableReader,
+  text,
+  whyNotAbsolute,
+} from "../syntax/schema.ts";
+import { didYouMean } from "../syntax/suggest.ts";
+import type {
+  GroupConfig,
+  MountResource,
+  PathsConfig,
+  ResourceBase,
+  VolumeConfig,
+} from "../types.ts";
+import type { VolumeDeclaration } from "../sections/volumes.ts";
+
+type Times = Omit<ResourceBase, "id">;
+type Source = Pick<MountResource, "device" | "volume">;
+
+/** What mounts are checked against. */
+export interface MountContext {
+  readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
+  readonly claims: Claims;
+  readonly problems: Problems;
+  /** Names of the volumes that came before in the same group; reading one adds it. */
+  readonly before: string[];
+  /** Mount points of the mounts that came before in the same group; reading one adds it. */
+  readonly mounted: string[];
+}
+
+interface MountSettings {
+  readonly volume?: Field<string> | undefined;
+  readonly fsck?: MountResource["fsck"] | "auto";
+  readonly device?: Field<string> | undefined;
+  readonly type?: string | undefined;
+  readonly options?: string | undefined;
+}
+
+/** `{ kind = "mount", … }`. */
+export function readMount(
+  reader: TableReader,
+  readTimes: () => Times,
+  context: MountContext,
+): MountResource | undefined {
+  const path = reader.required("path", text, `"/srv"`);
+  const volume = reader.optional("volume", text);
+  const device = reader.optional("device", absolutePath);
+  const type = reader.optional("type", fileSystem)?.value;
+  const options = reader.optional("options", mountOptions)?.value;
+  const fsck = reader.optional("fsck", choice(["auto", "always", "never"]))?.value;
+  const base = readTimes();
+  return path && mountResource(path, base, { volume, device, type, options, fsck }, context);
+}
+
+/** A mount on this path. */
+export function mountResource(
+  written: Field<string>,
+  base: Times,
+  { volume, device, type, options, fsck = "auto" }: MountSettings,
+  context: MountContext,
+): MountResource | undefined {
+  const { claims, problems } = context;
+  const path = mountPoint(written, problems);
+  const source = sourceOf(written, { volume, device }, context);
+  if (path === undefined || source === undefined) return undefined;
+  claims.claim(`mount point ${path}`, written.at, problems);
+  const disk = source.volume === undefined ? source.device : `volume ${source.volume}`;
+  claims.claim(`the file system of ${disk}`, (device ?? volume ?? written).at, problems);
+  checkNesting({ ...written, value: path }, context);
+  return {
+    kind: "mount",
+    id: `mount:${path}`,
+    ...base,
+    path,
+    ...source,
+    ...(fsck !== "auto" && { fsck }),
+    ...(type !== undefined && { type }),
+    ...(options !== undefined && { options }),
+  };
+}
+
+function mountPoint({ value, at }: Field<string>, problems: Problems): string | undefined {
+  const path = normalPath(value);
+  const why = whyNotAbsolute(value) ??
+    (path === "/" ? "nothing can be mounted on /; name a directory, as in mount:/srv" : undefined);
+  if (why === undefined) return path;
+  problems.error(at, why);
+  return undefined;
+}
+
+/** A mount hides what was mounted below it before: programs would then write into the wrong file system. */
+function checkNesting({ value: path, at }: Field<string>, context: MountContext): void {
+  const { claims, problems, mounted } = context;
+  const names = path.split("/");
+  const above = names.slice(2).map((_, index) => names.slice(0, index + 2).join("/"));
+  const apart = above.find((outer) =>
+    claims.owner(`mount point ${outer}`) !== undefined && !mounted.includes(outer)
+  );
+  const inner = claims.owner(`below ${path}`);
+  const other = inner ?? (apart && claims.owner(`mount point ${apart}`));
+  if (other) {
+    const outer = inner === undefined ? apart : path;
+    problems.error(
+      at,
+      `${path} and the mount of ${other.key} (line ${other.line}) could hide each other; ` +
+        `put both into one group, ${outer} first`,
+    );
+  }
+  for (const outer of above) claims.note(`below ${outer}`, at);
+  mounted.push(path);
+}
+
+/** A volume that is mounted needs a device, whether the file says so or not. */
+export function withDevices(
+  volumes: readonly VolumeConfig[],
+  groups: readonly GroupConfig[],
+): VolumeConfig[] {
+  return volumes.map((volume) =>
+    mountOf(groups, volume.name) === undefined ? volume : { device: "auto", ...volume }
+  );
+}
+
+/** A warning for each file of the agent that it could not find again under a mount. */
+export function hiddenFiles(
+  groups: readonly GroupConfig[],
+  volumes: readonly VolumeConfig[],
+  { state, runtime }: PathsConfig,
+): string[] {
+  const replicas = volumes.flatMap((volume) => volume.replicas);
+  const files = new Set([state, runtime, ...replicas.flatMap((it) => [it.disk, it.metaDisk])]);
+  return mountsOf(groups).flatMap(({ id, path }) =>
+    [...files].filter((file) => `${file}/`.startsWith(`${path}/`))
+      .map((file) => `${id} hides ${file}, which the agent needs; put that elsewhere`)
+  );
+}
+
+function mountsOf(groups: readonly GroupConfig[]): MountResource[] {
+  return groups.flatMap(({ resources }) => resources.filter((each) => each.kind === "mount"));
+}
+
+/** The mount of the file system on a volume. */
+export function mountOf(groups: readonly GroupConfig[], volume: string): MountResource | undefined {
+  return mountsOf(groups).find((mount) => mount.volume === volume);
+}
+
+function sourceOf(
+  mount: Field<string>,
+  { device, volume }: MountSettings,
+  context: MountContext,
+): Source | undefined {
+  const { volumes, problems, before } = context;
+  if (device !== undefined && volume !== undefined) {
+    problems.error(device.at, "a mount is of a volume or of a device; leave one of them out");
+    return undefined;
+  }
+  if (device !== undefined) return givenDevice(device, context);
+  const name = volume?.value ?? before.at(-1);
+  if (name === undefined) {
+    problems.error(
+      mount.at,
+      `no volume comes before this mount in its group; put "volume:NAME" before it, or say which ` +
+        `device: { kind = "mount", path = "/srv", device = "/dev/…" }`,
+    );
+    return undefined;
+  }
+  const declared = volumes.get(name);
+  if (volume !== undefined && !before.includes(name)) {
+    const why = declared === undefined
+      ? `there is no volume ${JSON.stringify(name)}${didYouMean(name, [...volumes.keys()])}`
+      : `volume ${name} does not come before this mount in its group; put "volume:${name}" before it`;
+    problems.error(volume.at, why);
+    return undefined;
+  }
+  // A resource that names no volume of the file was an error of its own.
+  return declared && { volume: name, device: declared.device };
+}
+
+/** A volume's device is there only after the volume was started. */
+function givenDevice({ value, at }: Field<string>, context: MountContext): Source | undefined {
+  const owner = [...context.volumes].find(([, volume]) => volume.device === value)?.[0];
+  if (owner === undefined) {
+    const [free] = [...context.volumes].find(([, { anyDevice }]) => anyDevice) ?? [];
+    if (free !== undefined && /^\/dev\/nbd\d+$/.test(value)) {
+      context.problems.warning(
+        at,
+        `volume ${free} takes whichever device is free, and ${value} may be another's; ` +
+          `if that volume is meant, write volume = "${free}" in place of device`,
+      );
+    }
+    return { device: value };
+  }
+  if (context.before.includes(owner)) return { device: value, volume: owner };
+  context.problems.error(
+    at,
+    `${value} is that of volume ${owner}, which does not come before this mount in its group; ` +
+      `put "volume:${owner}" before it`,
+  );
+  return undefined;
+}
+
+const fileSystem: Reader<string> = (value, problems) => {
+  const name = text(value, problems);
+  if (name === undefined || /^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(name)) return name;
+  return fail(value, `${JSON.stringify(name)} is no file system; write "ext4" or "xfs"`, problems);
+};
+
+const mountOptions: Reader<string> = (value, problems) => {
+  const options = text(value, problems);
+  if (options === undefined) return undefined;
+  const plain = options.replace(/^-o\s*/, "").split(/[\s,]+/).filter((one) => one !== "").join(",");
+  if (options === plain && plain !== "") return options;
+  const mend = plain === "" ? "leave the key out" : `write ${JSON.stringify(plain)}`;
+  const found = JSON.stringify(options);
+  return fail(value, `${found} is no list of options with commas and no spaces; ${mend}`, problems);
+};

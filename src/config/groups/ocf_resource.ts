@@ -1,0 +1,120 @@
+/**
+ * Reads agents of the Open Cluster Framework as resources.
+ *
+ * @module
+ */
+import { checkPlainName, isPlainName } from "../values/names.ts";
+import type { Place } from "../syntax/problem.ts";
+import type { ResourceContext, Times } from "./resource_context.ts";
+import {
+  boolean,
+  fail,
+  type Field,
+  integer,
+  type Reader,
+  table,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import type { OcfResource } from "../types.ts";
+
+const MOST_THOROUGH = 20;
+const ACTIONS = ["start", "stop", "monitor"] as const;
+
+/** `"ocf:PROVIDER:AGENT"`, without parameters; the agent's name is also the resource's. */
+export function lineToOcf(
+  words: string,
+  at: Place,
+  times: Times,
+  context: ResourceContext,
+): OcfResource | undefined {
+  const options = { name: undefined, parameters: {}, checkLevel: 0, advised: ACTIONS };
+  return ocfResource({ value: words, at }, options, times, context);
+}
+
+/** `{ kind = "ocf", agent = "PROVIDER:AGENT", … }`. */
+export function readOcf(
+  reader: TableReader,
+  times: () => Times,
+  context: ResourceContext,
+): OcfResource | undefined {
+  const agent = reader.required("agent", text, `"heartbeat:Dummy"`);
+  const name = reader.optional("name", text);
+  const given = reader.optional("parameters", parameters);
+  const level = reader.optional("check_level", integer(0, MOST_THOROUGH));
+  const unpromoted = reader.optional("unpromoted", boolean)?.value;
+  const base = times();
+  const options = {
+    name,
+    parameters: given?.value ?? {},
+    checkLevel: level?.value ?? 0,
+    advised: ACTIONS.filter((action) => !reader.has(`${action}_timeout`)),
+    ...(unpromoted && { unpromoted }),
+  };
+  return agent && ocfResource(agent, options, base, context);
+}
+
+function ocfResource(
+  agent: Field<string>,
+  options: Pick<OcfResource, "parameters" | "checkLevel" | "advised" | "unpromoted"> & {
+    readonly name: Field<string> | undefined;
+  },
+  base: Times,
+  context: ResourceContext,
+): OcfResource | undefined {
+  const { claims, problems } = context;
+  const parts = agent.value.replace(/^ocf:/, "").split(":");
+  const [provider = "", type = ""] = parts;
+  if (parts.length !== 2 || !parts.every(isPlainName)) {
+    const example = isPlainName(agent.value) ? `heartbeat:${agent.value}` : "heartbeat:Dummy";
+    const [named, ...more] = agent.value.split(/\s+/);
+    const mend = more.length > 0
+      ? `parameters need the table form, { kind = "ocf", agent = "${named}", parameters = { … } }`
+      : `write PROVIDER:AGENT, such as "${example}"`;
+    problems.error(agent.at, `${JSON.stringify(agent.value)} is no agent; ${mend}`);
+    return undefined;
+  }
+  warnOfAddress(type, agent.at, context);
+  const name = options.name ?? { value: type, at: agent.at };
+  if (!checkPlainName(name.value, name.at, problems)) return undefined;
+  claims.claim(`resource name ${name.value}`, name.at, problems);
+  const id = `ocf:${name.value}`;
+  return {
+    kind: "ocf",
+    id,
+    ...base,
+    provider,
+    agent: type,
+    ...options,
+    name: name.value,
+  };
+}
+
+/** Scripts and agents that hold an address know nothing of leases. */
+export function warnOfAddress(agent: string, at: Place, { problems }: ResourceContext): void {
+  if (!["IPaddr", "IPaddr2", "IPv6addr"].includes(agent)) return;
+  problems.warning(
+    at,
+    `an address of ${agent} stays when its node loses touch with the others, so that two nodes may ` +
+      `have it for a while; "ip:ADDRESS/PREFIX" goes in time`,
+  );
+}
+
+/** Names as in the agent's meta-data; numbers and truth values may go without quotes. */
+const parameters: Reader<Readonly<Record<string, string>>> = (value, problems) => {
+  const result: [string, string][] = [];
+  for (const [name, entry] of table(value, problems)?.entries ?? []) {
+    const { value: content } = entry;
+    const plain = content.kind === "integer" || content.kind === "float" ||
+      content.kind === "boolean";
+    const written = plain ? String(content.value) : text(content, problems);
+    if (!/^[A-Za-z_][A-Za-z0-9_]*$/.test(name) || name.startsWith("CRM_meta_")) {
+      fail(
+        content,
+        `${JSON.stringify(name)} is no parameter of an agent; write one that its meta-data names`,
+        problems,
+      );
+    } else if (written !== undefined) result.push([name, written]);
+  }
+  return Object.fromEntries(result);
+};

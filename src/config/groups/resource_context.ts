@@ -1,0 +1,32 @@
+/** What the readers of resources share: what they are read from, and the times that every kind has. */
+import type { Claims } from "../values/claims.ts";
+import type { MountContext } from "./mounts.ts";
+import type { NodeSet } from "../sections/nodes.ts";
+import type { Problems } from "../syntax/problem.ts";
+import type { ResourceBase } from "../types.ts";
+import type { VolumeDeclaration } from "../sections/volumes.ts";
+
+const DEFAULTS = {
+  startTimeout: 30_000,
+  stopTimeout: 30_000,
+  monitorInterval: 5_000,
+  monitorTimeout: 10_000,
+  restarts: 3,
+  restartWindow: 300_000,
+} as const;
+
+/** What resources are checked against: one for each group. */
+export interface ResourceContext extends MountContext {
+  readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
+  readonly nodes: NodeSet;
+  readonly claims: Claims;
+  readonly problems: Problems;
+}
+
+/** What all kinds have but their id. */
+export type Times = Omit<ResourceBase, "id">;
+
+/** The defaults. `monitored`: there is something to run at an interval. */
+export function times(monitored: boolean): Times {
+  return { ...DEFAULTS, monitorInterval: monitored ? DEFAULTS.monitorInterval : 0 };
+}

@@ -1,0 +1,328 @@
+/**
+ * Reads the resources of a group, in the one-line form (`"ip:192.0.2.3/24"`) or as tables.
+ *
+ * @module
+ */
+import { parsePrefix } from "../values/address.ts";
+import { warnOfEngine } from "./container_resource.ts";
+import { interfaces } from "./interfaces.ts";
+import { mountResource, readMount } from "./mounts.ts";
+import { checkPlainName } from "../values/names.ts";
+import type { Place, Problems } from "../syntax/problem.ts";
+import { argv, userName, variables } from "../values/program.ts";
+import { type ResourceContext, type Times, times } from "./resource_context.ts";
+import {
+  absolutePath,
+  duration,
+  fail,
+  type Field,
+  integer,
+  type Reader,
+  readTable,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import { isServiceKind, type ServiceKind, SERVICES } from "./service_resources.ts";
+import { stopSignal } from "../values/stop_signal.ts";
+import { didYouMean } from "../syntax/suggest.ts";
+import type { TomlTable, TomlValue } from "../syntax/toml.ts";
+import type {
+  CommandResource,
+  IpResource,
+  ProcessResource,
+  ResourceConfig,
+  VolumeResource,
+} from "../types.ts";
+
+type Kind = ResourceConfig["kind"];
+
+const KINDS: readonly Kind[] = [
+  "volume",
+  "mount",
+  "ip",
+  "process",
+  "command",
+  "systemd",
+  "lsb",
+  "heartbeat",
+  "ocf",
+  "container",
+];
+
+/** An unmount writes what memory holds of the files, which are gigabytes at times. */
+const UNMOUNT_TIMEOUT = 300_000;
+
+/** A check before a mount reads all that a file system knows of its files. */
+const MOUNT_TIMEOUT = 3_600_000;
+
+const MAX_RESTARTS = 1000;
+
+/** Reads one resource in either form. */
+export function resource(context: ResourceContext): Reader<ResourceConfig> {
+  return (value, problems) => {
+    if (value.kind === "table") return fromTable(value, context);
+    if (value.kind === "string") return fromLine(value, value.value, context);
+    return fail(value, `write "KIND:NAME" or a table { kind = "…", … }`, problems);
+  };
+}
+
+function fromLine(
+  value: TomlValue,
+  line: string,
+  context: ResourceContext,
+): ResourceConfig | undefined {
+  const { problems } = context;
+  const colon = line.indexOf(":");
+  const word = colon < 0 ? line : line.slice(0, colon);
+  const kind = checkKind(word, value.at, problems, haresource(line));
+  const rest = line.slice(colon + 1);
+  if (kind !== undefined && isServiceKind(kind)) {
+    return SERVICES[kind].line(colon < 0 ? "" : rest, value.at, serviceTimes(kind), context);
+  }
+  switch (kind) {
+    case undefined:
+      return undefined;
+    case "volume":
+      return volumeResource({ value: colon < 0 ? "" : rest, at: value.at }, times(false), context);
+    case "mount":
+      return mountResource({ value: rest, at: value.at }, mountTimes(), {}, context);
+    case "ip":
+      return ipResource({ value: colon < 0 ? "" : rest, at: value.at }, times(true), {}, context);
+    case "process":
+      return needsTable(value, `{ kind = "process", name = "web", command = ["/usr/bin/web"] }`);
+    case "command":
+      return needsTable(
+        value,
+        `{ kind = "command", name = "web", start = ["/usr/bin/web", "start"], stop = […] }`,
+      );
+  }
+  function needsTable(at: TomlValue, form: string): undefined {
+    return fail(at, `a ${kind} needs the table form; write ${form}`, problems);
+  }
+}
+
+function fromTable(value: TomlTable, context: ResourceContext): ResourceConfig | undefined {
+  const { problems } = context;
+  const written = value.entries.get("kind")?.value;
+  const word = written === undefined ? undefined : text(written, problems);
+  const kind = word === undefined ? undefined : checkKind(word, written?.at ?? value.at, problems);
+  if (kind === undefined) {
+    if (written === undefined) {
+      fail(
+        value,
+        `this resource has no kind; add kind = "…", one of ${KINDS.join(", ")}`,
+        problems,
+      );
+    }
+    return undefined;
+  }
+  return readTable(value, problems, (reader) => {
+    reader.optional("kind", text);
+    if (isServiceKind(kind)) {
+      const times = () => readTimes(reader, true, context, undefined, serviceTimes(kind));
+      return SERVICES[kind].table(reader, times, context);
+    }
+    return READERS[kind](reader, context);
+  });
+}
+
+const READERS: Readonly<
+  Record<
+    Exclude<Kind, ServiceKind>,
+    (reader: TableReader, context: ResourceContext) => ResourceConfig | undefined
+  >
+> = {
+  volume: readVolume,
+  mount: (reader, context) => {
+    const times = () => readTimes(reader, true, context, undefined, mountTimes());
+    return readMount(reader, times, context);
+  },
+  ip: readIp,
+  process: readProcess,
+  command: readCommand,
+};
+
+/** What stands for a line that was copied from Heartbeat's haresources, as a mend. */
+function haresource(line: string): string {
+  if (/^[\d.]+\/\d+$/.test(line)) return `; write "ip:${line}"`;
+  if (line.includes("::")) return `; write "heartbeat:${line}"`;
+  return /^[\w.@-]+$/.test(line) ? `; write "systemd:${line}" for a service` : "";
+}
+
+/** `mend`: what to write if no kind is like the word. */
+function checkKind(
+  word: string,
+  at: Place,
+  problems: Problems,
+  mend = "",
+): Kind | undefined {
+  const kind = KINDS.find((known) => known === word);
+  if (kind !== undefined) return kind;
+  const known = `the kinds are ${KINDS.join(", ")}`;
+  const guess = /^(file_?system|fs)$/i.test(word)
+    ? `; a file system is a mount: write "mount:/srv" after its volume` +
+      (mend.includes("::") ? mend.replace("; write", ", or") : "")
+    : didYouMean(word, KINDS) || mend;
+  problems.error(at, `${JSON.stringify(word)} is no kind of resource; ${known}${guess}`);
+  return undefined;
+}
+
+function readVolume(reader: TableReader, context: ResourceContext): VolumeResource | undefined {
+  const volume = reader.required("volume", text, `"data"`);
+  const base = readTimes(reader, false);
+  return volume && volumeResource(volume, base, context);
+}
+
+function volumeResource(
+  name: Field<string>,
+  base: Times,
+  { volumes, claims, problems, before }: ResourceContext,
+): VolumeResource | undefined {
+  before.push(name.value);
+  if (!volumes.has(name.value)) {
+    const known = [...volumes.keys()];
+    const hint = didYouMean(name.value, known) ||
+      (known.length === 0 ? "; add [volumes.NAME]" : `; the volumes are ${known.join(", ")}`);
+    problems.error(name.at, `there is no volume ${JSON.stringify(name.value)}${hint}`);
+    return undefined;
+  }
+  claims.claim(`volume ${name.value}`, name.at, problems);
+  return { kind: "volume", id: `volume:${name.value}`, ...base, volume: name.value };
+}
+
+function readIp(reader: TableReader, context: ResourceContext): IpResource | undefined {
+  const address = reader.required("address", text, `"192.0.2.3/24"`);
+  const device = reader.optional("interface", interfaces(context.nodes));
+  const base = readTimes(reader, true);
+  if (address === undefined) return undefined;
+  return ipResource(address, base, device && { interface: device.value }, context);
+}
+
+function ipResource(
+  address: Field<string>,
+  base: Times,
+  device: Pick<IpResource, "interface"> | undefined,
+  { claims, problems }: ResourceContext,
+): IpResource | undefined {
+  const read = parsePrefix(address.value, device !== undefined);
+  if ("error" in read) {
+    problems.error(address.at, read.error);
+    return undefined;
+  }
+  const { ip, prefix } = read.value;
+  const owner = claims.owner(`host ${ip.text}`);
+  if (owner !== undefined) {
+    problems.error(
+      address.at,
+      `${ip.text} is a node's own address, ${owner.key} (line ${owner.line}); ` +
+        "an address that moves must be another one",
+    );
+  }
+  claims.claim(`floating address ${ip.text}`, address.at, problems);
+  const id = `ip:${ip.text}/${prefix}`;
+  return { kind: "ip", id, ...base, address: ip.text, prefix, family: ip.family, ...device };
+}
+
+function readProcess(reader: TableReader, context: ResourceContext): ProcessResource | undefined {
+  const id = readId("process", reader, context);
+  const command = reader.required("command", argv, `["/usr/bin/web"]`);
+  const surroundings = readSurroundings(reader);
+  const health = reader.optional("health", argv);
+  const signal = reader.optional("stop_signal", stopSignal);
+  const base = readTimes(reader, health !== undefined, context, "health");
+  if (!id || !command) return undefined;
+  warnOfEngine(command, context.problems);
+  return {
+    kind: "process",
+    id,
+    ...base,
+    command: command.value,
+    environment: {},
+    ...surroundings,
+    ...(health && { health: health.value }),
+    ...(signal && { stopSignal: signal.value }),
+  };
+}
+
+function readCommand(reader: TableReader, context: ResourceContext): CommandResource | undefined {
+  const id = readId("command", reader, context);
+  const start = reader.required("start", argv, `["/usr/bin/web", "start"]`);
+  const stop = reader.required("stop", argv, `["/usr/bin/web", "stop"]`);
+  const status = reader.optional("status", argv);
+  const surroundings = readSurroundings(reader);
+  const signal = reader.optional("stop_signal", stopSignal);
+  const base = readTimes(reader, status !== undefined, context, "status");
+  if (!id || !start || !stop) return undefined;
+  warnOfEngine(start, context.problems);
+  return {
+    kind: "command",
+    id,
+    ...base,
+    start: start.value,
+    stop: stop.value,
+    ...(status && { status: status.value }),
+    ...surroundings,
+    ...(signal && { stopSignal: signal.value }),
+  };
+}
+
+/** What is not written is absent, so that the hash is the one of programs that lack these keys. */
+function readSurroundings(reader: TableReader) {
+  const environment = reader.optional("environment", variables);
+  const directory = reader.optional("directory", absolutePath);
+  const user = reader.optional("user", userName);
+  return {
+    ...(environment && { environment: environment.value }),
+    ...(directory && { directory: directory.value }),
+    ...(user && { user: user.value }),
+  };
+}
+
+function readId(kind: Kind, reader: TableReader, context: ResourceContext): string | undefined {
+  const name = reader.required("name", text, `"web"`);
+  if (name === undefined) return undefined;
+  if (!checkPlainName(name.value, name.at, context.problems)) return undefined;
+  context.claims.claim(`resource name ${name.value}`, name.at, context.problems);
+  return `${kind}:${name.value}`;
+}
+
+/** Units and agents have limits of their own, which these leave room for. */
+function serviceTimes(kind: ServiceKind): Times {
+  if (kind !== "systemd" && kind !== "ocf") return times(true);
+  const most = { startTimeout: 300_000, stopTimeout: 120_000 };
+  return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };
+}
+
+function mountTimes(): Times {
+  return { ...times(true), startTimeout: MOUNT_TIMEOUT, stopTimeout: UNMOUNT_TIMEOUT };
+}
+
+/**
+ * Reads timeouts and restart limits. `probe` names the key whose command the monitor runs: without
+ * it an interval has nothing to do. Kinds that the agent watches by itself have no monitor keys.
+ */
+function readTimes(
+  reader: TableReader,
+  monitored: boolean,
+  context?: ResourceContext,
+  probe?: string,
+  base = times(monitored),
+): Times {
+  const interval = monitored || probe
+    ? reader.optional("monitor_interval", duration(0))
+    : undefined;
+  const timeout = monitored || probe ? reader.optional("monitor_timeout", duration()) : undefined;
+  for (const field of [interval, timeout]) {
+    if (!monitored && probe !== undefined && field !== undefined) {
+      context?.problems.error(field.at, `there is nothing to monitor with; add ${probe} = […]`);
+    }
+  }
+  return {
+    startTimeout: reader.optional("start_timeout", duration())?.value ?? base.startTimeout,
+    stopTimeout: reader.optional("stop_timeout", duration())?.value ?? base.stopTimeout,
+    monitorInterval: interval?.value ?? base.monitorInterval,
+    monitorTimeout: timeout?.value ?? base.monitorTimeout,
+    restarts: reader.optional("restarts", integer(0, MAX_RESTARTS))?.value ?? base.restarts,
+    restartWindow: reader.optional("restart_window", duration())?.value ?? base.restartWindow,
+  };
+}

@@ -1,0 +1,180 @@
+/**
+ * Reads the resources that are services of the system: a unit of systemd, an init script, a script of
+ * Heartbeat. Agents of the Open Cluster Framework are read in `ocf_resource.ts`.
+ *
+ * @module
+ */
+import { containerResource, readContainer } from "./container_resource.ts";
+import { isPlainName } from "../values/names.ts";
+import { lineToOcf, readOcf, warnOfAddress } from "./ocf_resource.ts";
+import type { Place } from "../syntax/problem.ts";
+import type { ResourceContext, Times } from "./resource_context.ts";
+import {
+  absolutePath,
+  array,
+  fail,
+  type Field,
+  type Reader,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import type { HeartbeatResource, LsbResource, ResourceConfig, SystemdResource } from "../types.ts";
+
+/** How one kind is read in its two forms. */
+interface Forms {
+  /** `words` is what follows the kind and its colon. */
+  line(
+    words: string,
+    at: Place,
+    times: Times,
+    context: ResourceContext,
+  ): ResourceConfig | undefined;
+  table(
+    reader: TableReader,
+    times: () => Times,
+    context: ResourceContext,
+  ): ResourceConfig | undefined;
+}
+
+const INIT_SCRIPTS = "/etc/init.d/";
+
+/** The kinds that are read here. */
+export const SERVICES = {
+  systemd: {
+    line: (words, at, times, context) => systemdResource({ value: words, at }, times, context),
+    table(reader, times, context) {
+      const unit = reader.required("unit", text, `"nginx.service"`);
+      const base = times();
+      return unit && systemdResource(unit, base, context);
+    },
+  },
+  lsb: {
+    line(words, at, times, context) {
+      if (isPlainName(words)) return lsbResource(INIT_SCRIPTS + words, at, times, context);
+      const mend = `its name, or { kind = "lsb", script = "/opt/web/init" } for one elsewhere`;
+      return refuse(at, words, `the name of a script in ${INIT_SCRIPTS}`, mend, context);
+    },
+    table(reader, times, context) {
+      const script = reader.required("script", absolutePath, `"/etc/init.d/nginx"`);
+      const base = times();
+      return script && lsbResource(script.value, script.at, base, context);
+    },
+  },
+  heartbeat: {
+    line(words, at, times, context) {
+      const [script = "", ...args] = (isAddress(words) ? `IPaddr::${words}` : words).split("::");
+      // Heartbeat leaves them to a shell, which drops what is empty.
+      const given = args.filter((each) => each !== "");
+      return heartbeatResource({ value: script, at }, given, undefined, times, context);
+    },
+    table(reader, times, context) {
+      const script = reader.required("script", text, `"IPaddr"`);
+      const args = reader.optional("args", array(word, 0, "arguments"));
+      const directory = reader.optional("directory", absolutePath);
+      const base = times();
+      if (script === undefined) return undefined;
+      return heartbeatResource(script, args?.value ?? [], directory?.value, base, context);
+    },
+  },
+  ocf: { line: lineToOcf, table: readOcf },
+  container: {
+    line: (words, at, times, context) => containerResource({ value: words, at }, times, context),
+    table: readContainer,
+  },
+} as const satisfies Readonly<Record<string, Forms>>;
+
+/** A kind that is read here. */
+export type ServiceKind = keyof typeof SERVICES;
+
+/** Whether a kind is read here. */
+export function isServiceKind(kind: string): kind is ServiceKind {
+  return Object.hasOwn(SERVICES, kind);
+}
+
+/** Types of units that run something; the others only describe. */
+const UNIT_TYPES = ["service", "socket", "target", "mount", "automount", "swap", "path", "timer"];
+const OTHER_UNIT_TYPES = ["device", "slice", "scope"];
+
+/** The full name of a unit, as systemctl completes it: what has no type is a service. */
+function unitName(written: string): string {
+  const type = written.slice(written.lastIndexOf(".") + 1);
+  const hasType = written.includes(".") && [...UNIT_TYPES, ...OTHER_UNIT_TYPES].includes(type);
+  return hasType ? written : `${written}.service`;
+}
+
+function systemdResource(
+  { value, at }: Field<string>,
+  base: Times,
+  context: ResourceContext,
+): SystemdResource | undefined {
+  const unit = unitName(value);
+  const type = unit.slice(unit.lastIndexOf(".") + 1);
+  if (!/^[A-Za-z0-9:_.\\@-]+\.[a-z]+$/.test(unit) || unit.length > 255 || /^[.@]/.test(unit)) {
+    return refuse(at, value, "a unit of systemd", `a name such as "nginx.service"`, context);
+  }
+  if (!UNIT_TYPES.includes(type)) {
+    return refuse(at, value, "started", `one of type ${UNIT_TYPES.join(", ")}`, context);
+  }
+  if (unit.includes("@.")) {
+    const example = unit.replace("@.", "@1.");
+    return refuse(at, value, "started, it is a template", `an instance, "${example}"`, context);
+  }
+  const stem = unit.replace(/\.service$/, "");
+  const isService = stem !== unit;
+  context.claims.claim(isService ? `service ${stem}` : `unit ${unit}`, at, context.problems);
+  return { kind: "systemd", id: `systemd:${unitName(stem) === unit ? stem : unit}`, ...base, unit };
+}
+
+/** An init script and a unit of the same name are one service, as systemd makes one of the other. */
+function lsbResource(
+  script: string,
+  at: Place,
+  base: Times,
+  { claims, problems }: ResourceContext,
+): LsbResource {
+  const name = script.startsWith(INIT_SCRIPTS) ? script.slice(INIT_SCRIPTS.length) : script;
+  claims.claim(`service ${name}`, at, problems);
+  return { kind: "lsb", id: `lsb:${name}`, ...base, script };
+}
+
+/** Heartbeat's own test for an address in place of a script, which stands for IPaddr. */
+function isAddress(resource: string): boolean {
+  return /^[0-9].*\.[0-9].*\.[0-9].*\.[0-9]/.test(resource);
+}
+
+function heartbeatResource(
+  { value: script, at }: Field<string>,
+  args: readonly string[],
+  directory: string | undefined,
+  base: Times,
+  context: ResourceContext,
+): HeartbeatResource | undefined {
+  if (!isPlainName(script)) {
+    const mend = `its name, "IPaddr", and where it is by directory = "/opt/ha"`;
+    return refuse(at, script, "a script of Heartbeat", mend, context);
+  }
+  warnOfAddress(script, at, context);
+  const name = [script, ...args].join("::");
+  const isService = args.length === 0 && directory === undefined;
+  const claim = isService ? `service ${script}` : `resource heartbeat:${name}`;
+  context.claims.claim(claim, at, context.problems);
+  const id = `heartbeat:${name}`;
+  return { kind: "heartbeat", id, ...base, script, args, ...(directory && { directory }) };
+}
+
+const word: Reader<string> = (value, problems) => {
+  const read = text(value, problems);
+  // deno-lint-ignore no-control-regex
+  if (read === undefined || !/[\x00-\x1f\x7f]/.test(read)) return read;
+  return fail(value, "an argument holds a control character; remove it", problems);
+};
+
+function refuse(
+  at: Place,
+  written: string,
+  what: string,
+  mend: string,
+  { problems }: ResourceContext,
+): undefined {
+  problems.error(at, `${JSON.stringify(written)} cannot be ${what}; write ${mend}`);
+}

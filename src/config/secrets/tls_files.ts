@@ -1,0 +1,127 @@
+/**
+ * Looks at the files by which an export and its clients prove themselves, as far as they are on this
+ * machine.
+ *
+ * @module
+ */
+
+import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
+import { formatProblem } from "../syntax/problem.ts";
+import { parsePreSharedKeys } from "./psk_file.ts";
+import type { CertificateFiles, TlsConfig } from "../types.ts";
+
+/** What was found, in one line: what, where, the mend. */
+export interface TlsFinding {
+  readonly severity: "error" | "warning";
+  readonly text: string;
+}
+
+/** An expiry that is nearer than this is told, in milliseconds. */
+const SOON = 14 * 24 * 3600 * 1000;
+
+/** Everything that is wrong with the files, or could not be looked at. `now`: of the wall clock. */
+export function checkTlsFiles(tls: TlsConfig, now: Date): TlsFinding[] {
+  const findings: TlsFinding[] = [];
+  const find = (severity: TlsFinding["severity"], text: string): undefined => {
+    findings.push({ severity, text });
+    return undefined;
+  };
+  if ("psk" in tls) checkKeys(tls.psk, find);
+  else checkCertificates(tls, now, find);
+  return findings;
+}
+
+function checkKeys(path: string, find: Find): void {
+  const text = read(path, find);
+  if (text === undefined) return;
+  checkMode(path, find);
+  for (const problem of parsePreSharedKeys(text).problems) {
+    find("error", formatProblem(path, problem));
+  }
+}
+
+function checkCertificates({ certificate, key, ca }: CertificateFiles, now: Date, find: Find) {
+  const own = readCertificate(certificate, "write the server's into it", find);
+  const keyText = read(key, find);
+  if (keyText !== undefined) checkMode(key, find);
+  const parsedKey = keyText === undefined
+    ? undefined
+    : parse(() => createPrivateKey(blockOf(keyText, "PRIVATE KEY"))) ??
+      find("error", `${key} holds no private key in PEM without a passphrase; write one into it`);
+  if (own !== undefined && parsedKey !== undefined && !belongsTo(parsedKey, own)) {
+    find("error", `${key} is not the key of ${certificate}; put the two together that belong`);
+  }
+  if (own !== undefined) checkExpiry(certificate, own, "clients refuse it", now, find);
+  if (ca === undefined) return;
+  const authority = readCertificate(ca, "write that of the clients' authority into it", find);
+  if (authority !== undefined) checkExpiry(ca, authority, "no client is let in", now, find);
+}
+
+function readCertificate(path: string, mend: string, find: Find): X509Certificate | undefined {
+  const text = read(path, find);
+  if (text === undefined) return undefined;
+  return parse(() => new X509Certificate(blockOf(text, "CERTIFICATE"))) ??
+    find("error", `${path} holds no certificate in PEM; ${mend}`);
+}
+
+function checkExpiry(
+  path: string,
+  certificate: X509Certificate,
+  effect: string,
+  now: Date,
+  find: Find,
+): void {
+  const end = new Date(certificate.validTo);
+  if (end.getTime() < now.getTime()) {
+    find("warning", `${path} expired on ${day(end)}, ${effect}; renew it`);
+  } else if (end.getTime() < now.getTime() + SOON) {
+    find("warning", `${path} expires on ${day(end)}; renew it`);
+  }
+}
+
+type Find = (severity: TlsFinding["severity"], text: string) => undefined;
+
+function read(path: string, find: Find): string | undefined {
+  try {
+    return Deno.readTextFileSync(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) {
+      return find("warning", `${path} does not exist here; nodes that serve the volume need it`);
+    }
+    if (error instanceof Deno.errors.PermissionDenied) {
+      return find("warning", `${path} was not checked, permission denied; check as root`);
+    }
+    const why = error instanceof Error ? error.message : String(error);
+    return find("error", `${path} cannot be read (${why}); name the right file`);
+  }
+}
+
+function checkMode(key: string, find: Find): void {
+  const mode = (Deno.statSync(key).mode ?? 0) & 0o777;
+  if ((mode & 0o077) === 0) return;
+  find("error", `${key} can be read by others (mode ${mode.toString(8)}); chmod 600 ${key}`);
+}
+
+function parse<T>(how: () => T): T | undefined {
+  try {
+    return how();
+  } catch {
+    // Whatever the library has to say of it, it is not what it should be.
+    return undefined;
+  }
+}
+
+/** The first block of a kind: certificate and key may stand in one file, in either order. */
+function blockOf(text: string, kind: string): string {
+  const block = new RegExp(`-----BEGIN ([A-Z0-9 ]*${kind})-----[^]*?-----END \\1-----`);
+  return block.exec(text)?.[0] ?? text;
+}
+
+function belongsTo(key: KeyObject, certificate: X509Certificate): boolean {
+  const public_ = (of: KeyObject) => of.export({ type: "spki", format: "der" }).toString("hex");
+  return public_(createPublicKey(key)) === public_(certificate.publicKey);
+}
+
+function day(date: Date): string {
+  return date.toISOString().slice(0, 10);
+}

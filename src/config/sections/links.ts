@@ -1,0 +1,143 @@
+/**
+ * Reads the links of all nodes: addresses on networks that they share, and serial cables between two.
+ *
+ * @module
+ */
+
+import { parseEndpoint, parseIp } from "../values/address.ts";
+import type { Claims } from "../values/claims.ts";
+import type { Place, Problems } from "../syntax/problem.ts";
+import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
+import type { LinkConfig, SerialLinkConfig, UdpLinkConfig } from "../types.ts";
+
+/** Bits a second that serial lines have; slower ones would carry no heartbeats. */
+const SPEEDS = [9600, 19200, 38400, 57600, 115_200, 230_400, 460_800, 921_600];
+const DEFAULT_SPEED = 115_200;
+const FORMS = "udp://HOST:PORT or serial:/dev/ttyS0";
+
+/** One link, in its text form. */
+export const link: Reader<LinkConfig> = (value, problems) => {
+  const address = text(value, problems);
+  if (address === undefined) return undefined;
+  if (address.startsWith("serial:")) {
+    const read = serial(address);
+    return typeof read === "string" ? fail(value, read, problems) : read;
+  }
+  if (!address.startsWith("udp://")) {
+    return fail(value, `${JSON.stringify(address)} is not a link; write ${FORMS}`, problems);
+  }
+  const read = parseEndpoint(address.slice("udp://".length));
+  if ("error" in read) return fail(value, read.error, problems);
+  const { ip, port } = read.value;
+  return { address, host: ip.text, port };
+};
+
+/** `serial:DEVICE`, or `serial:DEVICE,SPEED` as the kernel writes its consoles; text: what is wrong. */
+function serial(address: string): SerialLinkConfig | string {
+  const [device = "", speed, ...rest] = address.slice("serial:".length).split(",");
+  if (!device.startsWith("/dev/") || rest.length > 0) {
+    return `${JSON.stringify(address)} names no serial line; write serial:/dev/ttyS0, or ` +
+      "serial:/dev/ttyS0,57600 for another speed";
+  }
+  const known = speed === undefined ? DEFAULT_SPEED : SPEEDS.find((each) => `${each}` === speed);
+  if (known === undefined) {
+    return `${speed} is no speed of a serial line; write one of ${SPEEDS.join(", ")}`;
+  }
+  return { address, device, speed: known };
+}
+
+/** What the links of one number have in common. */
+interface Path {
+  readonly first: LinkConfig;
+  readonly at: Place;
+  /** Nodes that have it. */
+  count: number;
+}
+
+/** Checks the links of the nodes against each other. */
+export class LinkPlan {
+  readonly #claims: Claims;
+  readonly #problems: Problems;
+  /** By link number. */
+  readonly #paths = new Map<number, Path>();
+
+  constructor(claims: Claims, problems: Problems) {
+    this.#claims = claims;
+    this.#problems = problems;
+  }
+
+  /** Takes the links of one more node. */
+  add(links: readonly Field<LinkConfig>[]): void {
+    const places = new Map<string, Place>();
+    for (const [index, { value, at }] of links.entries()) {
+      if ("device" in value) this.#checkDevice(value, at, places);
+      else this.#checkAddress(value, at, places);
+      const path = this.#paths.get(index);
+      if (path === undefined) {
+        this.#paths.set(index, { first: value, at, count: 1 });
+        continue;
+      }
+      path.count++;
+      const problem = mismatch(value, path);
+      if (problem !== null) this.#problems.error(at, problem);
+    }
+  }
+
+  /** When all nodes are there: has each cable two ends? */
+  checkCables(): void {
+    for (const { first, at, count } of this.#paths.values()) {
+      if (!("device" in first) || count > 1) continue;
+      this.#problems.error(
+        at,
+        "no other node has the other end of this cable; give the node there a serial link of the same " +
+          "number",
+      );
+    }
+  }
+
+  #checkAddress({ host, port }: UdpLinkConfig, at: Place, hosts: Map<string, Place>): void {
+    const endpoint = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+    const first = this.#claims.claim(`address ${endpoint}`, at, this.#problems);
+    this.#claims.note(`host ${host}`, at);
+    const same = hosts.get(host);
+    if (first && same !== undefined) {
+      this.#problems.warning(
+        at,
+        `${same.key} has the same host, so both fail together; use an address on a second network`,
+      );
+    }
+    hosts.set(host, at);
+  }
+
+  #checkDevice({ device }: SerialLinkConfig, at: Place, devices: Map<string, Place>): void {
+    const same = devices.get(device);
+    if (same !== undefined) {
+      this.#problems.error(at, `${same.key} is on ${device} already; name another line`);
+    }
+    devices.set(device, at);
+  }
+}
+
+/** Why a link cannot be the other end of the first one of its number; null: it can. */
+function mismatch(link: LinkConfig, { first, at, count }: Path): string | null {
+  if ("device" in link && "device" in first) {
+    if (count > 2) {
+      return `a serial cable joins two nodes, and ${at.key} has its other end on another one ` +
+        "already; remove this link";
+    }
+    if (link.speed === first.speed) return null;
+    return `${link.speed} bits a second here and ${first.speed} at ${at.key}; ` +
+      "both ends need the same speed";
+  }
+  if ("device" in link || "device" in first) {
+    const [here, there] = "device" in link
+      ? ["a serial line", "an address"]
+      : ["an address", "a serial line"];
+    return `this is ${here} and ${at.key} is ${there}; links of the same number belong together, ` +
+      "so write serial lines behind the addresses that all nodes have";
+  }
+  const [here, there] = [link, first].map(({ host }) => parseIp(host)!.family);
+  if (here === there) return null;
+  return `this is IPv${here} and ${at.key} is IPv${there}; ` +
+    "links of the same number must be on one network";
+}

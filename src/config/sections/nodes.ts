@@ -1,0 +1,193 @@
+/**
+ * Reads `[nodes.NAME]`: who takes part, who votes only, and over which links they hear each other.
+ *
+ * @module
+ */
+
+import { boundedCommand } from "../values/bounded_command.ts";
+import type { Claims } from "../values/claims.ts";
+import { link, LinkPlan } from "./links.ts";
+import { isHostName } from "../values/names.ts";
+import type { Place, Problems } from "../syntax/problem.ts";
+import { bytesPerSecond } from "./resync.ts";
+import {
+  array,
+  boolean,
+  fail,
+  type Field,
+  placed,
+  type Reader,
+  readTable,
+} from "../syntax/schema.ts";
+import type { TomlTable, TomlValue } from "../syntax/toml.ts";
+import { type FenceMethod, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
+
+/** A majority of fewer voters cannot lose one. */
+const LEAST_VOTERS = 3;
+/** Milliseconds that a fence command may take. */
+const FENCE_TIMEOUT = 30_000;
+
+/** What later sections may refer to, kept even where a node has errors of its own. */
+export interface NodeSet {
+  /** Every name in the file, in file order. */
+  readonly declared: ReadonlyMap<string, { readonly witness: boolean }>;
+  /** The nodes without errors. */
+  readonly nodes: readonly NodeConfig[];
+}
+
+/** Reads all nodes and checks them against each other. */
+export function readNodes(
+  table: TomlTable,
+  claims: Claims,
+  problems: Problems,
+  quorum: QuorumMode | undefined,
+): NodeSet {
+  const declared = new Map<string, { witness: boolean }>();
+  const nodes: NodeConfig[] = [];
+  const linked = new LinkPlan(claims, problems);
+  for (const [name, entry] of table.entries) {
+    const dotted = dottedName(name, entry.value);
+    if (dotted !== undefined) {
+      declared.set(dotted, { witness: false });
+      problems.error(entry.at, `a name with dots needs quotes; write [nodes."${dotted}"]`);
+      continue;
+    }
+    if (checkNodeName(name, entry.at, problems)) {
+      claims.claim(`host name ${name.toLowerCase()}`, entry.at, problems);
+    }
+    declared.set(name, { witness: false });
+    if (entry.value.kind !== "table") {
+      fail(entry.value, `a node is a table; write [nodes.${name}] and its links below`, problems);
+      continue;
+    }
+    const written = entry.value.entries.get("links")?.value;
+    const hasFence = entry.value.entries.has("fence");
+    readTable(entry.value, problems, (reader) => {
+      const witness = reader.optional("witness", boolean)?.value ?? false;
+      declared.set(name, { witness });
+      const example = `["udp://192.0.2.1:6940"]`;
+      const links = reader.required("links", array(placed(link), 1, "links"), example)?.value;
+      const fence = reader.optional("fence", fenceMethods);
+      checkFence(name, entry.at, { written: hasFence, fence, witness, quorum }, problems);
+      const resyncMax = reader.optional("resync_max", bytesPerSecond)?.value ?? null;
+      if (links === undefined) return;
+      linked.add(links);
+      if (written?.kind === "array" && written.items.length === 1 && !witness) {
+        problems.warning(
+          entry.at,
+          "with one link only a cut cable looks like a dead node; add a link on a second network",
+        );
+      }
+      const plain = links.map(({ value }) => value);
+      nodes.push({ name, witness, links: plain, fence: fence?.value ?? [], resyncMax });
+    });
+  }
+  linked.checkCables();
+  // Without a quorum mode, which is named already, nobody knows how many there must be.
+  if (quorum !== undefined) checkCount(declared, table.at, problems, quorum);
+  return { declared, nodes };
+}
+
+/** The whole name, where its dots have made tables within each other: `[nodes.db01.example.net]`. */
+function dottedName(name: string, value: TomlValue): string | undefined {
+  if (value.kind !== "table" || value.entries.has("links")) return undefined;
+  for (const [key, { value: inner }] of value.entries) {
+    if (key === "fence" || inner.kind !== "table") continue;
+    return inner.entries.has("links") || inner.entries.has("witness")
+      ? `${name}.${key}`
+      : dottedName(`${name}.${key}`, inner);
+  }
+  return undefined;
+}
+
+const fenceMethod = boundedCommand(FENCE_TIMEOUT, `["/usr/local/sbin/power", "off"]`);
+
+/** One method as a table, or several in their order. */
+const fenceMethods: Reader<readonly FenceMethod[]> = (value, problems) => {
+  if (value.kind === "array") {
+    return array(fenceMethod, 1, "methods")(value, problems);
+  }
+  const only = fenceMethod(value, problems);
+  return only === undefined ? undefined : [only];
+};
+
+function checkFence(
+  name: string,
+  at: Place,
+  { written, fence, witness, quorum }: {
+    readonly written: boolean;
+    readonly fence: Field<readonly FenceMethod[]> | undefined;
+    readonly witness: boolean;
+    readonly quorum: QuorumMode | undefined;
+  },
+  problems: Problems,
+): void {
+  if (quorum === "fencing" && !written && !witness) {
+    problems.error(
+      { ...at, key: `nodes.${name}.fence` },
+      `this key is missing, and with quorum = "fencing" the other node must be able to switch ` +
+        `${name} off; add fence = { command = ["/usr/local/sbin/power", "off"] }, a command that ` +
+        "exits with 0 only when the machine is certainly off or was reset by power",
+    );
+  }
+  if (fence !== undefined && quorum !== undefined && quorum !== "fencing") {
+    problems.warning(fence.at, `nobody is fenced with quorum = "${quorum}"; remove it`);
+  }
+}
+
+/** Fencing and survivor mode are rules between two machines. */
+function checkPair(
+  declared: ReadonlyMap<string, { readonly witness: boolean }>,
+  at: Place,
+  problems: Problems,
+  quorum: "fencing" | "survivor",
+): void {
+  const witnesses = [...declared].filter(([, { witness }]) => witness).map(([name]) => name);
+  if (declared.size === 2 && witnesses.length === 0) return;
+  const found = witnesses.length > 0
+    ? `${witnesses.join(", ")} is a witness`
+    : `there ${declared.size === 1 ? "is 1 node" : `are ${declared.size} nodes`}`;
+  const mend = declared.size > 2
+    ? '; write quorum = "majority", which is safer, or remove'
+    : "; name";
+  problems.error(
+    at,
+    `quorum = "${quorum}" is for exactly two nodes that hold data, and ${found}${mend} ` +
+      (declared.size > 2 ? "all but two nodes" : "two nodes without witness = true"),
+  );
+}
+
+function checkNodeName(name: string, at: Place, problems: Problems): boolean {
+  if (isHostName(name)) return true;
+  problems.error(
+    at,
+    `${JSON.stringify(name)} is not a host name; ` +
+      "use letters, digits and hyphens, at most 63 between two dots",
+  );
+  return false;
+}
+
+function checkCount(
+  declared: ReadonlyMap<string, { readonly witness: boolean }>,
+  at: Place,
+  problems: Problems,
+  quorum: QuorumMode,
+): void {
+  const count = declared.size;
+  if (quorum !== "majority") return checkPair(declared, at, problems, quorum);
+  if (count > MAX_NODES) {
+    problems.error(at, `${count} nodes are too many; a cluster has at most ${MAX_NODES}`);
+  }
+  if (count < 2) {
+    problems.error(at, `a cluster needs at least 2 nodes and a witness; add [nodes.NAME] tables`);
+  } else if (count < LEAST_VOTERS) {
+    problems.error(
+      at,
+      `a majority needs at least ${LEAST_VOTERS} voters, and there are ${count} nodes; ` +
+        "add one with witness = true on a third machine",
+    );
+  }
+  if (count > 0 && [...declared.values()].every((node) => node.witness)) {
+    problems.error(at, "every node is a witness, so none can run a group; remove a witness = true");
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Reads `[status]`: whether, and for whom, agents answer over TCP what they know.
+ *
+ * @module
+ */
+
+import { type Endpoint, isLoopback, isUnspecified, parseEndpoint } from "../values/address.ts";
+import { network } from "./exports.ts";
+import { isHostName } from "../values/names.ts";
+import type { Place, Problems } from "../syntax/problem.ts";
+import { array, fail, type Reader, readTable, text } from "../syntax/schema.ts";
+import type { TomlTable } from "../syntax/toml.ts";
+import type { StatusConfig, VolumeConfig } from "../types.ts";
+
+/** Reads the table; nothing if it is wrong. */
+export function readStatus(
+  table: TomlTable,
+  volumes: readonly VolumeConfig[],
+  problems: Problems,
+): StatusConfig | undefined {
+  return readTable(table, problems, (reader) => {
+    const listen = reader.required("listen", endpoint, `"0.0.0.0:6940"`);
+    const allow = reader.optional("allow", array(network, 1, "networks"));
+    const names = reader.optional("names", array(hostName, 1, "names"));
+    if (listen === undefined) return undefined;
+    const { ip, port, text: address } = listen.value;
+    if (!isLoopback(ip) && !table.entries.has("allow")) {
+      problems.error(
+        listen.at,
+        `whoever reaches ${address} could read what the cluster does; add allow = ` +
+          `["192.0.2.0/24"] with the networks of those who may`,
+      );
+    }
+    checkPort(port, listen.at, volumes, problems);
+    return {
+      listen: address,
+      host: ip.text,
+      port,
+      allow: allow?.value ?? [],
+      names: names?.value ?? [],
+    };
+  });
+}
+
+/** The file is the same on every node, so an address of one node would be wrong on the others. */
+const endpoint: Reader<Endpoint> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined) return undefined;
+  const read = parseEndpoint(written, { any: true });
+  if ("error" in read) return fail(value, read.error, problems);
+  const { ip, port, text: address } = read.value;
+  if (isLoopback(ip) || isUnspecified(ip)) return read.value;
+  return fail(
+    value,
+    `only one node has ${address}, and the file is the same on every node; write "0.0.0.0:${port}" ` +
+      `for all addresses of each, or "127.0.0.1:${port}" for programs on the same machine`,
+    problems,
+  );
+};
+
+const hostName: Reader<string> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined || isHostName(written)) return written?.toLowerCase();
+  return fail(
+    value,
+    `${JSON.stringify(written)} is not a host name; write for example "example.org", without port`,
+    problems,
+  );
+};
+
+/** Whoever came second would not get the port: a volume then had no replica. */
+function checkPort(
+  port: number,
+  at: Place,
+  volumes: readonly VolumeConfig[],
+  problems: Problems,
+): void {
+  for (const { name, replicas, export: { tcp } } of volumes) {
+    const replicated = replicas.some((one) =>
+      [one, ...(one.more ?? [])].some((address) => address.port === port)
+    );
+    if (!replicated && tcp?.port !== port) continue;
+    const user = replicated ? "replicas" : "export";
+    problems.error(at, `port ${port} is that of volumes.${name}.${user}; choose another one`);
+    return;
+  }
+}

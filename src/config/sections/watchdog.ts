@@ -1,0 +1,111 @@
+/**
+ * Reads `watchdog` of `[cluster]`, and compares its time with the cluster's: the machine of an agent that died
+ * is to be reset before another node serves, or soon after.
+ *
+ * @module
+ */
+
+import type { Place, Problems } from "../syntax/problem.ts";
+import {
+  absolutePath,
+  boolean,
+  duration,
+  fail,
+  type Field,
+  type Reader,
+  readTable,
+} from "../syntax/schema.ts";
+import type { ClusterConfig, WatchdogConfig } from "../types.ts";
+import { formatDuration } from "../syntax/units.ts";
+
+/** Devices count whole seconds. */
+const SECOND = 1000;
+/**
+ * Shortest default, milliseconds. An agent that crashed is back within it (RestartSec= of its unit and the
+ * start itself), and a disk that is slow to sync its state does not reset the machine.
+ */
+const PATIENT = 5 * SECOND;
+/** Whoever waits longer has no use for a watchdog: milliseconds. */
+const LONGEST = 10 * 60 * SECOND;
+
+/** What the file says. */
+export interface WrittenWatchdog {
+  readonly device: string;
+  readonly timeout: Field<number> | undefined;
+  readonly required: boolean;
+}
+
+/** A path, or a table with `device`. */
+export const watchdog: Reader<WrittenWatchdog> = (value, problems) => {
+  if (value.kind === "string") {
+    const device = absolutePath(value, problems);
+    return device === undefined ? undefined : { device, timeout: undefined, required: false };
+  }
+  if (value.kind !== "table") {
+    return fail(value, 'write the path of a device, "/dev/watchdog0", or a table', problems);
+  }
+  return readTable(value, problems, (reader) => {
+    const device = reader.required("device", absolutePath, `"/dev/watchdog0"`);
+    const timeout = reader.optional("timeout", duration(SECOND));
+    const required = reader.optional("required", boolean);
+    if (device === undefined) return undefined;
+    return { device: device.value, timeout, required: required?.value ?? false };
+  });
+};
+
+/** Checks it against the times of the cluster, and warns if the reset may come after a takeover. */
+export function fitWatchdog(
+  { value: { device, timeout, required }, at }: Field<WrittenWatchdog>,
+  { keepalive, deadtime, quorum }: Pick<ClusterConfig, "keepalive" | "deadtime" | "quorum">,
+  problems: Problems,
+): WatchdogConfig {
+  // Others count from the last heartbeat, the device from the agent's death.
+  const inTime = Math.floor((deadtime - keepalive) / SECOND) * SECOND;
+  if (timeout !== undefined) checkTimeout(timeout, keepalive, problems);
+  const milliseconds = timeout?.value ?? Math.max(PATIENT, inTime);
+  // With fencing nobody takes over before the machine is off.
+  if (milliseconds > inTime && quorum !== "fencing") {
+    warnOfOverlap(timeout?.at ?? at, milliseconds, keepalive, deadtime, problems);
+  }
+  return { device, timeout: milliseconds, required };
+}
+
+function checkTimeout({ value, at }: Field<number>, keepalive: number, problems: Problems): void {
+  const written = formatDuration(value);
+  const next = formatDuration(Math.ceil(value / SECOND) * SECOND);
+  if (value % SECOND !== 0) {
+    problems.error(at, `${written} is not whole seconds, which watchdogs count; write "${next}"`);
+  } else if (value > LONGEST) {
+    const longest = formatDuration(LONGEST);
+    problems.error(at, `${written} is too long to be of use; the longest is ${longest}`);
+  } else if (value < keepalive) {
+    const least = formatDuration(Math.ceil(keepalive / SECOND) * SECOND);
+    problems.error(
+      at,
+      `${written} is shorter than the keepalive, and would reset machines that are well; write at ` +
+        `least "${least}"`,
+    );
+  }
+}
+
+function warnOfOverlap(
+  at: Place,
+  timeout: number,
+  keepalive: number,
+  deadtime: number,
+  problems: Problems,
+): void {
+  const inTime = Math.floor((deadtime - keepalive) / SECOND) * SECOND;
+  const shorter = inTime >= Math.max(SECOND, keepalive)
+    ? `a timeout of "${formatDuration(inTime)}" or `
+    : "";
+  problems.warning(
+    at,
+    `a machine whose agent died is reset after ${formatDuration(timeout)}, up to ` +
+      `${
+        formatDuration(timeout + keepalive - deadtime)
+      } after another node has taken over, and its ` +
+      `services may run twice for so long; ${shorter}a deadtime of ` +
+      `"${formatDuration(timeout + keepalive)}" lets the reset come first`,
+  );
+}

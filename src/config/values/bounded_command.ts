@@ -1,0 +1,31 @@
+/** Commands of the user's that the agent runs by itself, as `{ command = ["/usr/sbin/…"], timeout = "30s" }`. */
+import {
+  array,
+  duration,
+  type Reader,
+  readTable,
+  table as tableReader,
+  text,
+} from "../syntax/schema.ts";
+import type { BoundedCommand } from "../types.ts";
+
+/** Reads one. `timeout`: milliseconds, where the file does not say it; `example`: of a command, as TOML. */
+export function boundedCommand(timeout: number, example: string): Reader<BoundedCommand> {
+  return (value, problems) => {
+    const body = tableReader(value, problems);
+    if (body === undefined) return undefined;
+    return readTable(body, problems, (reader) => {
+      const command = reader.required("command", array(text, 1, "arguments"), example);
+      const program = command?.value[0];
+      if (command !== undefined && program !== undefined && !program.startsWith("/")) {
+        problems.error(
+          command.at,
+          `${JSON.stringify(program)} is not absolute; start it with /, so that it is the same ` +
+            "program wherever the agent was started",
+        );
+      }
+      const longest = reader.optional("timeout", duration(100))?.value ?? timeout;
+      return command === undefined ? undefined : { command: command.value, timeout: longest };
+    });
+  };
+}

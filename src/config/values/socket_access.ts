@@ -1,0 +1,33 @@
+/** Reads who may connect to an export's unix socket. */
+import { userName } from "./program.ts";
+import { fail, type Reader, type TableReader, text } from "../syntax/schema.ts";
+import type { ExportConfig } from "../types.ts";
+
+/** `owner`, `group` and `mode`. Without them there is no key, so that the hash is that of earlier releases. */
+export function readAccess(reader: TableReader): Pick<ExportConfig, "access"> {
+  const owner = reader.optional("owner", userName)?.value;
+  const group = reader.optional("group", groupName)?.value;
+  const written = reader.optional("mode", fileMode)?.value;
+  if ((owner ?? group ?? written) === undefined) return {};
+  const mode = written ?? (group === undefined ? 0o600 : 0o660);
+  return { access: { ...(owner && { owner }), ...(group && { group }), mode } };
+}
+
+const groupName: Reader<string> = (value, problems) => {
+  const name = text(value, problems);
+  if (name === undefined || /^\w[\w.@ -]*$/.test(name)) return name;
+  return fail(value, `${JSON.stringify(name)} is not a group; write a name or a number`, problems);
+};
+
+/** Text only: the number 660 is not octal. */
+const fileMode: Reader<number> = (value, problems) => {
+  if (value.kind !== "string" || !/^0?[0-7]{3}$/.test(value.value)) {
+    return fail(value, 'a mode is three octal digits in quotes; write mode = "0660"', problems);
+  }
+  const mode = parseInt(value.value, 8);
+  if ((mode & 0o002) !== 0) {
+    const mend = 'name a group, and write mode = "0660"';
+    problems.warning(value.at, `every user of the machine can read and write the volume; ${mend}`);
+  }
+  return mode;
+};

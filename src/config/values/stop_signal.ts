@@ -1,0 +1,39 @@
+/**
+ * Reads the signal that asks a program to end.
+ *
+ * @module
+ */
+import { fail, type Reader } from "../syntax/schema.ts";
+import { REAL_TIME_SIGNALS, SIGNAL } from "./signals.ts";
+import { didYouMean } from "../syntax/suggest.ts";
+
+const NAMES: ReadonlyMap<string, number> = new Map(
+  Object.entries(SIGNAL).map(([name, number]) => [name.slice("SIG".length), number]),
+);
+
+/** `"INT"`, `"SIGINT"` or `2`, as the number. */
+export const stopSignal: Reader<number> = (value, problems) => {
+  const name = value.kind === "string" ? value.value.replace(/^SIG/, "") : "";
+  const number = value.kind === "string"
+    ? NAMES.get(name)
+    : value.kind === "integer" && isSignal(value.value)
+    ? value.value
+    : undefined;
+  if (number === SIGNAL.SIGSTOP) {
+    return fail(value, `STOP halts a program and never ends it; write "TERM" or "INT"`, problems);
+  }
+  if (number !== undefined) return number;
+  const written = "value" in value ? JSON.stringify(value.value) : `this ${value.kind}`;
+  const { first, last } = REAL_TIME_SIGNALS;
+  return fail(
+    value,
+    `${written} is no signal; write a name such as "INT", or a number of 1 to 31 or ${first} to ${last}` +
+      didYouMean(name, NAMES.keys()),
+    problems,
+  );
+};
+
+function isSignal(number: number): boolean {
+  const { first, last } = REAL_TIME_SIGNALS;
+  return number >= 1 && number <= SIGNAL.SIGSYS || number >= first && number <= last;
+}

@@ -1,0 +1,271 @@
+/**
+ * The server's side of TLS 1.2 and 1.3 on a non-blocking socket, by the system's OpenSSL.
+ *
+ * A {@linkcode TlsContext} is what a server shows and asks for: a certificate, and that of clients if
+ * there is an authority for them, or keys that both sides know. A {@linkcode TlsStream} is one
+ * connection. Both hold memory of the library: free them. Sessions are not resumed, so that whoever
+ * connects is verified anew.
+ *
+ * @module
+ */
+import { ERRNO, errnoText } from "../errno.ts";
+import { cString, lastErrno } from "../libc.ts";
+import { type OpenSsl, openSsl, reasons, textAt } from "./openssl.ts";
+
+/** Files in PEM. */
+export interface TlsCertificate {
+  /** Of this server, with the intermediate ones. */
+  readonly certificate: string;
+  /** Its key, without a passphrase. */
+  readonly key: string;
+  /**
+   * Clients show a certificate of one of these authorities. Without it they are not asked for one. Where
+   * a revocation list (CRL) is in the file, too, what it names is refused, and all if it is out of date.
+   */
+  readonly ca?: string | undefined;
+}
+
+/** Keys that clients have in common with the server, by their names. */
+export type TlsKeys = ReadonlyMap<string, Uint8Array>;
+
+/** Nothing now: the socket has no more, or takes no more. Other results are bytes. */
+export const TLS_AGAIN = -1;
+/** The client has ended the stream. */
+export const TLS_END = 0;
+
+const FILETYPE_PEM = 1;
+/** SSL_CTRL_*: what SSL_CTX_ctrl is asked for. */
+const CONTROL = { MODE: 33, READ_AHEAD: 41, CACHE_MODE: 44, DH_AUTO: 118, LEAST_VERSION: 123 };
+const MODE_ACCEPT_MOVING_WRITE_BUFFER = 2;
+const TLS_1_2 = 0x303;
+/** SSL_OP_*. An end without close_notify is an end: NBD says how long everything is. */
+const OPTIONS = {
+  IGNORE_UNEXPECTED_EOF: 1n << 7n,
+  NO_TICKET: 1n << 14n,
+  NO_COMPRESSION: 1n << 17n,
+  CIPHER_SERVER_PREFERENCE: 1n << 22n,
+  NO_RENEGOTIATION: 1n << 30n,
+};
+const VERIFY_PEER = 1;
+const VERIFY_FAIL_IF_NO_PEER_CERT = 2;
+const VERIFY_REVOCATIONS = 4n;
+const ERROR = { SSL: 1, WANT_READ: 2, WANT_WRITE: 3, SYSCALL: 5, ZERO_RETURN: 6 };
+
+/** For TLS 1.3. OpenSSL takes a pre-shared key with suites of SHA-256 only. */
+const SUITES = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+/** For TLS 1.2, where other suites have no forward secrecy or are broken. */
+const CERTIFICATE_CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20";
+const KEY_CIPHERS = "kECDHEPSK+CHACHA20:kDHEPSK+AESGCM";
+
+/** Keys of the handshake that is going on: the library asks for them within {@linkcode TlsStream}. */
+let asked: TlsKeys | null = null;
+/** The name that they do not have, as the client gave it. */
+let stranger: string | null = null;
+/** For the library's life, since a connection may ask after its context was replaced. */
+let answer: ReturnType<typeof answerKeys> | undefined;
+/** An empty passphrase: the library would ask for one on the terminal. */
+const NO_PASSPHRASE = cString("");
+
+/** What a TLS server shows and asks for, for any number of connections. */
+export class TlsContext {
+  readonly #ssl: OpenSsl;
+  readonly #context: Deno.PointerObject;
+  readonly #keys: TlsKeys | null;
+
+  /** Throws an Error that says what cannot be used, and why. */
+  constructor(credentials: TlsCertificate | TlsKeys) {
+    const ssl = openSsl();
+    const context = ssl.SSL_CTX_new(ssl.TLS_server_method());
+    if (context === null) throw new Error(`OpenSSL cannot begin: ${reasons(ssl)}`);
+    this.#ssl = ssl;
+    this.#context = context;
+    this.#keys = "certificate" in credentials ? null : credentials;
+    try {
+      this.#configure();
+      if ("certificate" in credentials) this.#present(credentials);
+      else this.#share();
+    } catch (error) {
+      this.free();
+      throw error;
+    }
+  }
+
+  /** Begins TLS on a connected socket, which must not block and stays the caller's. */
+  accept(fd: number): TlsStream {
+    const stream = this.#ssl.SSL_new(this.#context);
+    if (stream === null || this.#ssl.SSL_set_fd(stream, fd) !== 1) {
+      this.#ssl.SSL_free(stream);
+      throw new Error(`OpenSSL takes no connection: ${reasons(this.#ssl)}`);
+    }
+    return new TlsStream(this.#ssl, stream, this.#keys);
+  }
+
+  /** Gives the context back; streams of it go on. */
+  free(): void {
+    this.#ssl.SSL_CTX_free(this.#context);
+  }
+
+  #configure(): void {
+    const all = Object.values(OPTIONS).reduce((sum, option) => sum | option);
+    this.#ssl.SSL_CTX_set_options(this.#context, all);
+    this.#control(CONTROL.LEAST_VERSION, TLS_1_2);
+    this.#control(CONTROL.CACHE_MODE, 0);
+    this.#control(CONTROL.MODE, MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    this.#control(CONTROL.READ_AHEAD, 1);
+    this.#ssl.SSL_CTX_set_num_tickets(this.#context, 0n);
+    this.#done(this.#ssl.SSL_CTX_set_ciphersuites(this.#context, cString(SUITES)), "TLS 1.3");
+  }
+
+  /** The server's certificate, and whether clients need one. */
+  #present({ certificate, key, ca }: TlsCertificate): void {
+    const ssl = this.#ssl;
+    const context = this.#context;
+    ssl.SSL_CTX_set_default_passwd_cb_userdata(context, Deno.UnsafePointer.of(NO_PASSPHRASE));
+    this.#done(ssl.SSL_CTX_set_cipher_list(context, cString(CERTIFICATE_CIPHERS)), "TLS 1.2");
+    this.#done(ssl.SSL_CTX_use_certificate_chain_file(context, cString(certificate)), certificate);
+    this.#done(ssl.SSL_CTX_use_PrivateKey_file(context, cString(key), FILETYPE_PEM), key);
+    this.#done(ssl.SSL_CTX_check_private_key(context), key);
+    if (ca === undefined) return;
+    this.#done(ssl.SSL_CTX_load_verify_file(context, cString(ca)), ca);
+    const names = ssl.SSL_load_client_CA_file(cString(ca));
+    this.#done(names === null ? 0 : 1, ca);
+    ssl.SSL_CTX_set_client_CA_list(context, names);
+    if (Deno.readTextFileSync(ca).includes("BEGIN X509 CRL")) {
+      ssl.X509_STORE_set_flags(ssl.SSL_CTX_get_cert_store(context), VERIFY_REVOCATIONS);
+    }
+    ssl.SSL_CTX_set_verify(context, VERIFY_PEER | VERIFY_FAIL_IF_NO_PEER_CERT, null);
+  }
+
+  #share(): void {
+    this.#done(this.#ssl.SSL_CTX_set_cipher_list(this.#context, cString(KEY_CIPHERS)), "TLS 1.2");
+    this.#control(CONTROL.DH_AUTO, 1);
+    answer ??= answerKeys();
+    this.#ssl.SSL_CTX_set_psk_server_callback(this.#context, answer.pointer);
+  }
+
+  #control(what: number, value: number): void {
+    this.#ssl.SSL_CTX_ctrl(this.#context, what, BigInt(value), null);
+  }
+
+  #done(result: number, what: string): void {
+    if (result !== 1) throw new Error(`${what} cannot be used: ${reasons(this.#ssl)}`);
+  }
+}
+
+/** One connection. What fails throws an Error with the reason; then only `free` is left. */
+export class TlsStream {
+  readonly #ssl: OpenSsl;
+  readonly #stream: Deno.PointerObject;
+  readonly #keys: TlsKeys | null;
+  #stranger: string | null = null;
+
+  /** Use {@linkcode TlsContext.accept}. */
+  constructor(ssl: OpenSsl, stream: Deno.PointerObject, keys: TlsKeys | null) {
+    this.#ssl = ssl;
+    this.#stream = stream;
+    this.#keys = keys;
+  }
+
+  /** Goes on with the handshake. True: it is done, and the client is who it should be. */
+  handshake(): boolean {
+    [asked, stranger] = [this.#keys, null];
+    const result = this.#ssl.SSL_accept(this.#stream);
+    asked = null;
+    this.#stranger = stranger;
+    if (result !== 1) return this.#failed(result) === TLS_END ? this.#hungUp() : false;
+    // Whatever was tried on the way to success.
+    reasons(this.#ssl);
+    return true;
+  }
+
+  /** Reads at most one record into `bytes`: how many, {@linkcode TLS_AGAIN} or {@linkcode TLS_END}. */
+  read(bytes: Uint8Array<ArrayBuffer>): number {
+    const result = this.#ssl.SSL_read(this.#stream, bytes, bytes.length);
+    return result > 0 ? result : this.#failed(result);
+  }
+
+  /**
+   * Writes all of `bytes`: their number, or {@linkcode TLS_AGAIN}. Then the next call of `write` has to
+   * begin with the same bytes, a part of which may have left.
+   */
+  write(bytes: Uint8Array<ArrayBuffer>): number {
+    const result = this.#ssl.SSL_write(this.#stream, bytes, bytes.length);
+    return result > 0 ? result : this.#failed(result);
+  }
+
+  /** Tells the client that nothing follows (close_notify). False: the socket takes nothing now. */
+  end(): boolean {
+    const result = this.#ssl.SSL_shutdown(this.#stream);
+    const full = result < 0 &&
+      this.#ssl.SSL_get_error(this.#stream, result) === ERROR.WANT_WRITE;
+    // A client that is gone needs no farewell.
+    reasons(this.#ssl);
+    return !full;
+  }
+
+  /** Gives the memory back. The socket stays open. */
+  free(): void {
+    this.#ssl.SSL_free(this.#stream);
+  }
+
+  #failed(result: number): number {
+    const errno = lastErrno();
+    switch (this.#ssl.SSL_get_error(this.#stream, result)) {
+      case ERROR.WANT_READ:
+      case ERROR.WANT_WRITE:
+        return TLS_AGAIN;
+      case ERROR.ZERO_RETURN:
+        return TLS_END;
+      case ERROR.SYSCALL:
+        reasons(this.#ssl);
+        if (errno === 0 || errno === ERRNO.EAGAIN) return TLS_END;
+        throw new Error(errnoText(errno));
+      default:
+        throw new Error(this.#why());
+    }
+  }
+
+  #hungUp(): never {
+    throw new Error("the client hung up");
+  }
+
+  /** Which name, or what fault of the certificate, says more than that it was refused. */
+  #why(): string {
+    const why = reasons(this.#ssl);
+    if (this.#stranger !== null) return `${why}: no key for ${JSON.stringify(this.#stranger)}`;
+    const fault = this.#ssl.SSL_get_verify_result(this.#stream);
+    if (fault === 0n) return why;
+    return `${why}: ${textAt(this.#ssl.X509_verify_cert_error_string(fault)!)}`;
+  }
+}
+
+function answerKeys() {
+  return new Deno.UnsafeCallback(
+    { parameters: ["pointer", "pointer", "pointer", "u32"], result: "u32" },
+    (_stream, name, key, room) => keyFor(name, key, room),
+  );
+}
+
+/** Writes the key of this client to `key`; returns its length, or 0 for a client that nobody knows. */
+function keyFor(name: Deno.PointerValue, key: Deno.PointerValue, room: number): number {
+  if (name === null || key === null) return 0;
+  // A name may be any bytes, and nothing may be thrown through the library.
+  const client = new TextDecoder().decode(bytesAt(name));
+  const bytes = asked?.get(client);
+  if (bytes === undefined || bytes.length > room) {
+    stranger = client;
+    return 0;
+  }
+  new Uint8Array(Deno.UnsafePointerView.getArrayBuffer(key, bytes.length)).set(bytes);
+  return bytes.length;
+}
+
+/** A copy of what stands there up to the zero byte. */
+function bytesAt(pointer: Deno.PointerObject): Uint8Array {
+  const view = new Deno.UnsafePointerView(pointer);
+  const bytes: number[] = [];
+  for (let byte = view.getUint8(0); byte !== 0; byte = view.getUint8(bytes.length)) {
+    bytes.push(byte);
+  }
+  return Uint8Array.from(bytes);
+}

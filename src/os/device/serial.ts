@@ -1,0 +1,127 @@
+/**
+ * Serial lines (termios(3)): eight bits, no parity, no flow control, and no modem that has to answer first.
+ *
+ * @module
+ */
+import { check, closeQuietly, cString, lastErrno, libc, OsError } from "../libc.ts";
+import { ERRNO } from "../errno.ts";
+
+const O_RDWR = 2;
+/** It does not become this process's terminal, whose end would end the process. */
+const O_NOCTTY = 0o400;
+const O_NONBLOCK = 0o4000;
+const O_CLOEXEC = 0o2000000;
+const POLLIN = 1;
+/** Byte of c_cflag in glibc's `struct termios`, and the structure's length. */
+const CFLAG = 8;
+const TERMIOS_BYTES = 60;
+const CLOCAL = 0o4000;
+const CREAD = 0o200;
+const CRTSCTS = 0o20000000000;
+const TCSANOW = 0;
+const TCIOFLUSH = 2;
+const TIOCEXCL = 0x540c;
+/** A closed line has let go of its thread after so long, milliseconds. */
+const LONGEST_WAIT = 250;
+
+const termios = Deno.dlopen("libc.so.6", {
+  tcgetattr: { parameters: ["i32", "buffer"], result: "i32" },
+  tcsetattr: { parameters: ["i32", "i32", "buffer"], result: "i32" },
+  cfmakeraw: { parameters: ["buffer"], result: "void" },
+  cfsetspeed: { parameters: ["buffer", "u32"], result: "i32" },
+  tcflush: { parameters: ["i32", "i32"], result: "i32" },
+  poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
+});
+
+/** A serial line that is open. */
+export class SerialLine {
+  readonly #path: string;
+  readonly #fd: number;
+  readonly #buffer = new Uint8Array(4096);
+  #reading: Promise<unknown> = Promise.resolve();
+  /** As the kernel has them since this line was opened. */
+  readonly #settings = new Uint8Array(TERMIOS_BYTES);
+  #closed = false;
+
+  /** `speed`: bits a second, one that serial lines have. Throws an OsError. */
+  constructor(path: string, speed: number) {
+    this.#path = path;
+    const flags = O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC;
+    this.#fd = check(libc.open(cString(path), flags, 0), "open", path);
+    try {
+      this.#configure(speed);
+    } catch (error) {
+      closeQuietly(this.#fd);
+      throw error;
+    }
+  }
+
+  /** Hands bytes to the line, as far as its buffer takes them: the rest is lost. Throws an OsError. */
+  write(bytes: Uint8Array<ArrayBuffer>): void {
+    if (this.#closed || libc.write(this.#fd, bytes, bytes.length) >= 0) return;
+    const errno = lastErrno();
+    if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) {
+      throw new OsError("write", errno, this.#path);
+    }
+  }
+
+  /**
+   * Waits for bytes; null when the line was closed. Rejects with an OsError when it is gone, and with the mend
+   * when somebody else has taken it.
+   */
+  async read(): Promise<Uint8Array | null> {
+    const wanted = new Int32Array([this.#fd, POLLIN]);
+    while (!this.#closed) {
+      const waiting = termios.symbols.poll(wanted, 1n, LONGEST_WAIT);
+      this.#reading = waiting;
+      const ready = await waiting;
+      if (this.#closed) continue;
+      this.#checkSettings();
+      if (ready <= 0) continue;
+      const count = libc.read(this.#fd, this.#buffer, this.#buffer.length);
+      if (count > 0) return this.#buffer.slice(0, count);
+      const errno = count < 0 ? lastErrno() : ERRNO.EIO;
+      if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) {
+        throw new OsError("read", errno, this.#path);
+      }
+    }
+    return null;
+  }
+
+  /** Closes the line when nobody waits for it any more, which is soon. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    await this.#reading;
+    // The kernel would wait for what is still to be sent: up to 30 s where the other end has stopped it.
+    termios.symbols.tcflush(this.#fd, TCIOFLUSH);
+    closeQuietly(this.#fd);
+  }
+
+  /** Bytes would wait for the end of a line, or come back, and that would not end with whoever did it. */
+  #checkSettings(): void {
+    const now = new Uint8Array(TERMIOS_BYTES);
+    if (termios.symbols.tcgetattr(this.#fd, now) < 0) return;
+    if (now.every((byte, index) => byte === this.#settings[index])) return;
+    const getty = `serial-getty@${this.#path.slice("/dev/".length)}`;
+    throw new Error(
+      `another program has changed the settings of ${this.#path}: if it is a login prompt, say ` +
+        `systemctl disable --now ${getty}`,
+    );
+  }
+
+  #configure(speed: number): void {
+    const settings = new Uint8Array(TERMIOS_BYTES);
+    const { tcgetattr, tcsetattr, cfmakeraw, cfsetspeed } = termios.symbols;
+    check(tcgetattr(this.#fd, settings), "tcgetattr", this.#path);
+    cfmakeraw(settings);
+    check(cfsetspeed(settings, speed), "cfsetspeed", `${speed}`);
+    const view = new DataView(settings.buffer);
+    const flags = (view.getUint32(CFLAG, true) | CLOCAL | CREAD) & ~CRTSCTS;
+    view.setUint32(CFLAG, flags >>> 0, true);
+    check(tcsetattr(this.#fd, TCSANOW, settings), "tcsetattr", this.#path);
+    check(tcgetattr(this.#fd, this.#settings), "tcgetattr", this.#path);
+    // Whoever opens it later would take half of what arrives. Root may.
+    libc.ioctl(this.#fd, TIOCEXCL, null);
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * The kernel's watchdog devices (Documentation/watchdog/watchdog-api.rst): an open one resets the machine
+ * unless it is fed in time, whatever has become of the process that opened it.
+ *
+ * A named pipe may stand in for the device: a program that reads it watches then. It gets `.` for each sign
+ * of life, `V` before an orderly end, `R` when the machine is to be reset at once; an end of the pipe
+ * without `V` is the death of the agent.
+ *
+ * @module
+ */
+import { check, closeQuietly, cString, libc, OsError } from "../libc.ts";
+
+const O_WRONLY = 1;
+const O_NONBLOCK = 0o4000;
+const O_CLOEXEC = 0o2000000;
+/** linux/watchdog.h, the same on x86_64 and aarch64. */
+const WDIOC = {
+  GETSUPPORT: 0x80285700,
+  GETBOOTSTATUS: 0x80045702,
+  KEEPALIVE: 0x80045705,
+  SETTIMEOUT: 0xc0045706,
+  GETTIMEOUT: 0x80045707,
+} as const;
+const WDIOF_CARDRESET = 0x20;
+const WDIOF_MAGICCLOSE = 0x100;
+
+/** An armed watchdog. */
+export interface Watchdog {
+  /** What its driver calls it. */
+  readonly identity: string;
+  /** Seconds from the last sign of life to the reset: some devices round what they were asked for. */
+  readonly timeout: number;
+  /** Nothing switches it off again before the next boot. */
+  readonly stays: boolean;
+  /** The last boot followed upon a reset by it, as far as it can tell. */
+  readonly hasFired: boolean;
+  /** Gives a sign of life. Throws an OsError if the device does not take it. */
+  feed(): void;
+  /** Switches it off, unless it `stays`. */
+  disarm(): void;
+  /** Has the machine reset as soon as the device can. It must not be fed any more. */
+  expire(): void;
+  /** Has the kernel restart the machine at once, without writing anything back; throws if it does not. */
+  restart(): void;
+}
+
+/** Opens a device, which arms it. Throws an OsError, or an Error that says why it is of no use. */
+export function armWatchdog(path: string, seconds: number): Watchdog {
+  const fd = check(
+    libc.open(cString(path), O_WRONLY | O_NONBLOCK | O_CLOEXEC, 0),
+    "open",
+    path,
+  );
+  if (Deno.statSync(path).isFifo) return new WatchingProgram(fd, path, seconds);
+  const info = new Uint8Array(40);
+  if (libc.ioctl(fd, WDIOC.GETSUPPORT, info) < 0) {
+    // Nothing is written to what may be somebody's disk.
+    closeQuietly(fd);
+    throw new Error(`${path} is no watchdog`);
+  }
+  try {
+    return new KernelWatchdog(fd, path, seconds, info);
+  } catch (error) {
+    say(fd, "V");
+    closeQuietly(fd);
+    throw error;
+  }
+}
+
+class KernelWatchdog implements Watchdog {
+  readonly identity: string;
+  readonly timeout: number;
+  readonly stays: boolean;
+  readonly hasFired: boolean;
+  readonly #fd: number;
+  readonly #path: string;
+
+  /** @param info `struct watchdog_info` */
+  constructor(fd: number, path: string, seconds: number, info: Uint8Array<ArrayBuffer>) {
+    this.#fd = fd;
+    this.#path = path;
+    const options = new DataView(info.buffer).getUint32(0, true);
+    this.identity = new TextDecoder().decode(info.subarray(8)).replace(/\0.*$/s, "");
+    if ((options & WDIOF_MAGICCLOSE) === 0) {
+      throw new Error(`${path} (${this.identity}) stops when the process that holds it dies`);
+    }
+    this.#number("SETTIMEOUT", seconds);
+    this.timeout = this.#number("GETTIMEOUT");
+    this.stays = isNoWayOut(path);
+    const boot = new Int32Array(1);
+    const knows = libc.ioctl(fd, WDIOC.GETBOOTSTATUS, boot) === 0;
+    this.hasFired = knows && (boot[0]! & WDIOF_CARDRESET) !== 0;
+  }
+
+  feed(): void {
+    this.#number("KEEPALIVE");
+  }
+
+  disarm(): void {
+    say(this.#fd, "V");
+    closeQuietly(this.#fd);
+  }
+
+  expire(): void {
+    for (let seconds = 1; seconds < this.timeout; seconds++) {
+      try {
+        this.#number("SETTIMEOUT", seconds);
+        return;
+      } catch (error) {
+        // It is shorter than this device can.
+        if (!(error instanceof OsError)) throw error;
+      }
+    }
+  }
+
+  restart(): void {
+    Deno.writeTextFileSync("/proc/sysrq-trigger", "b");
+  }
+
+  #number(what: keyof typeof WDIOC, value = 0): number {
+    const number = new Int32Array([value]);
+    check(libc.ioctl(this.#fd, WDIOC[what], number), `WDIOC_${what}`, this.#path);
+    return number[0]!;
+  }
+}
+
+/** The reader of a named pipe. */
+class WatchingProgram implements Watchdog {
+  readonly identity = "a program";
+  readonly stays = false;
+  readonly hasFired = false;
+  readonly timeout: number;
+  readonly #fd: number;
+  readonly #path: string;
+
+  constructor(fd: number, path: string, seconds: number) {
+    this.#fd = fd;
+    this.#path = path;
+    this.timeout = seconds;
+    this.feed();
+  }
+
+  feed(): void {
+    check(say(this.#fd, "."), "write", this.#path);
+  }
+
+  disarm(): void {
+    say(this.#fd, "V");
+    closeQuietly(this.#fd);
+  }
+
+  expire(): void {
+    say(this.#fd, "R");
+  }
+
+  restart(): void {}
+}
+
+function say(fd: number, letter: string): number {
+  return libc.write(fd, new TextEncoder().encode(letter), 1);
+}
+
+/** Whether the driver was loaded with `nowayout`; /dev/watchdog is the first device by its old name. */
+function isNoWayOut(path: string): boolean {
+  const name = Deno.realPathSync(path).replace(/.*\//, "").replace(/^watchdog$/, "watchdog0");
+  try {
+    return Deno.readTextFileSync(`/sys/class/watchdog/${name}/nowayout`).trim() === "1";
+  } catch {
+    // An old kernel, or a driver of its own kind, does not tell.
+    return false;
+  }
+}

@@ -1,0 +1,20 @@
+/** Who has a block device for itself: what no list of mounts shows, as that of a container does not. */
+import { closeQuietly, cString } from "../libc.ts";
+
+/** O_RDONLY, O_EXCL and O_CLOEXEC. */
+const EXCLUSIVELY = 0o2000200;
+
+const aside = Deno.dlopen("libc.so.6", {
+  open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
+});
+
+/**
+ * Does the kernel keep this block device for a file system, mounted wherever or being written back, for swap, or
+ * for another device? Another thread asks, as the device may take its time.
+ */
+export async function isClaimed(path: string): Promise<boolean> {
+  const fd = await aside.symbols.open(cString(path), EXCLUSIVELY);
+  if (fd < 0) return true;
+  closeQuietly(fd);
+  return false;
+}

@@ -1,0 +1,19 @@
+/**
+ * A file as memory that processes share.
+ *
+ * @module
+ */
+import { closeDisk, diskSize, openDisk } from "./files.ts";
+import { type Mapping, mapShared } from "../memory.ts";
+
+/** Maps a file of just this length: a touch beyond its end would be fatal. It stays open. Throws. */
+export function mapFile(path: string, length: number): Mapping & { readonly fd: number } {
+  const fd = openDisk(path);
+  try {
+    if (diskSize(fd, path) !== length) throw new Error(`${path} does not have ${length} bytes`);
+    return { ...mapShared(fd, 0, length, path), fd };
+  } catch (error) {
+    closeDisk(fd);
+    throw error;
+  }
+}

@@ -1,0 +1,291 @@
+/**
+ * Interfaces and their addresses over rtnetlink(7): what `ip link` and `ip address` do, without
+ * starting a program. Changes need CAP_NET_ADMIN.
+ *
+ * @module
+ */
+import { formatIp, parseIp } from "./address.ts";
+import { ERRNO } from "../errno.ts";
+import {
+  type Attribute,
+  decodeAttributes,
+  decodeString,
+  encodeMessage,
+  nest,
+  NLM_F,
+  u32,
+} from "./netlink_message.ts";
+import { dump, failure, NETLINK, request } from "./netlink_socket.ts";
+
+const AF_INET = 2;
+const AF_INET6 = 10;
+const RTM = { NEWADDR: 20, DELADDR: 21, GETADDR: 22, GETLINK: 18, SETLINK: 19 } as const;
+const IFLA = { ADDRESS: 1, IFNAME: 3, MTU: 4, AF_SPEC: 26 } as const;
+/** Within AF_SPEC, of IPv4: settings by their number, those of `net.ipv4.conf.INTERFACE`. */
+const IFLA_INET_CONF = 1;
+const PROMOTE_SECONDARIES = 20;
+const IFA = { ADDRESS: 1, LOCAL: 2, LABEL: 3, BROADCAST: 4, CACHEINFO: 6, FLAGS: 8 } as const;
+const IFF = { UP: 0x1, LOOPBACK: 0x8, RUNNING: 0x40 } as const;
+const IFA_F = { SECONDARY: 0x01, NODAD: 0x02, DADFAILED: 0x08, TENTATIVE: 0x40 } as const;
+const RT_SCOPE_HOST = 254;
+const LIFETIME_FOREVER = 0xffffffff;
+
+/** A network interface. */
+export interface NetworkInterface {
+  readonly index: number;
+  readonly name: string;
+  /** Link-layer address; undefined where there is none. */
+  readonly mac: Uint8Array<ArrayBuffer> | undefined;
+  readonly mtu: number;
+  /** IFF_* bits. */
+  readonly flags: number;
+  /** Switched on by the administrator. */
+  readonly up: boolean;
+  /** Switched on and has a carrier. */
+  readonly running: boolean;
+  readonly loopback: boolean;
+}
+
+/** An address on an interface. */
+export interface InterfaceAddress {
+  readonly interfaceIndex: number;
+  readonly family: 4 | 6;
+  readonly address: string;
+  readonly prefix: number;
+  /** Seconds that are left, Infinity for ever. */
+  readonly preferredLifetime: number;
+  readonly validLifetime: number;
+  /** IPv4: the name that the address was given, by default the interface's. */
+  readonly label: string | undefined;
+  /** IPv4: another address of the same network came first, which connections go out from. */
+  readonly secondary: boolean;
+  /** IPv6: duplicate address detection is not finished. */
+  readonly tentative: boolean;
+  /** IPv6: another machine has the address; this one must not use it. */
+  readonly duplicate: boolean;
+}
+
+/** What {@link addAddress} may be told. */
+export interface AddAddressOptions {
+  /** Seconds after which the kernel removes the address; a whole number. Default: never. */
+  readonly validLifetime?: number;
+  /** Seconds after which it starts no new connections. Default: validLifetime. */
+  readonly preferredLifetime?: number;
+  /** IPv6: let the kernel check for a duplicate first, during which the address is unusable. */
+  readonly detectDuplicate?: boolean;
+  /** IPv4: at most 15 bytes, by custom `INTERFACE:NAME`. */
+  readonly label?: string;
+}
+
+/** All interfaces of this network namespace. Throws an OsError. */
+export function listInterfaces(): NetworkInterface[] {
+  return dump(RTM.GETLINK, 16, "list interfaces").map((body) => {
+    // struct ifinfomsg: family, pad, type (16 bit), index, flags, change.
+    const view = new DataView(body.buffer, body.byteOffset);
+    const attributes = decodeAttributes(body, 16);
+    const flags = view.getUint32(8, true);
+    const mac = attributes.get(IFLA.ADDRESS);
+    const mtu = attributes.get(IFLA.MTU);
+    return {
+      index: view.getInt32(4, true),
+      name: decodeString(attributes.get(IFLA.IFNAME) ?? new Uint8Array()),
+      mac: mac === undefined || mac.length === 0 ? undefined : mac,
+      mtu: mtu === undefined ? 0 : new DataView(mtu.buffer).getUint32(0, true),
+      flags,
+      up: (flags & IFF.UP) !== 0,
+      running: (flags & IFF.RUNNING) !== 0,
+      loopback: (flags & IFF.LOOPBACK) !== 0,
+    };
+  });
+}
+
+/** The interface with this name; undefined if there is none. */
+export function interfaceByName(name: string): NetworkInterface | undefined {
+  return listInterfaces().find((candidate) => candidate.name === name);
+}
+
+/** All IPv4 and IPv6 addresses of this network namespace. Throws an OsError. */
+export function listAddresses(): InterfaceAddress[] {
+  const found: InterfaceAddress[] = [];
+  for (const body of dump(RTM.GETADDR, 8, "list addresses")) {
+    // struct ifaddrmsg: family, prefix length, flags, scope, index (32 bit).
+    const family = body[0];
+    if (family !== AF_INET && family !== AF_INET6) continue;
+    const attributes = decodeAttributes(body, 8);
+    // On a point-to-point link ADDRESS is the other end, LOCAL this one; IPv6 may lack LOCAL.
+    const address = attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS);
+    if (address === undefined) continue;
+    const flags = attributes.get(IFA.FLAGS);
+    const bits = flags === undefined ? body[2]! : new DataView(flags.buffer).getUint32(0, true);
+    const cache = attributes.get(IFA.CACHEINFO);
+    const lifetime = (offset: number) => {
+      const seconds = cache === undefined
+        ? LIFETIME_FOREVER
+        : new DataView(cache.buffer).getUint32(offset, true);
+      return seconds === LIFETIME_FOREVER ? Infinity : seconds;
+    };
+    const label = attributes.get(IFA.LABEL);
+    found.push({
+      interfaceIndex: new DataView(body.buffer, body.byteOffset).getUint32(4, true),
+      family: family === AF_INET ? 4 : 6,
+      address: formatIp(address),
+      prefix: body[1]!,
+      preferredLifetime: lifetime(0),
+      validLifetime: lifetime(4),
+      label: label === undefined ? undefined : decodeString(label),
+      secondary: family === AF_INET && (bits & IFA_F.SECONDARY) !== 0,
+      tentative: (bits & IFA_F.TENTATIVE) !== 0,
+      duplicate: (bits & IFA_F.DADFAILED) !== 0,
+    });
+  }
+  return found;
+}
+
+function addressHeader(ip: Uint8Array, prefix: number, interfaceIndex: number): Uint8Array {
+  if (!Number.isInteger(prefix) || prefix < 0 || prefix > ip.length * 8) {
+    throw new RangeError(`/${prefix} is no prefix length of ${formatIp(ip)}`);
+  }
+  const header = new Uint8Array(8);
+  header[0] = ip.length === 4 ? AF_INET : AF_INET6;
+  header[1] = prefix;
+  // Newer kernels take addresses of 127.0.0.0/8 in this scope only.
+  if (ip.length === 4 && ip[0] === 127) header[3] = RT_SCOPE_HOST;
+  header.set(u32(interfaceIndex), 4);
+  return header;
+}
+
+function broadcastOf(ip: Uint8Array, prefix: number): Uint8Array {
+  return ip.map((byte, index) => byte | (0xff >> Math.min(8, Math.max(0, prefix - index * 8))));
+}
+
+/**
+ * Put an address on an interface, or give the one that is there new lifetimes. An address with a
+ * lifetime dies with the agent that no longer renews it. Throws an OsError.
+ */
+export function addAddress(
+  interfaceIndex: number,
+  address: string,
+  prefix: number,
+  options: AddAddressOptions = {},
+): void {
+  const ip = parseIp(address);
+  const header = addressHeader(ip, prefix, interfaceIndex);
+  const valid = options.validLifetime ?? LIFETIME_FOREVER;
+  const preferred = options.preferredLifetime ?? valid;
+  const lifetimes = new Uint8Array(16);
+  lifetimes.set(u32(preferred), 0);
+  lifetimes.set(u32(valid), 4);
+  const attributes: Attribute[] = [
+    [IFA.LOCAL, ip],
+    [IFA.ADDRESS, ip],
+    [IFA.CACHEINFO, lifetimes],
+  ];
+  if (ip.length === 4 && prefix < 31) {
+    attributes.push([IFA.BROADCAST, broadcastOf(ip, prefix)]);
+  }
+  if (ip.length === 4 && options.label !== undefined) {
+    attributes.push([IFA.LABEL, new TextEncoder().encode(`${options.label}\0`)]);
+  }
+  if (ip.length === 16 && options.detectDuplicate !== true) {
+    attributes.push([IFA.FLAGS, u32(IFA_F.NODAD)]);
+  }
+  const what = `add address ${address}/${prefix} to interface ${interfaceIndex}`;
+  const flags = NLM_F.CREATE | NLM_F.REPLACE;
+  const { errno, text } = request(NETLINK.ROUTE, RTM.NEWADDR, flags, header, attributes, what);
+  // EEXIST in spite of REPLACE: it is there already, which is what was asked for.
+  if (errno !== 0 && errno !== ERRNO.EEXIST) throw failure(what, errno, text);
+}
+
+/**
+ * Let each IPv4 address of an interface go by itself (`net.ipv4.conf.*.promote_secondaries`): else Linux
+ * removes the others of its network with the first one, also when the lifetime of that is over. Throws
+ * an OsError.
+ */
+export function promoteSecondaries(interfaceIndex: number): void {
+  const header = new Uint8Array(16);
+  header.set(u32(interfaceIndex), 4);
+  const settings = nest([[IFLA_INET_CONF, nest([[PROMOTE_SECONDARIES, u32(1)]])]]);
+  const what = `set promote_secondaries of interface ${interfaceIndex}`;
+  const attributes: Attribute[] = [[IFLA.AF_SPEC, nest([[AF_INET, settings]])]];
+  const { errno, text } = request(NETLINK.ROUTE, RTM.SETLINK, 0, header, attributes, what);
+  if (errno !== 0) throw failure(what, errno, text);
+}
+
+/**
+ * Take an address from an interface. False when it, or the interface, was not there. Mind what
+ * {@link promoteSecondaries} is for. Throws an OsError.
+ */
+export function deleteAddress(interfaceIndex: number, address: string, prefix: number): boolean {
+  const ip = parseIp(address);
+  const header = addressHeader(ip, prefix, interfaceIndex);
+  const what = `delete address ${address}/${prefix} from interface ${interfaceIndex}`;
+  const attributes: Attribute[] = [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]];
+  const { errno, text } = request(NETLINK.ROUTE, RTM.DELADDR, 0, header, attributes, what);
+  if (errno === 0) return true;
+  if (errno === ERRNO.EADDRNOTAVAIL || errno === ERRNO.ENODEV) return false;
+  throw failure(what, errno, text);
+}
+
+/** The message that takes an address from an interface, for another process to send. */
+export function addressDeletion(
+  interfaceIndex: number,
+  address: string,
+  prefix: number,
+): Uint8Array {
+  const ip = parseIp(address);
+  const header = addressHeader(ip, prefix, interfaceIndex);
+  return encodeMessage(RTM.DELADDR, NLM_F.REQUEST, 0, header, [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]]);
+}
+
+/** Do two addresses agree in their first `prefix` bits? */
+export function sameNetwork(a: Uint8Array, b: Uint8Array, prefix: number): boolean {
+  if (a.length !== b.length) return false;
+  for (let index = 0; index < a.length; index++) {
+    const bits = Math.min(8, Math.max(0, prefix - index * 8));
+    const mask = 0xff & ~(0xff >> bits);
+    if ((a[index]! & mask) !== (b[index]! & mask)) return false;
+  }
+  return true;
+}
+
+/**
+ * The interface that belongs to the network of `address`/`prefix`: one with another address in it, else one whose
+ * own network it is in, the smallest first, as for an address with /32. If only `address` itself is there, its
+ * interface. Interfaces that are up come first, then those with the same prefix length, then the lowest index.
+ * Undefined if there is none.
+ */
+export function findInterfaceFor(address: string, prefix: number): NetworkInterface | undefined {
+  const ip = parseIp(address);
+  const wanted = formatIp(ip);
+  const interfaces = new Map(listInterfaces().map((entry) => [entry.index, entry]));
+  let best: { readonly rank: number; readonly entry: NetworkInterface } | undefined;
+  for (const other of listAddresses()) {
+    const entry = interfaces.get(other.interfaceIndex);
+    const rank = entry === undefined ? Infinity : rankOf(entry, other, wanted, prefix);
+    if (entry === undefined || rank === Infinity) continue;
+    if (
+      best === undefined || rank < best.rank ||
+      (rank === best.rank && entry.index < best.entry.index)
+    ) {
+      best = { rank, entry };
+    }
+  }
+  return best?.entry;
+}
+
+/** How well an interface with this address suits `wanted`; Infinity: not at all. */
+function rankOf(
+  { up, loopback }: NetworkInterface,
+  other: InterfaceAddress,
+  wanted: string,
+  prefix: number,
+): number {
+  const [its, ip] = [parseIp(other.address), parseIp(wanted)];
+  const isItself = other.address === wanted;
+  if (sameNetwork(its, ip, prefix)) {
+    // On the loopback it may stand on every machine, as for direct routing.
+    const last = isItself && loopback ? 1_000 : 0;
+    return last + (isItself ? 4 : 0) + (up ? 0 : 2) + (other.prefix === prefix ? 0 : 1);
+  }
+  return sameNetwork(its, ip, other.prefix) ? (up ? 10 : 500) + 128 - other.prefix : Infinity;
+}

@@ -1,0 +1,221 @@
+/**
+ * Asking the kernel over netlink(7). Each call opens a socket, asks, reads the answer and closes; the kernel
+ * answers at once.
+ *
+ * @module
+ */
+import { ERRNO } from "../errno.ts";
+import { check, closeQuietly, lastErrno, libc, OsError, throwErrno } from "../libc.ts";
+import {
+  type Attribute,
+  decodeAcknowledgement,
+  decodeMessages,
+  encodeMessage,
+  type NetlinkMessage,
+  NLM_F,
+  NLMSG,
+} from "./netlink_message.ts";
+
+/** Protocols: whom in the kernel to ask. */
+export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, GENERIC: 16 } as const;
+
+const AF_NETLINK = 16;
+const SOCK_RAW = 3;
+const SOCK_CLOEXEC = 0o2000000;
+const SOL_SOCKET = 1;
+const SO_RCVTIMEO = 20;
+const SOL_NETLINK = 270;
+const NETLINK_EXT_ACK = 11;
+const RECEIVE_TIMEOUT_S = 5;
+
+const aside = Deno.dlopen("libc.so.6", {
+  sendto: {
+    parameters: ["i32", "buffer", "usize", "i32", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+});
+
+let lastSequence = 0;
+
+/** A socket of this protocol. */
+function open(protocol: number, what: string): number {
+  const type = SOCK_RAW | SOCK_CLOEXEC;
+  const fd = check(libc.socket(AF_NETLINK, type, protocol), "socket", "netlink");
+  try {
+    const timeout = new BigInt64Array([BigInt(RECEIVE_TIMEOUT_S), 0n]);
+    check(libc.setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, timeout, 16), "setsockopt", what);
+    // Without it (before Linux 4.12) errors only lack their words.
+    libc.setsockopt(fd, SOL_NETLINK, NETLINK_EXT_ACK, new Int32Array([1]), 4);
+    return fd;
+  } catch (error) {
+    closeQuietly(fd);
+    throw error;
+  }
+}
+
+function withSocket<T>(protocol: number, what: string, use: (fd: number) => T): T {
+  const fd = open(protocol, what);
+  try {
+    return use(fd);
+  } finally {
+    closeQuietly(fd);
+  }
+}
+
+function send(fd: number, request: Uint8Array<ArrayBuffer>, what: string): void {
+  check(libc.sendto(fd, request, request.length, 0, null, 0), "netlink", what);
+}
+
+const datagram = new Uint8Array(65536);
+
+/** Messages of the next datagram that answer request `sequence`. */
+function receive(fd: number, sequence: number, what: string): NetlinkMessage[] {
+  for (;;) {
+    const got = libc.recvfrom(fd, datagram, datagram.length, 0, null, null);
+    if (got >= 0) {
+      const answers = decodeMessages(datagram.subarray(0, got));
+      return answers.filter((message) => message.sequence === sequence);
+    }
+    if (lastErrno() !== ERRNO.EINTR) throwErrno("netlink", what);
+  }
+}
+
+/** An errno of the kernel's answer, with its words if it has any. */
+export function failure(what: string, errno: number, text: string): OsError {
+  return new OsError("netlink", errno, text === "" ? what : `${what}: ${text}`);
+}
+
+/** What follows the header of every message in a list of rtnetlink. Throws an OsError. */
+export function dump(type: number, fixedLength: number, what: string): Uint8Array<ArrayBuffer>[] {
+  return dumpOf(NETLINK.ROUTE, type, new Uint8Array(fixedLength), what);
+}
+
+/** What follows the header of every message in the list that `fixed` asks for. Throws an OsError. */
+export function dumpOf(
+  protocol: number,
+  type: number,
+  fixed: Uint8Array,
+  what: string,
+): Uint8Array<ArrayBuffer>[] {
+  // A change while the kernel lists shows as a flag; the list is then taken again.
+  for (let attempt = 0; attempt < 10; attempt++) {
+    const found = withSocket(protocol, what, (fd) => dumpOnce(fd, type, fixed, what));
+    if (found !== undefined) return found;
+  }
+  throw new Error(`netlink ${what}: the list changed during ten readings`);
+}
+
+function dumpOnce(
+  fd: number,
+  type: number,
+  fixed: Uint8Array,
+  what: string,
+): Uint8Array<ArrayBuffer>[] | undefined {
+  const sequence = ++lastSequence;
+  const flags = NLM_F.REQUEST | NLM_F.DUMP;
+  send(fd, encodeMessage(type, flags, sequence, fixed, []), what);
+  const bodies: Uint8Array<ArrayBuffer>[] = [];
+  let interrupted = false;
+  for (let datagrams = 0; datagrams < 100_000; datagrams++) {
+    for (const message of receive(fd, sequence, what)) {
+      interrupted ||= (message.flags & NLM_F.DUMP_INTERRUPTED) !== 0;
+      if (message.type === NLMSG.DONE) return interrupted ? undefined : bodies;
+      if (message.type === NLMSG.ERROR) {
+        const { errno, text } = decodeAcknowledgement(message);
+        throw failure(what, errno, text);
+      }
+      bodies.push(message.body);
+    }
+  }
+  throw new Error(`netlink ${what}: the list has no end`);
+}
+
+/** What an acknowledgement says; errno 0: it was carried out. */
+export interface Acknowledgement {
+  readonly errno: number;
+  readonly text: string;
+}
+
+/** Sends a request and returns its acknowledgement. Throws an OsError if there is none. */
+export function request(
+  protocol: number,
+  type: number,
+  flags: number,
+  fixed: Uint8Array,
+  attributes: readonly Attribute[],
+  what: string,
+): Acknowledgement {
+  return withSocket(protocol, what, (fd) => {
+    const sequence = ++lastSequence;
+    const asked = NLM_F.REQUEST | NLM_F.ACK | flags;
+    send(fd, encodeMessage(type, asked, sequence, fixed, attributes), what);
+    return acknowledgement(fd, sequence, what);
+  });
+}
+
+/**
+ * Sends a request that takes the kernel its time: it works while the request is being sent, and another
+ * thread does that.
+ */
+export function requestAside(
+  protocol: number,
+  type: number,
+  fixed: Uint8Array,
+  attributes: readonly Attribute[],
+  what: string,
+): Promise<Acknowledgement> {
+  return withAnswer(protocol, type, NLM_F.ACK, fixed, attributes, what, acknowledgement);
+}
+
+/** Sends a request from another thread, and reads the answer, which is there by then. */
+async function withAnswer<T>(
+  protocol: number,
+  type: number,
+  flags: number,
+  fixed: Uint8Array,
+  attributes: readonly Attribute[],
+  what: string,
+  read: (fd: number, sequence: number, what: string) => T,
+): Promise<T> {
+  const fd = open(protocol, what);
+  try {
+    const sequence = ++lastSequence;
+    const message = encodeMessage(type, NLM_F.REQUEST | flags, sequence, fixed, attributes);
+    const sent = await aside.symbols.sendto(fd, message, BigInt(message.length), 0, null, 0);
+    // errno stayed with the other thread.
+    if (sent < 0) throw new Error(`netlink ${what}: the kernel does not take the request`);
+    return read(fd, sequence, what);
+  } finally {
+    closeQuietly(fd);
+  }
+}
+
+function acknowledgement(fd: number, sequence: number, what: string): Acknowledgement {
+  for (let datagrams = 0; datagrams < 1000; datagrams++) {
+    for (const message of receive(fd, sequence, what)) {
+      if (message.type === NLMSG.ERROR) return decodeAcknowledgement(message);
+    }
+  }
+  throw new Error(`netlink ${what}: no acknowledgement`);
+}
+
+/**
+ * Sends a request and returns the body of its one answer. Rejects with an OsError. Another thread asks, for
+ * generic netlink lets everybody wait until what it does for somebody else is done.
+ */
+export function askAside(
+  protocol: number,
+  type: number,
+  fixed: Uint8Array,
+  attributes: readonly Attribute[],
+  what: string,
+): Promise<Uint8Array<ArrayBuffer>> {
+  return withAnswer(protocol, type, 0, fixed, attributes, what, (fd, sequence) => {
+    const [answer] = receive(fd, sequence, what);
+    if (answer === undefined) throw new Error(`netlink ${what}: no answer`);
+    if (answer.type !== NLMSG.ERROR) return answer.body;
+    const { errno, text } = decodeAcknowledgement(answer);
+    throw failure(what, errno, text);
+  });
+}

@@ -1,0 +1,79 @@
+/**
+ * Another program in this very process, execve(2): pid, children and standard streams stay.
+ *
+ * @module
+ */
+import { cString, lastErrno, libc, OsError } from "../libc.ts";
+
+const F_SETFD = 2;
+const FD_CLOEXEC = 1;
+const SIG_SETMASK = 2;
+const SIGSET_BYTES = 128;
+const SCHED_OTHER = 0;
+const SCHED_RESET_ON_FORK = 0x40000000;
+
+const calls = Deno.dlopen("libc.so.6", {
+  execve: { parameters: ["buffer", "buffer", "buffer"], result: "i32" },
+  pthread_sigmask: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+  sched_getparam: { parameters: ["i32", "buffer"], result: "i32" },
+  sched_getscheduler: { parameters: ["i32"], result: "i32" },
+}).symbols;
+
+/**
+ * Becomes the program in `path`, with no descriptor but 0 to 2, and ordinary scheduling. Throws
+ * an OsError when it cannot, or a RangeError for a zero byte in a word; this program can then go on as it was.
+ *
+ * @param words its command line, beginning with its name
+ * @param environment all of it
+ * @param deferred signals that wait for its {@linkcode admitSignals}; no others are blocked
+ */
+export function replaceProcess(
+  path: string,
+  words: readonly string[],
+  environment: Readonly<Record<string, string>>,
+  deferred: readonly number[] = [],
+): never {
+  const file = cString(path);
+  const argv = stringArray(words);
+  const envp = stringArray(Object.entries(environment).map(([name, value]) => `${name}=${value}`));
+  for (const { name } of Deno.readDirSync("/proc/self/fd")) {
+    if (Number(name) > 2) libc.fcntl(Number(name), F_SETFD, FD_CLOEXEC);
+  }
+  const policy = calls.sched_getscheduler(0);
+  const priority = new Int32Array(1);
+  calls.sched_getparam(0, priority);
+  if (libc.sched_setscheduler(0, SCHED_OTHER, new Int32Array(1)) < 0) {
+    // Only CAP_SYS_NICE may take this flag away.
+    libc.sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, new Int32Array(1));
+  }
+  const blocked = new Uint8Array(SIGSET_BYTES);
+  const mask = new BigUint64Array(SIGSET_BYTES / 8);
+  for (const signal of deferred) mask[0]! |= 1n << BigInt(signal - 1);
+  calls.pthread_sigmask(SIG_SETMASK, mask, blocked);
+  calls.execve(file, argv, envp);
+  const errno = lastErrno();
+  calls.pthread_sigmask(SIG_SETMASK, blocked, null);
+  libc.sched_setscheduler(0, policy, priority);
+  throw new OsError("execve", errno, path);
+}
+
+/** Lets deferred signals in. To be called when they are listened for, and before any child is started. */
+export function admitSignals(): void {
+  calls.pthread_sigmask(SIG_SETMASK, new Uint8Array(SIGSET_BYTES), null);
+}
+
+/** Pointers, a null one, and behind them the strings: in one buffer, so that none is collected early. */
+function stringArray(texts: readonly string[]): Uint8Array<ArrayBuffer> {
+  const strings = texts.map(cString);
+  let at = 8 * (strings.length + 1);
+  const buffer = new ArrayBuffer(strings.reduce((sum, { length }) => sum + length, at));
+  const bytes = new Uint8Array(buffer);
+  const pointers = new BigUint64Array(buffer, 0, strings.length);
+  const base = Deno.UnsafePointer.value(Deno.UnsafePointer.of(bytes));
+  strings.forEach((string, index) => {
+    pointers[index] = base + BigInt(at);
+    bytes.set(string, at);
+    at += string.length;
+  });
+  return bytes;
+}

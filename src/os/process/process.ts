@@ -1,0 +1,229 @@
+/**
+ * Process groups: what supervising a child needs and Deno does not offer.
+ *
+ * Start the child with `new Deno.Command(…, { detached: true })`: Deno then calls setsid(2) in it, so
+ * that its pid is also the number of its session and process group, and {@link killGroup} reaches
+ * everything it started, save what made a session of its own.
+ *
+ * When the agent is killed with SIGKILL nothing can be done at that moment: PR_SET_PDEATHSIG could
+ * only be set from inside the child, and it watches a thread, not a process. The
+ * children live on, adopted by init, until their guard or the next start of the agent ends them:
+ * {@link findMarked} finds every process that inherited a variable from the child's environment,
+ * whatever group it is in, and {@link identityOf} tells a recorded process from a later one that
+ * got the same pid.
+ *
+ * @module
+ */
+import { bootId } from "../clock.ts";
+import { ERRNO, type ErrnoName } from "../errno.ts";
+import { check, lastErrno, libc, OsError } from "../libc.ts";
+
+/** The signals that the agent itself sends, by number (the same on both architectures). */
+export const SIGNAL = {
+  SIGHUP: 1,
+  SIGINT: 2,
+  SIGKILL: 9,
+  SIGTERM: 15,
+  SIGCONT: 18,
+  SIGSTOP: 19,
+} as const;
+
+/** A signal of these by name, or any by number. */
+export type Signal = keyof typeof SIGNAL | number;
+
+/** Names one process for ever: pids are used again, this is not. */
+export interface ProcessIdentity {
+  readonly pid: number;
+  /** Clock ticks between the boot and the start of the process. */
+  readonly startTime: string;
+  /** Of the boot in which it was started. */
+  readonly bootId: string;
+}
+
+/**
+ * When memory runs out, this child may be ended as any other process, though the agent is spared
+ * (OOMScoreAdjust= of its service): it would inherit that.
+ */
+export function endAsAnyOther(pid: number): void {
+  const file = (whose: number | "self") => `/proc/${whose}/oom_score_adj`;
+  try {
+    if (Number(Deno.readTextFileSync(file("self"))) < 0) Deno.writeTextFileSync(file(pid), "0");
+  } catch {
+    // It has ended already, or the system does not let anybody choose.
+  }
+}
+
+/** The parent of a process; 0: it has none, or has ended. */
+export function parentOf(pid: number): number {
+  return statOf(pid)?.parent ?? 0;
+}
+
+interface ProcessStat {
+  readonly state: string;
+  readonly parent: number;
+  readonly group: number;
+  readonly startTime: string;
+}
+
+function statOf(pid: number): ProcessStat | undefined {
+  let text: string;
+  try {
+    text = Deno.readTextFileSync(`/proc/${pid}/stat`);
+  } catch (error) {
+    // ESRCH when it ends between open and read.
+    if (error instanceof Deno.errors.NotFound || hasCode(error, "ESRCH")) return undefined;
+    throw error;
+  }
+  // The name in parentheses may itself contain spaces and parentheses.
+  const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
+  const [state = "", parent, group] = fields;
+  return { state, parent: Number(parent), group: Number(group), startTime: fields[19]! };
+}
+
+/** Whether the runtime failed with this errno: it gives only some a `code`, and all their number in words. */
+export function hasCode(error: unknown, code: ErrnoName): boolean {
+  return error instanceof Error && error.message.includes(`(os error ${ERRNO[code]})`);
+}
+
+/** The identity of a running process; undefined when there is none with this pid. */
+export function identityOf(pid: number): ProcessIdentity | undefined {
+  const stat = statOf(pid);
+  return stat && { pid, startTime: stat.startTime, bootId: bootId() };
+}
+
+/** Does this very process still run? A zombie, which only waits to be reaped, does not. */
+export function isRunning(identity: ProcessIdentity): boolean {
+  const stat = statOf(identity.pid);
+  return stat !== undefined && stat.startTime === identity.startTime &&
+    !isDead(stat) && identity.bootId === bootId();
+}
+
+/** Does this very process still have its pid, if only as a zombie? */
+export function isThere(identity: ProcessIdentity): boolean {
+  const stat = statOf(identity.pid);
+  return stat !== undefined && stat.startTime === identity.startTime &&
+    identity.bootId === bootId();
+}
+
+/** Pids of a process's children, zombies too. */
+export function childrenOf(parent: number): number[] {
+  return allPids().filter((pid) => parentOf(pid) === parent);
+}
+
+function isDead(stat: ProcessStat): boolean {
+  return stat.state === "Z" || stat.state === "X";
+}
+
+/** Whether a process leads its own process group; one that has ended counts as well. */
+export function leadsGroup(pid: number): boolean {
+  const stat = statOf(pid);
+  return stat === undefined || isDead(stat) || stat.group === pid;
+}
+
+function numberOf(signal: Signal): number {
+  return typeof signal === "number" ? signal : SIGNAL[signal];
+}
+
+/**
+ * Send a signal to all processes of a group. False when the group has none; true may also mean
+ * zombies that their parent has not reaped (see {@link groupMembers}). Throws an OsError (EPERM), and a RangeError for group numbers that would mean "everybody" or the caller's own.
+ */
+export function killGroup(group: number, signal: Signal): boolean {
+  if (!Number.isInteger(group) || group <= 1) {
+    throw new RangeError(`${group} is not a process group that may be killed`);
+  }
+  if (libc.kill(-group, numberOf(signal)) >= 0) return true;
+  if (lastErrno() === ERRNO.ESRCH) return false;
+  throw new OsError("kill", lastErrno(), `process group ${group} with signal ${signal}`);
+}
+
+/** Send a signal to this process only, if it still is the one that is meant. */
+export function killProcess(identity: ProcessIdentity, signal: Signal): boolean {
+  if (!isRunning(identity)) return false;
+  const result = libc.kill(identity.pid, numberOf(signal));
+  if (result < 0 && lastErrno() === ERRNO.ESRCH) return false;
+  check(result, "kill", `process ${identity.pid} with signal ${signal}`);
+  return true;
+}
+
+function allPids(): number[] {
+  const pids: number[] = [];
+  for (const entry of Deno.readDirSync("/proc")) {
+    if (/^[0-9]+$/.test(entry.name)) pids.push(Number(entry.name));
+  }
+  return pids;
+}
+
+/** Pids of the group's processes that still run, zombies left out. */
+export function groupMembers(group: number): number[] {
+  // Asking the kernel is much faster than looking at every process, and often enough.
+  if (group > 1 && libc.kill(-group, 0) < 0 && lastErrno() === ERRNO.ESRCH) return [];
+  return allPids().filter((pid) => {
+    const stat = statOf(pid);
+    return stat !== undefined && stat.group === group && !isDead(stat);
+  });
+}
+
+/** These processes and all that they started, whatever its environment, save what they have outlived. */
+export async function withDescendants(
+  ancestors: readonly ProcessIdentity[],
+): Promise<ProcessIdentity[]> {
+  if (ancestors.length === 0) return [];
+  const children = new Map<number, number[]>();
+  for await (const pid of eachOther()) {
+    const parent = statOf(pid)?.parent;
+    if (parent !== undefined) children.set(parent, [...children.get(parent) ?? [], pid]);
+  }
+  const found = new Map(ancestors.map((identity) => [identity.pid, identity]));
+  // What is added while the map is walked is walked, too.
+  for (const ancestor of found.keys()) {
+    for (const pid of children.get(ancestor) ?? []) {
+      const identity = found.has(pid) ? undefined : identityOf(pid);
+      if (identity !== undefined && isRunning(identity)) found.set(pid, identity);
+    }
+  }
+  return [...found.values()];
+}
+
+/** So many processes are looked at in one go, which takes some milliseconds: a machine may have thousands. */
+const LOOKS_AT_ONCE = 50;
+
+/** Pids of all processes but this one, with pauses. */
+async function* eachOther(): AsyncGenerator<number> {
+  for (const [index, pid] of allPids().entries()) {
+    if (index % LOOKS_AT_ONCE === LOOKS_AT_ONCE - 1) await new Promise((go) => setTimeout(go));
+    if (pid !== Deno.pid) yield pid;
+  }
+}
+
+/** What a variable has to be: this, or what passes a test. */
+export type Mark = string | ((value: string, pid: number) => boolean);
+
+/**
+ * Running processes, other than this one, that were started with all of these variables in their environment,
+ * or inherited them. Those of other users are seen by root only.
+ */
+export async function findMarked(
+  variables: Readonly<Record<string, Mark>>,
+): Promise<ProcessIdentity[]> {
+  const marks = Object.entries(variables).map(([name, wanted]) => ({ start: `${name}=`, wanted }));
+  const found: ProcessIdentity[] = [];
+  for await (const pid of eachOther()) {
+    let environment: string;
+    try {
+      environment = new TextDecoder().decode(Deno.readFileSync(`/proc/${pid}/environ`));
+    } catch {
+      continue; // it has ended, or belongs to someone else
+    }
+    if (!marks.every(({ start }) => environment.includes(start))) continue;
+    const words = environment.split("\0");
+    const isMarked = marks.every(({ start, wanted }) => {
+      const value = words.find((word) => word.startsWith(start))?.slice(start.length);
+      if (value === undefined || typeof wanted === "string") return value === wanted;
+      return wanted(value, pid);
+    });
+    const identity = isMarked ? identityOf(pid) : undefined;
+    if (identity !== undefined && isRunning(identity)) found.push(identity);
+  }
+  return found;
+}

@@ -1,0 +1,75 @@
+/**
+ * The end of processes that this program did not start, pidfd_open(2). Those that the program before it started in
+ * this same process are still children, of which the runtime knows nothing: they are reaped here.
+ *
+ * @module
+ */
+import { closeQuietly, libc } from "../libc.ts";
+import { childrenOf, identityOf, isRunning, isThere, type ProcessIdentity } from "./process.ts";
+
+const SYS_PIDFD_OPEN = 434;
+const POLLIN = 1;
+const WNOHANG = 1;
+/** One thread waits for all. After so many milliseconds it takes up newcomers, and those without a pidfd. */
+const ROUND = 250;
+
+const calls = Deno.dlopen("libc.so.6", {
+  poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
+  waitpid: { parameters: ["i32", "buffer", "i32"], result: "i32" },
+}).symbols;
+
+/** How a process ended; null: only its parent knows, which is another. */
+export type ProcessEnd = { readonly code: number } | { readonly signal: number } | null;
+
+interface Watch extends PromiseWithResolvers<ProcessEnd> {
+  readonly identity: ProcessIdentity;
+  /** Negative: the kernel is older than 5.3, or refuses. */
+  readonly fd: number;
+}
+
+const watches = new Map<string, Watch>();
+
+/** Resolves when it has ended. Not for what `Deno.Command` has started: the runtime waits for that. */
+export function endOf(identity: ProcessIdentity): Promise<ProcessEnd> {
+  const key = `${identity.pid} ${identity.startTime}`;
+  const known = watches.get(key);
+  if (known !== undefined) return known.promise;
+  const fd = libc.syscall(SYS_PIDFD_OPEN, identity.pid, 0, 0, 0, 0, 0);
+  const watch = { identity, fd, ...Promise.withResolvers<ProcessEnd>() };
+  // Only now is it certain whose descriptor that is.
+  if (!isThere(identity) || hasEnded(watch)) finish(watch);
+  else if (watches.set(key, watch).size === 1) void watchAll();
+  return watch.promise;
+}
+
+/** Lets no child of the program before this one stay a zombie. To be called before anything is started. */
+export function reapInherited(): void {
+  for (const pid of childrenOf(Deno.pid)) {
+    const identity = identityOf(pid);
+    if (identity !== undefined) void endOf(identity);
+  }
+}
+
+async function watchAll(): Promise<void> {
+  while (watches.size > 0) {
+    const polled = new Int32Array([...watches.values()].flatMap(({ fd }) => [fd, POLLIN]));
+    await calls.poll(polled, BigInt(watches.size), ROUND);
+    for (const [key, watch] of watches) {
+      if (!hasEnded(watch)) continue;
+      watches.delete(key);
+      finish(watch);
+    }
+  }
+}
+
+function hasEnded({ fd, identity }: Watch): boolean {
+  return fd < 0 ? !isRunning(identity) : libc.poll(new Int32Array([fd, POLLIN]), 1, 0) > 0;
+}
+
+function finish({ fd, identity, resolve }: Watch): void {
+  if (fd >= 0) closeQuietly(fd);
+  const status = new Int32Array(1);
+  if (!isThere(identity) || calls.waitpid(identity.pid, status, WNOHANG) <= 0) return resolve(null);
+  const signal = status[0]! & 0x7f;
+  resolve(signal === 0 ? { code: status[0]! >> 8 & 0xff } : { signal });
+}

@@ -1,0 +1,41 @@
+/**
+ * Staying alive when memory runs short. The kernel then drops the pages of programs, and reads each again when
+ * it is needed; an agent that is the disk of those who hold the memory would stand still for minutes.
+ *
+ * @module
+ */
+import { errnoName } from "../errno.ts";
+import { IS_X86_64, lastErrno, libc } from "../libc.ts";
+
+const SYS_MLOCK2 = IS_X86_64 ? 325 : 284;
+const MLOCK_ONFAULT = 1;
+/** Last but for what must never end, as in config/bascule.service. */
+const OOM_SCORE_ADJUST = -900;
+
+/**
+ * Keeps the pages of this program and its libraries in memory once they were used. Not the heap: V8 gives pages
+ * back with madvise(2), which the kernel refuses for locked ones. Gives null, or the name of the error.
+ */
+export function lockProgramText(): string | null {
+  const maps = Deno.readTextFileSync("/proc/self/maps");
+  for (const [, from = "", to = ""] of maps.matchAll(/^(\w+)-(\w+) r-.p \S+ \S+ \d+ +\//gm)) {
+    const [start, end] = [parseInt(from, 16), parseInt(to, 16)];
+    if (libc.syscall(SYS_MLOCK2, start, end - start, MLOCK_ONFAULT, 0, 0, 0) < 0) {
+      return errnoName(lastErrno());
+    }
+  }
+  return null;
+}
+
+/** Lets others be ended first when memory runs out, unless somebody has chosen. Whether that is permitted. */
+export function beEndedLast(): boolean {
+  const file = "/proc/self/oom_score_adj";
+  try {
+    if (Number(Deno.readTextFileSync(file)) === 0) {
+      Deno.writeTextFileSync(file, String(OOM_SCORE_ADJUST));
+    }
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Being scheduled in time on a busy machine: a heartbeat that waits for the processor is a death that
+ * did not happen. And being spared the work of others, for who is a disk.
+ *
+ * @module
+ */
+import { errnoName } from "../errno.ts";
+import { lastErrno, libc } from "../libc.ts";
+
+const SCHED_RR = 2;
+/** Threads and children that are started later are ordinary ones. */
+const SCHED_RESET_ON_FORK = 0x40000000;
+/** Above all ordinary processes, below whatever has a higher real-time priority for good reasons. */
+const PRIORITY = 10;
+
+/**
+ * Runs the threads that this process has now in real time (SCHED_RR); threads and processes that are
+ * started later are ordinary, so call it before them. Gives null, or the name of the error (`EPERM`)
+ * when this is not permitted; then everything stays as it was.
+ */
+export function runInRealTime(): string | null {
+  const parameter = new Int32Array([PRIORITY]);
+  const policy = SCHED_RR | SCHED_RESET_ON_FORK;
+  // Threads that work for the main one, at garbage collection above all, must not keep it waiting.
+  for (const { name } of Deno.readDirSync("/proc/self/task")) {
+    if (libc.sched_setscheduler(Number(name), policy, parameter) >= 0) continue;
+    const errno = errnoName(lastErrno());
+    // A thread that ended meanwhile needs nothing.
+    if (errno !== "ESRCH") return errno;
+  }
+  return null;
+}
+
+const PR_SET_IO_FLUSHER = 57;
+
+/**
+ * Tells the kernel that this thread serves a block device: its allocations start no I/O, and its writes are not
+ * slowed down for the pages that others have dirtied. Threads and children that it starts inherit this. Returns
+ * whether it is permitted (CAP_SYS_RESOURCE) and known (Linux 5.6).
+ */
+export function exemptFromWriteback(): boolean {
+  return libc.prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0) >= 0;
+}

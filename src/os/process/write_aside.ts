@@ -1,0 +1,73 @@
+/**
+ * Appends to a file on a thread of the C library, aio(7). Unlike the runtime's asynchronous writes these can be
+ * given a moment: on a healthy disk the last words before a crash are written, and one that hangs holds up nobody.
+ *
+ * @module
+ */
+import { ERRNO } from "../errno.ts";
+import { libc, negErrno } from "../libc.ts";
+
+/** Places in `struct aiocb`, and its size. */
+const AIOCB = { fd: 0, buffer: 16, length: 24, notify: 44, bytes: 168 } as const;
+const SIGEV_NONE = 1;
+const F_GETFL = 3;
+const F_SETFL = 4;
+const O_APPEND = 0o2000;
+/** All writes together are given so many milliseconds in a second. */
+const MOMENT = 20;
+
+const aio = Deno.dlopen("librt.so.1", {
+  aio_write: { parameters: ["buffer"], result: "i32" },
+  aio_error: { parameters: ["buffer"], result: "i32" },
+  aio_return: { parameters: ["buffer"], result: "i32" },
+  aio_suspend: { parameters: ["buffer", "i32", "buffer"], result: "i32" },
+}).symbols;
+
+/** Their memory is in use until they are seen to be over, also if their owner has given up. */
+const underWay = new Set<WriteAside>();
+let moment = { since: -Infinity, left: 0 };
+
+/** One write. */
+export class WriteAside {
+  /** The request, and behind it the bytes. */
+  readonly #block: Uint8Array<ArrayBuffer>;
+  readonly #address: bigint;
+  #result: number | null = null;
+
+  /** Begins it. The descriptor appends from now on. */
+  constructor(fd: number, bytes: Uint8Array) {
+    libc.fcntl(fd, F_SETFL, libc.fcntl(fd, F_GETFL, 0) | O_APPEND);
+    this.#block = new Uint8Array(new ArrayBuffer(AIOCB.bytes + bytes.length));
+    this.#block.set(bytes, AIOCB.bytes);
+    this.#address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(this.#block));
+    const view = new DataView(this.#block.buffer);
+    view.setInt32(AIOCB.fd, fd, true);
+    view.setBigUint64(AIOCB.buffer, this.#address + BigInt(AIOCB.bytes), true);
+    view.setUint32(AIOCB.length, bytes.length, true);
+    view.setInt32(AIOCB.notify, SIGEV_NONE, true);
+    const begun = negErrno(aio.aio_write(this.#block));
+    if (begun < 0) this.#result = begun;
+    else underWay.add(this);
+    const now = performance.now();
+    if (now - moment.since > 1000) moment = { since: now, left: MOMENT };
+    this.result(moment.left);
+    moment.left -= performance.now() - now;
+  }
+
+  /** How many bytes were written, or a negative error number; null: not yet, after so many milliseconds. */
+  result(patience = 0): number | null {
+    const end = performance.now() + patience;
+    while (this.#result === null) {
+      const errno = aio.aio_error(this.#block);
+      const left = Math.floor((end - performance.now()) * 1e6);
+      if (errno !== ERRNO.EINPROGRESS) {
+        this.#result = errno === 0 ? aio.aio_return(this.#block) : -errno;
+        underWay.delete(this);
+      } else if (left > 0) {
+        const time = BigInt64Array.of(BigInt(Math.floor(left / 1e9)), BigInt(left % 1e9));
+        aio.aio_suspend(BigUint64Array.of(this.#address), 1, time);
+      } else break;
+    }
+    return this.#result;
+  }
+}

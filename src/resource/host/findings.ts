@@ -1,0 +1,218 @@
+/** What `bascule check` can say of services on the machine that it runs on. */
+
+import type {
+  IpResource,
+  LsbResource,
+  OcfResource,
+  ResourceConfig,
+  SystemdResource,
+} from "../../config/types.ts";
+import { formatDuration } from "../../config/syntax/units.ts";
+import { listAddresses } from "../../os/net/netlink.ts";
+import { findAccount } from "../process/account.ts";
+import { inspect, whyUnfit } from "../kinds/container_engine.ts";
+import { findHeartbeatScript } from "../kinds/heartbeat.ts";
+import { interfaceOf } from "../kinds/ip.ts";
+import { checkMountPoint } from "../mount/mount_needs.ts";
+import { isWithin } from "../mount/mount_table.ts";
+import { agentPath, OcfKind } from "../kinds/ocf.ts";
+import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
+import { missingPrograms, whyNoUnit } from "./prerequisites.ts";
+import { within } from "../process/process_group.ts";
+import { findProgram } from "../process/program.ts";
+import { strangePlaces } from "../service_address.ts";
+import { showUnit, unitsIn } from "../kinds/systemctl.ts";
+
+/** How long a program may take to answer, in milliseconds. */
+const PATIENCE = 10_000;
+/** Seconds that no agent gives an address. */
+const BY_NO_AGENT = 3600;
+
+/**
+ * What keeps a resource from running here, or lets it run when it should not. Changes nothing.
+ *
+ * @param before the resources that are started first, and may bring what it needs
+ * @param node the one that this machine is
+ */
+export async function findingsOf(
+  resource: ResourceConfig,
+  before: readonly ResourceConfig[] = [],
+  node = "",
+): Promise<readonly string[]> {
+  try {
+    switch (resource.kind) {
+      case "systemd":
+        return await ofUnit(resource);
+      case "lsb":
+        return ofInitScript(resource);
+      case "heartbeat":
+        return findHeartbeatScript(resource).startsWith("/etc/init.d/")
+          ? ofRunlevels(resource.script)
+          : [];
+      case "ocf":
+        return await ofAgent(resource, before.length === 0, node);
+      case "container": {
+        const why = whyUnfit(
+          resource,
+          await within(PATIENCE, (signal) => inspect(resource, signal)),
+        );
+        return why === null ? [] : [why];
+      }
+      case "mount":
+        // On another mount it shows only while that is there.
+        if (!before.some((one) => one.kind === "mount" && isWithin(resource.path, one.path))) {
+          await checkMountPoint(resource.path);
+        }
+        return [];
+      case "ip":
+        return ofAddress(resource, node);
+      case "process":
+        if (resource.user !== undefined) await findAccount(resource.user);
+        return await missingPrograms([resource.command, resource.health], before);
+      case "command":
+        if (resource.user !== undefined) await findAccount(resource.user);
+        return [
+          ...new Set([
+            ...await missingPrograms([resource.start], before),
+            ...await missingPrograms([resource.stop, resource.status], [...before, resource]),
+          ]),
+        ];
+      default:
+        return [];
+    }
+  } catch (error) {
+    return [error instanceof Error ? error.message : String(error)];
+  }
+}
+
+/** Those of these addresses that no interface of this machine has. */
+export function missingAddresses(hosts: readonly string[]): string[] {
+  const own = new Set(listAddresses().map(({ address }) => address));
+  return hosts.filter((host) => !own.has(host.replace(/%.*/, "")));
+}
+
+/** Where it would go, and whether the network configuration has put it up already. */
+function ofAddress(resource: IpResource, node: string): string[] {
+  const { address } = resource;
+  if (interfaceOf(resource, node).loopback && resource.interface === undefined) {
+    return [`${address} is on the loopback, where no other machine reaches it; choose another one`];
+  }
+  return strangePlaces(address, BY_NO_AGENT).map((name) =>
+    `${name} has ${address} by the machine's own configuration, so that each boot brings it back, wherever ` +
+    "the group runs; take it out there"
+  );
+}
+
+async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
+  const show = (name: string) => within(PATIENCE, (signal) => showUnit(name, signal));
+  const { Id, LoadState, UnitFileState, Type, ConsistsOf, TriggeredBy } = await show(unit);
+  const why = whyNoUnit(unit, LoadState);
+  if (why !== null) return [why];
+  const findings: string[] = [];
+  if (Id !== unit) {
+    findings.push(
+      `${unit} is another name of ${Id}, and is gone when that is disabled; name "systemd:${Id}"`,
+    );
+  }
+  if (UnitFileState === "generated") {
+    // Made of an init script: what starts that at boot starts the unit.
+    findings.push(...ofRunlevels(unit.replace(/\.service$/, "")));
+  } else if (UnitFileState.startsWith("enabled")) {
+    findings.push(
+      `${unit} is enabled, so that each boot starts it, wherever the group runs; ` +
+        `run systemctl disable ${Id}`,
+    );
+  }
+  for (const trigger of unitsIn(TriggeredBy)) {
+    if (!(await show(trigger)).UnitFileState.startsWith("enabled")) continue;
+    findings.push(
+      `${trigger} is enabled and starts ${unit} on demand, wherever the group runs; ` +
+        `run systemctl disable --now ${trigger}`,
+    );
+  }
+  const parts = unitsIn(ConsistsOf);
+  if (Type === "oneshot" && parts.length > 0) {
+    findings.push(
+      `${unit} only stands for ${parts.join(", ")}, whose failure nobody would notice; ` +
+        `name "systemd:${parts[0]}" in its place`,
+    );
+  }
+  return findings;
+}
+
+function ofInitScript({ script }: LsbResource): string[] {
+  if (!isProgram(script)) return [`there is no executable ${script}; install what brings it`];
+  return ofRunlevels(script.slice(script.lastIndexOf("/") + 1));
+}
+
+/** What starts an init script at boot. */
+function ofRunlevels(name: string): string[] {
+  const link = findLink(name);
+  if (link === undefined) return [];
+  return [
+    `${link} starts it at boot, wherever the group runs; run update-rc.d ${name} disable, or ` +
+    `chkconfig ${name} off`,
+  ];
+}
+
+/** The link that has an init script started in one of the multi-user runlevels. */
+function findLink(name: string): string | undefined {
+  for (const level of [2, 3, 4, 5]) {
+    const directory = `/etc/rc${level}.d`;
+    try {
+      const found = [...Deno.readDirSync(directory)]
+        .find((entry) => /^S\d\d/.test(entry.name) && entry.name.slice(3) === name);
+      if (found !== undefined) return `${directory}/${found.name}`;
+    } catch {
+      // A system without runlevels.
+    }
+  }
+  return undefined;
+}
+
+/** `isFirst`: it stands on nothing, so that all which its validate-all looks for has to be there now. */
+async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): Promise<string[]> {
+  const path = agentPath(resource);
+  if (!isProgram(path)) return [`there is no agent ${path}; install what brings it`];
+  const metadata = await within(PATIENCE, (signal) => readMetadata(resource, signal));
+  const promotable = whyPromotable(resource, metadata);
+  if (promotable !== null) return [promotable];
+  const known = metadata.parameters.map(({ name }) => name);
+  const given = Object.keys({ ...requiredDefaults(metadata), ...resource.parameters });
+  const findings = given.filter((name) => !known.includes(name))
+    .map((name) => `its agent has no parameter ${name}; it has ${known.join(", ") || "none"}`);
+  for (const { name, required } of metadata.parameters) {
+    if (required && !given.includes(name)) findings.push(`its agent needs the parameter ${name}`);
+  }
+  if (isFirst && findings.length === 0) findings.push(...await validate(resource, node));
+  for (const action of ["start", "stop", "monitor"] as const) {
+    const advised = metadata.timeouts[action] ?? 0;
+    if (advised <= resource[`${action}Timeout`]) continue;
+    const key = `${action}_timeout`;
+    findings.push(`its agent advises ${key} = "${formatDuration(advised)}" or more`);
+  }
+  return findings;
+}
+
+async function validate(resource: OcfResource, node: string): Promise<string[]> {
+  const kind = new OcfKind(resource, {
+    node,
+    group: "",
+    log() {},
+    output() {},
+    volumes(name) {
+      throw new Error(`a check starts no volume ${name}`);
+    },
+  });
+  const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));
+  return why === null ? [] : [why];
+}
+
+function isProgram(path: string): boolean {
+  try {
+    findProgram(path, "");
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,90 @@
+/** Which scripts and certificates a configuration names, and which node needs each. */
+import { basename, isAbsolute, resolve } from "node:path";
+import type { Config, ResourceConfig } from "../../config/types.ts";
+import { findHeartbeatScript } from "../kinds/heartbeat.ts";
+import { isWithin } from "../mount/mount_table.ts";
+import { agentPath } from "../kinds/ocf.ts";
+
+/** A file, and the nodes that need it. */
+export interface NamedFile {
+  readonly path: string;
+  readonly kind: "configuration" | "key" | "script" | "tls";
+  readonly nodes: readonly string[];
+}
+
+/** A larger one is neither copied nor compared. */
+export const MAX_BYTES = 4 << 20;
+const INTERPRETER = /^((ba|da|k|z)?sh|perl|python|ruby|php|node)[\d.]*$/;
+/** The distribution's. Agents of one's own stand between those of packages. */
+const OF_SYSTEM = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
+
+/** Each once, save what is on a volume. */
+export function furtherFiles(config: Config): NamedFile[] {
+  const { cluster, groups, volumes } = config;
+  const all = config.nodes.map(({ name }) => name);
+  const bounded = [cluster.alert ?? [], ...config.nodes.map(({ fence }) => fence)].flat();
+  const files = (kind: NamedFile["kind"], nodes: readonly string[], paths: readonly string[]) =>
+    paths.map((path) => ({ path: resolve(path), kind, nodes }));
+  const further = [
+    ...files("script", all, bounded.flatMap(({ command }) => scriptsIn(command))),
+    ...groups.flatMap((group) =>
+      files("script", group.candidates, group.resources.flatMap(scriptsOf))
+    ),
+    ...volumes.flatMap(({ replicas, export: { tcp } }) =>
+      files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))
+    ),
+  ];
+  return [...Map.groupBy(further, ({ path }) => path)]
+    .filter(([path]) => !isOnVolume(path, config))
+    .map(([, same]) => ({ ...same[0]!, nodes: same.flatMap(({ nodes }) => nodes) }));
+}
+
+/** Whether a file comes with the system, or with a group. */
+export function comesByItself(path: string, config: Config): boolean {
+  return OF_SYSTEM.test(path) || isOnVolume(path, config);
+}
+
+function isOnVolume(path: string, { groups }: Config): boolean {
+  return groups.some(({ resources }) =>
+    resources.some((each) => each.kind === "mount" && isWithin(path, each.path))
+  );
+}
+
+function scriptsOf(resource: ResourceConfig): string[] {
+  switch (resource.kind) {
+    case "process":
+      return [resource.command, resource.health].flatMap((each) =>
+        scriptsIn(each, resource.directory)
+      );
+    case "command":
+      return [resource.start, resource.stop, resource.status].flatMap((each) => scriptsIn(each));
+    case "lsb":
+      return [resource.script];
+    case "ocf":
+      return [agentPath(resource)];
+    case "heartbeat":
+      // Without a look: that directory may be on a volume that stands still.
+      if (resource.directory !== undefined || isAbsolute(resource.script)) {
+        return [resolve(resource.directory ?? "/", resource.script)];
+      }
+      try {
+        return [findHeartbeatScript(resource)];
+      } catch {
+        // A node that lacks it, too, says so.
+        return [];
+      }
+    default:
+      return [];
+  }
+}
+
+/** The program, or what an interpreter runs. Other arguments may be a node's own data. */
+function scriptsIn(
+  [program = "", first = "-"]: readonly string[] = [],
+  directory?: string,
+): string[] {
+  const isInterpreted = INTERPRETER.test(basename(program));
+  if (isInterpreted ? first.startsWith("-") : !program.includes("/")) return [];
+  const path = isInterpreted ? first : program;
+  return isAbsolute(path) || directory !== undefined ? [resolve(directory ?? "/", path)] : [];
+}

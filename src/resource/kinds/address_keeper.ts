@@ -1,0 +1,170 @@
+/**
+ * Keeps one address on one interface: puts it there with a lifetime, renews that, tells the
+ * neighbours, and takes it away at once when asked. The kernel removes an address whose agent no
+ * longer renews it, so an address dies with its agent.
+ */
+
+import { formatMac } from "../../os/net/address.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { listInterfaces, type NetworkInterface } from "../../os/net/netlink.ts";
+import { announceAddress } from "../../os/net/packet.ts";
+import type { ResourceLog } from "../kind.ts";
+import {
+  type AddressRecord,
+  type Before,
+  type KeptAddress,
+  putAddress,
+  RESTART_LIFETIME,
+  takeAddress,
+} from "../service_address.ts";
+
+/** Renewals within one lifetime: three may be missed. */
+const RENEWALS = 4;
+/** When to announce after an address came up, in milliseconds: frames get lost, switches learn late. */
+const ANNOUNCE_AT = [0, 200, 400, 600, 800, 1_000, 5_000, 10_000] as const;
+
+/** Keeper of one address; it holds it between `hold` and `drop`. */
+export class AddressKeeper {
+  readonly #kept: KeptAddress;
+  readonly #lifetime: number;
+  readonly #mayServe: () => boolean;
+  readonly #log: ResourceLog;
+  readonly #record: AddressRecord | undefined;
+  #renewal: ReturnType<typeof setTimeout> | undefined;
+  #announcement: ReturnType<typeof setTimeout> | undefined;
+  #renewedAt = 0;
+  /** Link-layer address that the neighbours were told last. */
+  #toldMac = "";
+
+  /**
+   * @param lifetime seconds that the address outlives its renewals, whole, 2 or more
+   * @param mayServe whether the lease holds now; no renewal without
+   * @param record keeps that the address is the cluster's
+   */
+  constructor(
+    kept: KeptAddress,
+    lifetime: number,
+    mayServe: () => boolean,
+    log: ResourceLog,
+    record?: AddressRecord,
+  ) {
+    this.#kept = kept;
+    this.#lifetime = lifetime;
+    this.#mayServe = mayServe;
+    this.#log = log;
+    this.#record = record;
+  }
+
+  /**
+   * Puts the address there and announces it. Where a pause of this process has outlasted the lease, that
+   * waits until it holds again. Throws an OsError.
+   */
+  hold(): void {
+    this.#clearTimers();
+    if (!this.#mayServe()) {
+      this.#renewedAt = boottimeMs();
+      return this.#renewLater(this.#interval / 2);
+    }
+    this.#put();
+    this.#announce(0);
+    this.#renewLater(this.#interval);
+  }
+
+  /** Renews it for the last time, for as long as a restart in place may take. Throws an OsError. */
+  leave(): void {
+    this.#clearTimers();
+    if (this.#mayServe()) putAddress(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
+  }
+
+  /** Takes the address away; it is gone when this returns. Throws an OsError. */
+  drop(): void {
+    this.#clearTimers();
+    takeAddress(this.#kept, this.#lifetime);
+  }
+
+  get #interval(): number {
+    return this.#lifetime * 1_000 / RENEWALS;
+  }
+
+  #put(): Before {
+    const { address, prefix } = this.#kept;
+    if (this.#record?.has(address) === false) this.#record.add(address);
+    const before = putAddress(this.#kept, this.#lifetime);
+    this.#renewedAt = boottimeMs();
+    if (before.adopted.length > 0) {
+      const where = before.adopted.join(", ");
+      this.#log(
+        "warning",
+        `${address}/${prefix} was on ${where} by the machine's own configuration; it is the cluster's ` +
+          "from now on: take it out there, or each boot brings it back wherever the group runs",
+      );
+    }
+    return before;
+  }
+
+  #renewLater(milliseconds: number): void {
+    this.#renewal = setTimeout(() => this.#renew(), milliseconds);
+  }
+
+  /** After a pause of this process the core must be heard first: it may have lost the lease. */
+  #renew(): void {
+    const late = boottimeMs() - this.#renewedAt > 2 * this.#interval;
+    if (late) this.#renewedAt = boottimeMs() - this.#interval;
+    if (late || !this.#mayServe()) return this.#renewLater(this.#interval / 2);
+    const { address, prefix, on } = this.#kept;
+    try {
+      const { present } = this.#put();
+      if (!present) {
+        this.#log("warning", `${address}/${prefix} was gone from ${on.name}, it is back`);
+      }
+      if (!present || macOf(this.#interfaceNow()) !== this.#toldMac) {
+        clearTimeout(this.#announcement);
+        this.#announce(0);
+      }
+    } catch (error) {
+      this.#log("warning", `${address}/${prefix} on ${on.name} was not renewed: ${text(error)}`);
+    }
+    this.#renewLater(this.#interval);
+  }
+
+  /**
+   * The n-th announcement and the timer of the next one. A network that is down is no error yet. One that
+   * is due after a pause of this process would call clients away from whoever has the address now.
+   */
+  #announce(nth: number): void {
+    const { address, on } = this.#kept;
+    try {
+      if (nth === 0 || this.#mayServe()) {
+        const now = this.#interfaceNow();
+        this.#toldMac = macOf(now);
+        if (!announceAddress(now, address)) return;
+      }
+      if (nth === 0) this.#log("info", `${address} is announced on ${on.name}, ${this.#toldMac}`);
+    } catch (error) {
+      const why = `${address} was not announced on ${on.name}: ${text(error)}`;
+      this.#log(nth === 0 ? "warning" : "debug", why);
+    }
+    const next = ANNOUNCE_AT[nth + 1];
+    if (next === undefined) return;
+    this.#announcement = setTimeout(() => this.#announce(nth + 1), next - ANNOUNCE_AT[nth]!);
+  }
+
+  /** The interface as it is: a bond may take the link-layer address of each card that it switches to. */
+  #interfaceNow(): NetworkInterface {
+    const { on } = this.#kept;
+    return listInterfaces().find(({ index }) => index === on.index) ?? on;
+  }
+
+  #clearTimers(): void {
+    clearTimeout(this.#renewal);
+    clearTimeout(this.#announcement);
+  }
+}
+
+function macOf({ mac }: NetworkInterface): string {
+  return mac === undefined ? "" : formatMac(mac);
+}
+
+function text(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

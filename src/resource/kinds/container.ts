@@ -1,0 +1,226 @@
+/** Containers of podman or docker. */
+
+import type { ContainerResource } from "../../config/types.ts";
+import {
+  identityOf,
+  isRunning,
+  killProcess,
+  type ProcessIdentity,
+} from "../../os/process/process.ts";
+import { runCommand } from "../process/child.ts";
+import {
+  type ContainerState,
+  findEngine,
+  inspect,
+  localPid,
+  whyUnfit,
+} from "./container_engine.ts";
+import { EndWatch } from "../process/end_watch.ts";
+import { operationOutput } from "../kind.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { Lacking } from "../process/lacking.ts";
+import { pause, within } from "../process/process_group.ts";
+import { isAbsence } from "../process/program.ts";
+import { hasSystemd } from "./systemctl.ts";
+
+/** States in which nothing of it runs. */
+const DOWN: readonly string[] = [
+  "created",
+  "configured",
+  "initialized",
+  "exited",
+  "stopped",
+  "dead",
+];
+/** How often it is looked at on its way up or down, in milliseconds. */
+const ASK_INTERVAL = 250;
+/** Shares of a stop's time: until the engine KILLs the container, and until a forced stop does without the engine. */
+const SHARES = { container: 0.8, engine: 0.5 } as const;
+/**
+ * Podman's conmon has to outlive the guard, to tell of the container's end. So it bears no mark of the group, and
+ * podman is not told that it runs in a unit, where it would leave conmon in the group's cgroup.
+ */
+const APART = { INVOCATION_ID: "" };
+
+/** `"container:NAME"`: one that each node has. The cluster starts and stops it, and never makes or removes it. */
+export class ContainerKind implements ResourceKind {
+  readonly #config: ContainerResource;
+  readonly #context: ResourceContext;
+  readonly #watch: EndWatch;
+  /** Its first process, with which all others end. */
+  #first: ProcessIdentity | undefined;
+  /** The first process that was seen last, also after a stop. */
+  #seen: ProcessIdentity | undefined;
+  /** The last start did not get as far as to tell the engine. */
+  #refused = false;
+
+  constructor(config: ContainerResource, context: ResourceContext) {
+    this.#config = config;
+    this.#context = context;
+    this.#watch = new EndWatch(this, config, context);
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    const { guard, log } = this.#context;
+    this.#refused = this.#first === undefined;
+    let state = await this.#fit(signal);
+    this.#refused = false;
+    await guard?.admit(signal);
+    this.#announce(state);
+    if (this.#healthOf(state).state === "running") {
+      log("info", `${this.#config.id} runs already, and is not started again`);
+    } else {
+      if (!isDown(state)) await this.stop(signal, true);
+      this.#first = undefined;
+      const why = await this.#tell(["start"], signal);
+      if (why !== null) throw new Error(why);
+      state = await this.#fit(signal);
+    }
+    this.#enclose(state);
+    while (state.status === "running" && state.health === "starting") {
+      await pause(ASK_INTERVAL, signal);
+      if (signal.aborted) throw new Error("its health check has not passed yet");
+      state = await this.#fit(signal);
+    }
+    const { reason } = this.#healthOf(state);
+    if (reason !== undefined) throw new Error(reason);
+    this.#watch.begin(localPid(state));
+  }
+
+  async ready(signal: AbortSignal): Promise<void> {
+    await this.#fit(signal);
+  }
+
+  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    this.#watch.end();
+    // An engine that is down must not block a group of which it has started nothing.
+    const isOver = this.#refused && isDown(await this.#look(signal).catch(() => null));
+    if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
+    this.#first = undefined;
+    return { clean: true };
+  }
+
+  async monitor(signal: AbortSignal): Promise<Health> {
+    const state = await this.#look(signal);
+    if (state?.status === "running") {
+      // In maintenance somebody may have started it anew.
+      this.#enclose(state);
+      this.#watch.follow(localPid(state) || (this.#first?.pid ?? 0));
+    }
+    return this.#healthOf(state);
+  }
+
+  async leftover(signal: AbortSignal): Promise<Health> {
+    try {
+      return this.#healthOf(await this.#look(signal));
+    } catch (error) {
+      if (isAbsence(error)) return { state: "stopped" };
+      throw error;
+    }
+  }
+
+  async #look(signal: AbortSignal): Promise<ContainerState | null> {
+    const state = await inspect(this.#config, signal);
+    if (state === null) return null;
+    this.#first = identityOf(localPid(state)) ?? this.#first;
+    this.#seen = this.#first ?? this.#seen;
+    // Podman hears of an end by its conmon alone: without that one it says "running" for good.
+    const isOver = this.#seen?.pid === state.pid && !isRunning(this.#seen);
+    return isOver && !isDown(state) ? { ...state, status: "dead" } : state;
+  }
+
+  /** At boot the engine's daemon may come later than the agent. */
+  async #fit(signal: AbortSignal): Promise<ContainerState> {
+    const state = await this.#look(signal).catch((error) => {
+      throw signal.aborted ? error : new Lacking(error.message);
+    });
+    const why = whyUnfit(this.#config, state);
+    if (why !== null) throw new Lacking(why);
+    return state!;
+  }
+
+  #healthOf(state: ContainerState | null): Health {
+    const { name } = this.#config;
+    if (state === null) return { state: "stopped", reason: `there is no container ${name}` };
+    const { status, health, exitCode } = state;
+    if (status === "running" && health !== "unhealthy") return { state: "running" };
+    const how = isDown(state)
+      ? `${status}, exit code ${exitCode}`
+      : status === "running"
+      ? health
+      : status;
+    return {
+      state: isDown(state) ? "stopped" : "failed",
+      reason: `container ${name} is ${how}; see ${findEngine(this.#config)} logs ${name}`,
+    };
+  }
+
+  /** Before the start, in which the agent may die: the scopes that the two engines ask of systemd. */
+  #announce({ id }: ContainerState): void {
+    if (!hasSystemd()) return;
+    for (
+      const [prefix, Slice] of [["libpod", "machine.slice"], ["docker", "system.slice"]] as const
+    ) {
+      const scope = { Id: `${prefix}-${id}.scope`, Slice, LoadState: "loaded", ControlGroup: "" };
+      this.#context.guard?.addUnit(this.#config.id, scope);
+    }
+  }
+
+  /** In whatever cgroup it is, the guard finds it by its first process. */
+  #enclose(state: ContainerState): void {
+    const pid = localPid(state);
+    if (pid > 0) this.#context.guard?.enclosure()?.started(pid);
+  }
+
+  async #stop(signal: AbortSignal): Promise<void> {
+    const seconds = Math.floor(SHARES.container * this.#config.stopTimeout / 1000);
+    const why = await this.#tell(["stop", "-t", String(seconds)], signal);
+    if (!isDown(await this.#look(signal))) throw new Error(why ?? "it runs on after its stop");
+  }
+
+  /** An engine that fails or hangs is no reason to let it run: another node may do so soon. */
+  async #kill(signal: AbortSignal): Promise<void> {
+    const { id, stopTimeout } = this.#config;
+    try {
+      await within(SHARES.engine * stopTimeout, async (limit) => {
+        const either = AbortSignal.any([signal, limit]);
+        const why = await this.#tell(["kill"], either);
+        while (!isDown(await this.#look(either))) {
+          if (why !== null) throw new Error(why);
+          await pause(ASK_INTERVAL, either);
+        }
+      });
+    } catch (error) {
+      const first = this.#first;
+      if (first === undefined) throw error;
+      killProcess(first, "SIGKILL");
+      while (isRunning(first) && !signal.aborted) await pause(ASK_INTERVAL, signal);
+      if (isRunning(first)) throw error;
+      this.#context.log(
+        "warning",
+        `${id}: ${(error as Error).message}; so pid ${first.pid} got KILL`,
+      );
+    }
+  }
+
+  /** Null when it is done, else what the engine said. */
+  async #tell(words: readonly string[], signal: AbortSignal): Promise<string | null> {
+    const { id, name } = this.#config;
+    const command = [findEngine(this.#config), ...words, name];
+    const say = operationOutput(this.#context, id);
+    const { code, text } = await runCommand({
+      command,
+      title: command.join(" "),
+      environment: APART,
+      directory: "/",
+      enclosure: words[0] === "start" ? this.#context.guard?.enclosure() : undefined,
+      // Engines answer with the name.
+      onLine: (line) => line === name || say(line),
+    }, signal);
+    return code === 0 ? null : text;
+  }
+}
+
+function isDown(state: ContainerState | null): boolean {
+  return state === null || DOWN.includes(state.status);
+}

@@ -1,0 +1,108 @@
+/** Scripts of Heartbeat, run and judged as its own ResourceManager does. */
+
+import type { HeartbeatResource } from "../../config/types.ts";
+import { AskingScriptKind } from "./asking_script.ts";
+import type { Health, ResourceContext } from "../kind.ts";
+import { pause } from "../process/process_group.ts";
+import { findProgram } from "../process/program.ts";
+import type { Outcome, ScriptAction } from "./script.ts";
+import { StartMark } from "../process/start_mark.ts";
+
+/** Where Heartbeat looks for a script, in this order. */
+const DIRECTORIES = ["/etc/ha.d/resource.d", "/etc/init.d"];
+
+/** How often a stop that fails is tried again, and the pause before it in milliseconds. */
+const STOP_RETRIES = 10;
+const STOP_PAUSE = 1_000;
+
+/** Heartbeat's variables that scripts use. */
+const ENVIRONMENT = {
+  HA_DIR: "/etc/ha.d",
+  HA_FUNCS: "/etc/ha.d/shellfuncs",
+  HA_RESOURCEDIR: "/etc/ha.d/resource.d",
+};
+
+/** `"heartbeat:SCRIPT::ARG::ARG"`: runs `SCRIPT ARG ARG start`. */
+export class HeartbeatKind extends AskingScriptKind {
+  readonly #config: HeartbeatResource;
+  protected readonly confirms: boolean;
+  protected override readonly asks: boolean;
+  /** Its status has said no by its exit code, to this run of the agent or an earlier one. */
+  #knowsCodes: boolean;
+  readonly #codesMark: StartMark;
+
+  constructor(config: HeartbeatResource, context: ResourceContext) {
+    super(config, context);
+    this.#config = config;
+    this.confirms = this.asks = config.monitorInterval > 0;
+    this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir);
+    this.#knowsCodes = this.#codesMark.read() !== null;
+  }
+
+  protected command(action: string): readonly string[] {
+    return [findHeartbeatScript(this.#config), ...this.#config.args, action];
+  }
+
+  protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
+    for (let retries = 0;; retries++) {
+      const { code, text } = await this.#script(action, {}, signal);
+      if (code === 0) return { why: null, refused: false };
+      if (action !== "stop" || retries === STOP_RETRIES) return { why: text, refused: false };
+      await pause(STOP_PAUSE, signal);
+    }
+  }
+
+  protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
+    const said: string[] = [];
+    // The words that count are English.
+    const { code, text } = await this.#script("status", { LC_ALL: "C" }, signal, (line, from) => {
+      if (from === "stdout") said.push(line);
+    });
+    if (this.#meansRunning(said.join("\n"), code)) return { state: "running" };
+    return { state: "stopped", reason: `its status does not say that it is running: ${text}` };
+  }
+
+  /**
+   * Words go first, as old scripts exit with 0 whatever they find. The exit code counts for one that says nothing
+   * and has shown that it knows others, and for `systemctl status`, whose lines of the log may hold any word.
+   */
+  #meansRunning(output: string, code: number): boolean {
+    if (/^\s*Active: /m.test(output)) return code === 0;
+    if (saysRunning(output)) return true;
+    if (code !== 0 && !this.#knowsCodes) {
+      this.#knowsCodes = true;
+      this.#codesMark.write({ epoch: 0, seen: [] });
+    }
+    return output === "" && code === 0 && this.#knowsCodes;
+  }
+
+  #script(
+    action: string,
+    environment: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+    onLine?: Parameters<HeartbeatKind["run"]>[3],
+  ): ReturnType<HeartbeatKind["run"]> {
+    const all = { ...ENVIRONMENT, HA_CURHOST: this.context.node, ...environment };
+    return this.run(action, all, signal, onLine);
+  }
+}
+
+/** Whether a status says that the resource runs. Heartbeat looks only at these words, not at the exit code. */
+export function saysRunning(output: string): boolean {
+  return !/[Nn][Oo][Tt] .*[Rr]unning/s.test(output) && /[Rr]unning|OK/.test(output);
+}
+
+/** Where a script of Heartbeat is on this node. Throws when it is nowhere. */
+export function findHeartbeatScript({ script, directory }: HeartbeatResource): string {
+  const directories = directory === undefined ? DIRECTORIES : [directory];
+  try {
+    return findProgram(script, directories.join(":"));
+  } catch (error) {
+    throw new Error(
+      `there is no executable ${script} in ${
+        directories.join(" or ")
+      }; install it, or name its directory`,
+      { cause: error },
+    );
+  }
+}

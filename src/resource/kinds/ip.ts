@@ -1,0 +1,247 @@
+/** An address that moves: IPv4 or IPv6, on the interface of its network. */
+
+import type { IpResource } from "../../config/types.ts";
+import { formatMac } from "../../os/net/address.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import {
+  findInterfaceFor,
+  interfaceByName,
+  listInterfaces,
+  type NetworkInterface,
+} from "../../os/net/netlink.ts";
+import { findDuplicate } from "../../os/net/packet.ts";
+import { AddressKeeper } from "./address_keeper.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { Lacking } from "../process/lacking.ts";
+import { pause } from "../process/process_group.ts";
+import { addressPresent, lifetimeOf } from "../service_address.ts";
+
+/**
+ * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
+ * answers within one, whatever its agent does; only a lost frame takes a second probe.
+ */
+const PROBE = { count: 3, timeoutMs: 30 } as const;
+/** Pause between two rounds while somebody answers, in milliseconds. */
+const PROBE_PAUSE = 50;
+/** What a probe found is good for so long, in milliseconds. */
+const PROBE_VALID = 1_000;
+/** So long after a boot a bridge, or an address by DHCP, may still come, in milliseconds. */
+const BOOTING = 300_000;
+/** Share of the start's time for which such a one is waited for. */
+const BOOT_SHARE = 1 / 3;
+/** Pause between two looks for an interface, in milliseconds. */
+const INTERFACE_PAUSE = 200;
+
+/**
+ * `"ip:ADDRESS/PREFIX"`. Every start probes the network first and waits while another machine answers: the
+ * address of a dead agent expires within seconds. A release is no reason to skip the probe, because a node
+ * that found the address in use releases the group too. On the loopback nothing is probed or announced.
+ */
+export class IpKind implements ResourceKind {
+  readonly #config: IpResource;
+  readonly #context: ResourceContext;
+  #interface: NetworkInterface | null = null;
+  #keeper: AddressKeeper | null = null;
+  #suspended = false;
+  #inherited = false;
+  /** Begun when a start became likely: who has the address. */
+  #probe: { readonly at: number; readonly owner: Promise<string | undefined> } | null = null;
+
+  readonly #sinceBoot: () => number;
+
+  /** `sinceBoot`: milliseconds. */
+  constructor(config: IpResource, context: ResourceContext, sinceBoot = boottimeMs) {
+    this.#config = config;
+    this.#context = context;
+    this.#sinceBoot = sinceBoot;
+  }
+
+  /** While the others are asked for the group, the network is asked for the address. */
+  warmUp(): void {
+    if (this.#keeper !== null) return;
+    if (this.#probe !== null && performance.now() - this.#probe.at < PROBE_VALID) return;
+    try {
+      const owner = this.#findHolder(this.#findInterface());
+      this.#probe = { at: performance.now(), owner };
+      // What went wrong is told by the start, which asks again.
+      owner.catch(() => this.#probe = null);
+    } catch {
+      this.#probe = null;
+    }
+  }
+
+  /** At once: its lifetime runs out while what stands before it is adopted. */
+  inherit(): void {
+    this.#keep(this.#findInterface());
+    this.#inherited = true;
+  }
+
+  leave(): void {
+    if (!this.#suspended) this.#keeper?.leave();
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    if (this.#inherited) return;
+    this.#suspended = false;
+    const on = await this.#awaitInterface(signal);
+    if (!on.running && !on.loopback) {
+      this.#context.log("warning", `${this.#config.id}: interface ${on.name} has no carrier`);
+    }
+    await this.#untilFree(on, signal);
+    if (signal.aborted) throw new Error(`given up: ${signal.reason}`);
+    this.#keep(on);
+  }
+
+  #keep(on: NetworkInterface): void {
+    const { address, prefix } = this.#config;
+    this.#keeper?.drop();
+    this.#interface = on;
+    this.#keeper = new AddressKeeper(
+      { address, prefix, on },
+      lifetimeOf(this.#context.addressLifetime),
+      this.#context.leaseHolds ?? (() => true),
+      this.#context.log,
+      this.#context.addresses,
+    );
+    if (!this.#suspended) this.#keeper.hold();
+    this.#context.guard?.addAddress(this.#config.id, { address, prefix, on });
+  }
+
+  /** A node on which the group runs has passed its own probe, so its answer is no conflict. */
+  async ready(): Promise<void> {
+    const on = this.#findInterface();
+    if (this.#context.runsElsewhere?.()) return;
+    const holder = await this.#findHolder(on);
+    if (holder !== undefined) throw this.#conflict(holder, on);
+  }
+
+  async stop(_signal: AbortSignal, _forced: boolean): Promise<StopResult> {
+    this.#inherited = false;
+    const gone = this.#keeper && await this.#context.vacate?.(this.#config.address);
+    try {
+      this.#keeper?.drop();
+      this.#keeper = null;
+      return { clean: true };
+    } finally {
+      gone?.();
+    }
+  }
+
+  monitor(_signal: AbortSignal): Promise<Health> {
+    return Promise.resolve(this.#look());
+  }
+
+  suspend(): void {
+    this.#suspended = true;
+    this.#keeper?.drop();
+  }
+
+  resume(): void {
+    this.#suspended = false;
+    this.#keeper?.hold();
+  }
+
+  #look(): Health {
+    const { address } = this.#config;
+    const known = this.#interface;
+    if (this.#keeper === null || known === null) {
+      return { state: "stopped", reason: "it was not started" };
+    }
+    const on = listInterfaces().find(({ index }) => index === known.index);
+    if (on === undefined) return { state: "failed", reason: `interface ${known.name} is gone` };
+    if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
+    if (!addressPresent(address, on.index)) {
+      return { state: "stopped", reason: `${address} is not on ${on.name}` };
+    }
+    return { state: "running" };
+  }
+
+  /**
+   * Waits a little for one that is not up yet on a machine that has just booted. After that, and elsewhere, another
+   * node is better; what is missing here is watched for.
+   */
+  async #awaitInterface(signal: AbortSignal): Promise<NetworkInterface> {
+    const end = performance.now() + this.#config.startTimeout * BOOT_SHARE;
+    for (let round = 0;; round++) {
+      try {
+        return this.#findInterface();
+      } catch (error) {
+        const isLate = this.#sinceBoot() > BOOTING || performance.now() > end;
+        if (signal.aborted || isLate) throw error;
+        const reason = error instanceof Error ? error.message : String(error);
+        const text = `${this.#config.id}: waiting, as this machine has just booted: ${reason}`;
+        if (round === 0) this.#context.log("warning", text);
+        await pause(INTERFACE_PAUSE, signal);
+      }
+    }
+  }
+
+  #findInterface(): NetworkInterface {
+    return usableInterface(this.#config, this.#context.node);
+  }
+
+  /** Waits until nobody answers for the address; rejects when the signal is aborted before. */
+  async #untilFree(on: NetworkInterface, signal: AbortSignal): Promise<void> {
+    const { id, address } = this.#config;
+    for (let round = 0;; round++) {
+      const owner = await (this.#takeProbe() ?? this.#findHolder(on));
+      if (owner === undefined) return;
+      if (signal.aborted) throw this.#conflict(owner, on);
+      if (round === 0) {
+        this.#context.log(
+          "warning",
+          `${id}: ${address} is in use by ${owner}, waiting for it to go`,
+        );
+      }
+      // An answer that comes at once must not keep the event loop from everything else.
+      await pause(PROBE_PAUSE, signal);
+    }
+  }
+
+  /** The Ethernet address of another machine that has the address; undefined: none answers. */
+  async #findHolder(on: NetworkInterface): Promise<string | undefined> {
+    const holder = await findDuplicate(on, this.#config.address, PROBE);
+    if (holder === undefined) return undefined;
+    // Linux answers on every interface for an address that this machine has on any, the loopback too.
+    const isOwn = listInterfaces().some(({ mac }) => mac && formatMac(mac) === holder);
+    return isOwn ? undefined : holder;
+  }
+
+  #conflict(holder: string, on: NetworkInterface): Lacking {
+    return new Lacking(
+      `${this.#config.address} is in use by ${holder} on the network of ${on.name}; remove the ` +
+        "address from that machine",
+    );
+  }
+
+  #takeProbe(): Promise<string | undefined> | null {
+    const probe = this.#probe;
+    this.#probe = null;
+    return probe !== null && performance.now() - probe.at < PROBE_VALID ? probe.owner : null;
+  }
+}
+
+/** The interface on which an address goes at `node`; throws with the mend when this machine has none. */
+export function interfaceOf(resource: IpResource, node: string): NetworkInterface {
+  const { address, prefix, interface: named } = resource;
+  const name = typeof named === "object" ? named[node] : named;
+  const found = name === undefined ? findInterfaceFor(address, prefix) : interfaceByName(name);
+  if (found !== undefined) return found;
+  throw new Lacking(
+    name === undefined
+      ? `no interface of this node has an address in the network of ${address}/${prefix}; ` +
+        `name one with { kind = "ip", address = …, interface = … }`
+      : `there is no interface ${name} on this node; see ip link`,
+  );
+}
+
+/** The interface of an address on this node; throws if there is none, or while it is down. */
+export function usableInterface(resource: IpResource, node: string): NetworkInterface {
+  const found = interfaceOf(resource, node);
+  if (!found.up) {
+    throw new Lacking(
+      `interface ${found.name} is down; bring it up with ip link set ${found.name} up`,
+    );
+  }
+  return found;
+}

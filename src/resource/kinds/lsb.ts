@@ -1,0 +1,82 @@
+/** Init scripts, as the Linux Standard Base wants them. */
+
+import type { LsbResource } from "../../config/types.ts";
+import { AskingScriptKind } from "./asking_script.ts";
+import { DEAD, type Health, type ResourceContext, type StopResult } from "../kind.ts";
+import { OwnProcesses } from "../process/own_processes.ts";
+import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
+
+/** What the exit codes of `status` mean. */
+const STATUS: Readonly<Record<number, string>> = {
+  1: "it is dead, and its pid file is left",
+  2: "it is dead, and its lock file is left",
+  3: "it is not running",
+  4: "its state is unknown",
+};
+
+/** What the exit codes of all other actions mean. */
+const FAILURE: Readonly<Record<number, string>> = {
+  1: "failed",
+  2: "wrong arguments",
+  3: "the script does not know this action",
+  4: "not allowed for this user",
+  5: "the program is not installed",
+  6: "the program is not configured",
+  7: "the program is not running",
+};
+
+/** `"lsb:NAME"`: `start`, `stop` and `status` of an init script. */
+export class LsbKind extends AskingScriptKind {
+  readonly #config: LsbResource;
+  readonly #processes: OwnProcesses;
+  protected readonly confirms: boolean;
+  protected override readonly asks: boolean;
+
+  constructor(config: LsbResource, context: ResourceContext) {
+    super(config, context);
+    this.#config = config;
+    this.#processes = new OwnProcesses(config.id, context);
+    this.confirms = this.asks = config.monitorInterval > 0;
+  }
+
+  override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const result = await super.stop(signal, forced);
+    this.#processes.stopped();
+    return result;
+  }
+
+  protected override adopted(): void {
+    if (this.#processes.epoch === null) this.#processes.starting(this.context.epoch?.());
+    this.#processes.started();
+  }
+
+  protected command(action: string): readonly string[] {
+    return [this.#config.script, action];
+  }
+
+  protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
+    if (action === "start") this.#processes.starting(this.context.epoch?.());
+    const { code, text } = await this.run(action, {}, signal);
+    if (action === "start") this.#processes.started();
+    return outcomeOf(code, withMeaning(text, FAILURE[code]));
+  }
+
+  protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
+    const { code, text } = await this.run("status", {}, signal);
+    if (code === 0) {
+      this.#processes.runs();
+      return { state: "running" };
+    }
+    const reason = withMeaning(text, STATUS[code]);
+    if (DEAD.includes(code)) return { state: "failed", dead: true, reason };
+    return { state: code === 3 ? "stopped" : "failed", reason };
+  }
+
+  protected override async isOver({ dead }: Health): Promise<boolean> {
+    return dead === true && await this.#processes.areGone();
+  }
+}
+
+function withMeaning(text: string, meaning: string | undefined): string {
+  return meaning === undefined ? text : `${meaning}: ${text}`;
+}

@@ -1,0 +1,140 @@
+/** Resource agents of the Open Cluster Framework, version 1.1. */
+
+import { times } from "../../config/groups/resource_context.ts";
+import type { OcfResource } from "../../config/types.ts";
+import { AskingScriptKind } from "./asking_script.ts";
+import type { Health, ResourceContext } from "../kind.ts";
+import {
+  agentEnvironment,
+  type AgentMetadata,
+  agentPath,
+  readMetadata,
+  requiredDefaults,
+  whyPromotable,
+} from "./ocf_metadata.ts";
+import { within } from "../process/process_group.ts";
+import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
+
+export { agentPath };
+
+/** Begins the line of standard error in which an agent says why. */
+const REASON_PREFIX = "ocf-exit-reason:";
+
+/** What the exit codes mean; 0, 8, 190 and 191 are kinds of running. */
+const MEANING: Readonly<Record<number, string>> = {
+  1: "failed",
+  2: "its parameters do not fit this node",
+  3: "the agent does not know this action",
+  4: "not allowed for this user",
+  5: "something that it needs is not installed here",
+  6: "its parameters are wrong",
+  7: "not running",
+  8: "running as promoted",
+  9: "failed as promoted",
+  190: "running, but degraded",
+  191: "running as promoted, but degraded",
+};
+const NOT_RUNNING = 7;
+/** The classes "hard" and "fatal": no restart on this node can help. */
+const HARD: readonly number[] = [2, 3, 4, 5, 6];
+/** Those by which validate-all refuses. Many agents fail it in other ways for what only their start makes. */
+const INVALID: readonly number[] = [2, 4, 5, 6];
+const NO_METADATA: AgentMetadata = { parameters: [], actions: [], timeouts: {} };
+const RUNNING: readonly number[] = [0, 8, 190, 191];
+
+/** `"ocf:PROVIDER:AGENT"`: `start`, `stop` and `monitor` of an agent; it is never promoted. */
+export class OcfKind extends AskingScriptKind {
+  readonly #config: OcfResource;
+  /** Agents have to be sure before they say that something is done. */
+  protected readonly confirms = false;
+  /** What the last monitor said of a resource that runs: 0, or a code that is worth a line. */
+  #lastCode = 0;
+  #metadata: AgentMetadata | undefined;
+
+  constructor(config: OcfResource, context: ResourceContext) {
+    super(config, context);
+    this.#config = config;
+  }
+
+  /** What validate-all has against it; null: nothing. No start waits for that: some refuse what runs well. */
+  async whyInvalid(signal: AbortSignal): Promise<string | null> {
+    if (!(await this.#describe(signal)).actions.includes("validate-all")) return null;
+    const { code, text } = await this.#agent("validate-all", 0, signal);
+    return INVALID.includes(code) ? text : null;
+  }
+
+  protected command(action: string): readonly string[] {
+    return [agentPath(this.#config), action];
+  }
+
+  protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
+    const why = action === "start"
+      ? whyPromotable(this.#config, await this.#describe(signal))
+      : null;
+    if (why !== null) return { why, refused: true };
+    const { code, text } = await this.#agent(action, 0, signal);
+    const isVague = action === "start" && code !== 0 && !HARD.includes(code);
+    const invalid = isVague ? await this.whyInvalid(signal).catch(() => null) : null;
+    return outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
+  }
+
+  protected async look(signal: AbortSignal, probe: boolean): Promise<Health> {
+    const interval = probe ? 0 : this.#config.monitorInterval;
+    const { code, text } = await this.#agent("monitor", interval, signal);
+    if (code === NOT_RUNNING) return { state: "stopped", reason: text };
+    if (!RUNNING.includes(code)) {
+      return { state: "failed", reason: text, ...(HARD.includes(code) && { hard: true }) };
+    }
+    if (code !== this.#lastCode && code !== 0) {
+      this.context.log("warning", `${this.#config.id}: ${text}`);
+    }
+    this.#lastCode = code;
+    return { state: "running" };
+  }
+
+  /** An agent without meta-data runs all the same; `check` tells of it. */
+  async #describe(signal: AbortSignal): Promise<AgentMetadata> {
+    this.#metadata ??= await readMetadata(this.#config, signal).catch(() => undefined);
+    return this.#metadata ?? NO_METADATA;
+  }
+
+  /** What the agent advises is the least that it needs: it never gets less than any other script. */
+  #timeoutOf(action: ScriptAction | "monitor", { timeouts }: AgentMetadata): number {
+    const key = `${action}Timeout` as const;
+    if (!this.#config.advised?.includes(action)) return this.#config[key];
+    return Math.min(this.#config[key], Math.max(timeouts[action] ?? 0, times(true)[key]));
+  }
+
+  /** `text`: the meaning of the exit code, and the reason that the agent gave, else its last words. */
+  async #agent(
+    action: ScriptAction | "monitor" | "validate-all",
+    interval: number,
+    signal: AbortSignal,
+  ): Promise<{ readonly code: number; readonly text: string }> {
+    const metadata = await this.#describe(signal);
+    const timeout = this.#timeoutOf(action === "validate-all" ? "start" : action, metadata);
+    const parameters = { ...requiredDefaults(metadata), ...this.#config.parameters };
+    let reason = "";
+    const environment = {
+      ...agentEnvironment({ ...this.#config, parameters }),
+      OCF_EXIT_REASON_PREFIX: REASON_PREFIX,
+      OCF_RESKEY_CRM_meta_name: action,
+      OCF_RESKEY_CRM_meta_timeout: String(timeout),
+      OCF_RESKEY_CRM_meta_interval: String(interval),
+      OCF_RESKEY_CRM_meta_on_node: this.context.node,
+      ...(action === "monitor" && { OCF_CHECK_LEVEL: String(this.#config.checkLevel) }),
+    };
+    const { code, text } = await within(
+      timeout,
+      (limit) =>
+        this.run(action, environment, AbortSignal.any([signal, limit]), (line, from) => {
+          if (from === "stderr" && line.startsWith(REASON_PREFIX)) {
+            reason = line.slice(REASON_PREFIX.length).trim();
+          }
+        }),
+    );
+    const meaning = MEANING[code];
+    const why = reason === "" ? text : `${reason} (exit code ${code} of ${action})`;
+    return { code, text: meaning === undefined ? why : `${meaning}: ${why}` };
+  }
+}

@@ -1,0 +1,129 @@
+/** Where an OCF agent is, and what it says of itself: its parameters, and the timeouts that it advises. */
+
+import type { OcfResource } from "../../config/types.ts";
+import { runCommand } from "../process/child.ts";
+
+/** Where agents are by the practice of all distributions, if the standard's own variable does not say. */
+const DEFAULT_ROOT = "/usr/lib/ocf";
+/** Agents that can promote, and run an ordinary service unless they are told to replicate. */
+const SERVE_UNPROMOTED = ["pgsql", "mysql", "db2", "SAPInstance"];
+
+function ocfRoot(): string {
+  return Deno.env.get("OCF_ROOT") || DEFAULT_ROOT;
+}
+
+/** Where the agent of a resource is, if it is installed. */
+export function agentPath({ provider, agent }: OcfResource): string {
+  return `${ocfRoot()}/resource.d/${provider}/${agent}`;
+}
+
+/** What every action of an agent finds in its environment. */
+export function agentEnvironment(config: OcfResource): Record<string, string> {
+  return {
+    ...Object.fromEntries(
+      Object.entries(config.parameters).map(([name, value]) => [`OCF_RESKEY_${name}`, value]),
+    ),
+    OCF_ROOT: ocfRoot(),
+    OCF_RA_VERSION_MAJOR: "1",
+    OCF_RA_VERSION_MINOR: "1",
+    OCF_RESOURCE_INSTANCE: config.name,
+    OCF_RESOURCE_TYPE: config.agent,
+    OCF_RESOURCE_PROVIDER: config.provider,
+  };
+}
+
+/** The part of an agent's meta-data that a configuration is checked against. */
+export interface AgentMetadata {
+  readonly parameters: readonly {
+    readonly name: string;
+    readonly required: boolean;
+    readonly default?: string;
+  }[];
+  readonly actions: readonly string[];
+  /** By action, in milliseconds. */
+  readonly timeouts: Readonly<Record<string, number>>;
+}
+
+/** Asks the agent of a resource. Rejects when it does not answer, with the reason. */
+export async function readMetadata(
+  config: OcfResource,
+  signal: AbortSignal,
+): Promise<AgentMetadata> {
+  const lines: string[] = [];
+  const { code, text } = await runCommand({
+    command: [agentPath(config), "meta-data"],
+    title: `${agentPath(config)} meta-data`,
+    environment: agentEnvironment({ ...config, parameters: {} }),
+    directory: "/",
+    onLine: (line, from) => {
+      if (from === "stdout") lines.push(line);
+    },
+  }, signal);
+  if (code !== 0) throw new Error(text);
+  return parseMetadata(lines.join("\n"), config.checkLevel);
+}
+
+/** Why an agent is refused that would never serve, with the mend; null: it is not. */
+export function whyPromotable(config: OcfResource, { actions }: AgentMetadata): string | null {
+  const { provider, agent, parameters, unpromoted } = config;
+  const isPlain = provider === "heartbeat" && SERVE_UNPROMOTED.includes(agent) &&
+    (parameters["rep_mode"] ?? "none") === "none";
+  if (!actions.includes("promote") || isPlain || unpromoted) return null;
+  return `${provider}:${agent} is promotable: it wants to run on several nodes and serves where it is promoted, ` +
+    "but a group runs on one node and promotes nothing; run the plain service on a volume, or set " +
+    "unpromoted = true if it serves as it starts";
+}
+
+/** Agents fill in the defaults of the other parameters themselves, often better than their meta-data say. */
+export function requiredDefaults({ parameters }: AgentMetadata): Record<string, string> {
+  return Object.fromEntries(
+    parameters.flatMap((each) => each.required && each.default ? [[each.name, each.default]] : []),
+  );
+}
+
+const ENTITIES: Readonly<Record<string, string>> = {
+  lt: "<",
+  gt: ">",
+  amp: "&",
+  quot: '"',
+  apos: "'",
+};
+const ATTRIBUTE = /([\w:-]+)\s*=\s*(?:"([^"]*)"|'([^']*)')/g;
+const TAG = /<(parameter|content|action)\b((?:\s+[\w:-]+\s*=\s*(?:"[^"]*"|'[^']*'))*)\s*\/?>/g;
+
+/** Reads the tags that matter; descriptions hold none, as they are escaped. `depth`: of the monitor. */
+export function parseMetadata(xml: string, depth = 0): AgentMetadata {
+  const plain = xml.replace(/<!--.*?-->|<!\[CDATA\[.*?\]\]>/gs, "");
+  const parameters: { name: string; required: boolean; default?: string }[] = [];
+  const actions = new Set<string>();
+  const timeouts: Record<string, number> = {};
+  for (const [, tag, attributes = ""] of plain.matchAll(TAG)) {
+    const values = new Map(
+      [...attributes.matchAll(ATTRIBUTE)].map(([, name, a, b]) => [name, a ?? b ?? ""]),
+    );
+    const name = values.get("name") ?? "";
+    if (tag === "parameter") {
+      parameters.push({ name, required: ["1", "true"].includes(values.get("required") ?? "") });
+    } else if (tag === "content") {
+      const [parameter, value] = [parameters.at(-1), values.get("default")];
+      if (parameter && value) {
+        parameter.default = value.replace(/&(\w+);/g, (all, it) => ENTITIES[it] ?? all);
+      }
+    } else {
+      actions.add(name);
+      const timeout = milliseconds(values.get("timeout") ?? "");
+      // Monitors of several depths and roles each have their own.
+      const isMeant = values.get("depth") === String(depth) && !values.has("role");
+      if (timeout !== undefined && (isMeant || !(name in timeouts))) timeouts[name] = timeout;
+    }
+  }
+  return { parameters, actions: [...actions], timeouts };
+}
+
+/** A duration as agents write it: seconds where no unit is named. */
+function milliseconds(written: string): number | undefined {
+  const [, number, unit = ""] = /^\s*(\d+)\s*(ms|msec|s|sec|m|min|h|hr)?\s*$/.exec(written) ?? [];
+  if (number === undefined) return undefined;
+  const factor = { ms: 1, msec: 1, m: 60_000, min: 60_000, h: 3_600_000, hr: 3_600_000 }[unit];
+  return Number(number) * (factor ?? 1_000);
+}

@@ -1,0 +1,137 @@
+/** Talks to systemd by its own command. */
+
+import { type CommandResult, runCommand } from "../process/child.ts";
+import { within } from "../process/process_group.ts";
+
+/** How long a question that is no operation of its own may take, in milliseconds. */
+const ASIDE_PATIENCE = 3_000;
+
+/** What systemd knows of a unit: values of the properties of the same names. */
+export interface UnitState {
+  /** Its own name, where the one that was asked for is an alias. */
+  readonly Id: string;
+  readonly LoadState: string;
+  readonly ActiveState: string;
+  readonly SubState: string;
+  readonly UnitFileState: string;
+  readonly Result: string;
+  readonly ExecMainCode: string;
+  readonly ExecMainStatus: string;
+  readonly MainPID: string;
+  readonly Type: string;
+  readonly RemainAfterExit: string;
+  readonly InvocationID: string;
+  /** How often systemd has restarted it by itself since it was started. */
+  readonly NRestarts: string;
+  /** Number of the job that waits or runs; empty or 0: none. */
+  readonly Job: string;
+  /** Units that stop with it, separated by blanks: their own files say PartOf=. */
+  readonly ConsistsOf: string;
+  /** Units that start it on demand, such as a socket. */
+  readonly TriggeredBy: string;
+  readonly Slice: string;
+  /** Empty while nothing of it runs. */
+  readonly ControlGroup: string;
+}
+
+const NOTHING: UnitState = {
+  Id: "",
+  LoadState: "",
+  ActiveState: "",
+  SubState: "",
+  UnitFileState: "",
+  Result: "",
+  ExecMainCode: "",
+  ExecMainStatus: "",
+  MainPID: "0",
+  Type: "",
+  RemainAfterExit: "",
+  InvocationID: "",
+  NRestarts: "0",
+  Job: "",
+  ConsistsOf: "",
+  TriggeredBy: "",
+  Slice: "",
+  ControlGroup: "",
+};
+
+/** Runs `systemctl` to its end. Rejects when it is aborted, or when this machine has no systemd. */
+export function systemctl(
+  args: readonly string[],
+  signal: AbortSignal,
+  onLine: (line: string) => void = () => {},
+): Promise<CommandResult> {
+  if (!hasSystemd()) {
+    return Promise.reject(
+      new Error("this machine does not run systemd; use another kind of resource"),
+    );
+  }
+  const command = ["systemctl", "--no-pager", "--no-ask-password", ...args];
+  return runCommand({
+    command,
+    title: command.join(" "),
+    environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0" },
+    onLine,
+  }, signal);
+}
+
+/** How a unit is. A unit that does not exist has the LoadState `not-found`. */
+export async function showUnit(unit: string, signal: AbortSignal): Promise<UnitState> {
+  const found: Record<string, string> = {};
+  const names = Object.keys(NOTHING).join(",");
+  const { code, text } = await systemctl(
+    ["show", `--property=${names}`, "--", unit],
+    signal,
+    (line) => {
+      const equals = line.indexOf("=");
+      if (equals > 0) found[line.slice(0, equals)] = line.slice(equals + 1);
+    },
+  );
+  if (code !== 0) throw new Error(text);
+  return { ...NOTHING, ...found };
+}
+
+/** The names in a property that lists units. */
+export function unitsIn(list: string): string[] {
+  return list.split(" ").filter((name) => name !== "");
+}
+
+/** The last line that the processes of a unit's last run left in the journal; empty where there is none. */
+export async function lastWords({ InvocationID }: UnitState): Promise<string> {
+  if (InvocationID === "") return "";
+  let words = "";
+  const match = `_SYSTEMD_INVOCATION_ID=${InvocationID}`;
+  await aside((signal) =>
+    runCommand({
+      command: ["journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1", match],
+      environment: { LC_ALL: "C.UTF-8" },
+      onLine: (line, from) => {
+        if (from === "stdout") words = line;
+      },
+    }, signal)
+  );
+  return words;
+}
+
+/** Takes back what systemd was asked to do with a unit and has not done yet. */
+export function cancelJob(unit: string): Promise<void> {
+  return aside(async (signal) => {
+    const { Job } = await showUnit(unit, signal);
+    if (Number(Job) > 0) await systemctl(["cancel", Job], signal);
+  });
+}
+
+/** That it fails changes nothing: whoever asked goes on without it. */
+async function aside(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
+  await within(ASIDE_PATIENCE, action).catch(() => {});
+}
+
+/** Whether systemd runs this machine, as sd_booted(3) finds it out. */
+export function hasSystemd(): boolean {
+  try {
+    Deno.statSync("/run/systemd/system");
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,185 @@
+/** Units of systemd. */
+
+import type { SystemdResource } from "../../config/types.ts";
+import { EndWatch } from "../process/end_watch.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { pause } from "../process/process_group.ts";
+import {
+  cancelJob,
+  hasSystemd,
+  lastWords,
+  showUnit,
+  systemctl,
+  unitsIn,
+  type UnitState,
+} from "./systemctl.ts";
+
+/** Types of services that systemd does not wait for. */
+const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
+/** They have started when they live for so long, in milliseconds. */
+const SETTLE = 100;
+/** How often a unit is looked at, or KILLed, until it is down, in milliseconds. */
+const DOWN_INTERVAL = 200;
+/** For so long systemd may restart a unit again and again, however long one start may take, in milliseconds. */
+const RESTART_PATIENCE = 30_000;
+
+/** States of a unit of which nothing runs. */
+const DOWN: readonly string[] = ["inactive", "failed"];
+const UP: readonly string[] = ["active", "reloading", "refreshing"];
+
+/** `"systemd:UNIT"`. Start and stop wait for systemd's job, which is cancelled when they are aborted. */
+export class SystemdKind implements ResourceKind {
+  readonly #config: SystemdResource;
+  readonly #context: ResourceContext;
+  /** Since when monitors have found it on its way up, or restarted by systemd, and when last; null: not. */
+  #unsteady: { readonly since: number; readonly last: number } | null = null;
+  #restarts = "0";
+  readonly #watch: EndWatch;
+
+  constructor(config: SystemdResource, context: ResourceContext) {
+    this.#config = config;
+    this.#context = context;
+    this.#watch = new EndWatch(this, config, context);
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    const { id, unit } = this.#config;
+    const { guard, log } = this.#context;
+    let state = await showUnit(unit, signal);
+    if (guard !== undefined) await this.#tellGuard(state, signal);
+    // A job that waits may be a stop.
+    if (UP.includes(state.ActiveState) && !(Number(state.Job) > 0)) {
+      log("info", `${id} runs already, and is not started again`);
+    } else state = await this.#start(signal);
+    this.#unsteady = null;
+    this.#restarts = state.NRestarts;
+    this.#watch.begin(Number(state.MainPID));
+  }
+
+  async #start(signal: AbortSignal): Promise<UnitState> {
+    const { unit } = this.#config;
+    const { guard } = this.#context;
+    // After a few failures systemd would refuse. It fails where the unit is not loaded yet.
+    await systemctl(["reset-failed", "--", unit], signal);
+    // Those questions took their time.
+    await guard?.admit(signal);
+    const text = await this.#job("start", signal);
+    let state = await showUnit(unit, signal);
+    if (guard !== undefined) await this.#tellGuard(state, signal);
+    if (text === null && UNAWAITED.includes(state.Type)) {
+      await pause(SETTLE, signal);
+      state = await showUnit(unit, signal);
+    }
+    if (UP.includes(state.ActiveState)) return state;
+    const says = await describe(unit, state);
+    throw new Error(text === null || state.LoadState !== "loaded" ? says : `${says}; ${text}`);
+  }
+
+  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const { unit } = this.#config;
+    this.#watch.end();
+    if (!hasSystemd()) return { clean: true };
+    if (forced) return await this.#kill(signal);
+    const text = await this.#job("stop", signal);
+    const state = await showUnit(unit, signal);
+    if (!DOWN.includes(state.ActiveState)) throw new Error(text ?? await describe(unit, state));
+    // systemctl waits only for the unit.
+    const parts = unitsIn(state.ConsistsOf);
+    while (!await areDown(parts, signal)) await pause(DOWN_INTERVAL, signal);
+    return { clean: true };
+  }
+
+  async leftover(signal: AbortSignal): Promise<Health> {
+    if (!hasSystemd()) return { state: "stopped" };
+    const { ActiveState, Job } = await showUnit(this.#config.unit, signal);
+    // One that is down may have a job: the boot is about to start it.
+    return { state: DOWN.includes(ActiveState) && !(Number(Job) > 0) ? "stopped" : "running" };
+  }
+
+  async monitor(signal: AbortSignal): Promise<Health> {
+    const { unit, startTimeout } = this.#config;
+    const patience = Math.min(startTimeout, RESTART_PATIENCE);
+    const state = await showUnit(unit, signal);
+    const now = performance.now();
+    const isUp = UP.includes(state.ActiveState);
+    if (isUp) this.#watch.follow(Number(state.MainPID));
+    if (isUp && now - (this.#unsteady?.last ?? now) >= patience) this.#unsteady = null;
+    if (state.ActiveState === "activating" || isUp && state.NRestarts !== this.#restarts) {
+      // systemd may be restarting it by itself; but it must not do so for ever.
+      const limit = state.NRestarts === this.#restarts ? startTimeout : patience;
+      this.#restarts = state.NRestarts;
+      this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
+      if (now - this.#unsteady.since < limit) return { state: "running" };
+      const reason = `systemd restarts it again and again: ${await describe(unit, state)}`;
+      return { state: "failed", reason };
+    }
+    if (isUp) return { state: "running" };
+    const reason = await describe(unit, state);
+    return { state: state.ActiveState === "inactive" ? "stopped" : "failed", reason };
+  }
+
+  /** Before the start, in which the agent may die; and after it, when systemd knows all parts. */
+  async #tellGuard(state: UnitState, signal: AbortSignal): Promise<void> {
+    const [{ guard }, { id }] = [this.#context, this.#config];
+    guard?.addUnit(id, state);
+    for (const part of unitsIn(state.ConsistsOf)) guard?.addUnit(id, await showUnit(part, signal));
+  }
+
+  /** Has systemd do it, and waits. Null when it is done, else what systemctl said. */
+  async #job(action: "start" | "stop", signal: AbortSignal): Promise<string | null> {
+    const { id, unit } = this.#config;
+    try {
+      const { code, text } = await systemctl([action, "--", unit], signal, (line) => {
+        this.#context.log("info", `${id}: ${line}`);
+      });
+      return code === 0 ? null : text;
+    } catch (error) {
+      if (signal.aborted) await cancelJob(unit);
+      throw error;
+    }
+  }
+
+  /** What it runs after its end, such as ExecStopPost, may hang as well. */
+  async #kill(signal: AbortSignal): Promise<StopResult> {
+    const { unit } = this.#config;
+    // Otherwise Restart= would bring it back.
+    await systemctl(["stop", "--no-block", "--", unit], signal);
+    for (;;) {
+      const { ActiveState, ConsistsOf } = await showUnit(unit, signal);
+      const parts = unitsIn(ConsistsOf);
+      if (DOWN.includes(ActiveState) && await areDown(parts, signal)) return { clean: true };
+      await systemctl(["kill", "--signal=SIGKILL", "--", unit, ...parts], signal);
+      await pause(DOWN_INTERVAL, signal);
+    }
+  }
+}
+
+async function areDown(units: readonly string[], signal: AbortSignal): Promise<boolean> {
+  for (const unit of units) {
+    if (!DOWN.includes((await showUnit(unit, signal)).ActiveState)) return false;
+  }
+  return true;
+}
+
+/** Why a unit does not run, as far as systemd knows. */
+async function describe(unit: string, state: UnitState): Promise<string> {
+  const { LoadState, ActiveState, SubState, Result, ExecMainCode, ExecMainStatus } = state;
+  const down = DOWN.includes(ActiveState);
+  if (down && LoadState === "not-found") {
+    return `unit ${unit} does not exist on this node; install what brings it`;
+  }
+  if (down && LoadState === "masked") return `${unit} is masked; run systemctl unmask ${unit}`;
+  if (down && LoadState !== "loaded") {
+    return `${unit} cannot be loaded; see systemctl status ${unit}`;
+  }
+  const parts = [`${unit} is ${ActiveState} (${SubState})`];
+  if (!["", "success"].includes(Result)) parts.push(`result ${Result}`);
+  // CLD_EXITED is 1; other codes come with a signal.
+  if (ExecMainCode === "1" && ExecMainStatus !== "0") parts.push(`exit code ${ExecMainStatus}`);
+  else if (!["", "0", "1"].includes(ExecMainCode)) parts.push(`signal ${ExecMainStatus}`);
+  if (ActiveState === "inactive" && state.Type === "oneshot" && state.RemainAfterExit === "no") {
+    parts.push("a oneshot that is to count as running needs RemainAfterExit=yes");
+  }
+  const words = await lastWords(state);
+  return parts.join(", ") + (words === "" ? "" : `; its last words: ${words}`);
+}

@@ -1,0 +1,42 @@
+/** A volume as a resource: started means Primary and served, stopped means Secondary. */
+import type { VolumeResource } from "../../config/types.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
+
+/** `"volume:NAME"`. */
+export class VolumeKind implements ResourceKind {
+  readonly #control: VolumeControl;
+
+  constructor(config: VolumeResource, context: ResourceContext) {
+    this.#control = context.volumes(config.volume);
+  }
+
+  inherit(): void {
+    this.#control.device?.()?.inherit?.();
+  }
+
+  start(signal: AbortSignal): Promise<void> {
+    return orAborted(signal, this.#control.promote(signal));
+  }
+
+  stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    return orAborted(signal, this.#control.demote(forced, signal));
+  }
+
+  fail(): void {
+    void this.#control.device?.()?.fail();
+  }
+
+  monitor(_signal: AbortSignal): Promise<Health> {
+    return Promise.resolve(this.#control.health());
+  }
+}
+
+/** The promise, or a rejection as soon as the signal is aborted, whatever the promise does. */
+function orAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(new Error(`given up: ${signal.reason}`));
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}

@@ -1,0 +1,197 @@
+/**
+ * Who has files open: what fuser(1) finds. A child looks, for a process in the middle of I/O to a dead disk
+ * holds up whoever asks for its memory mappings.
+ */
+
+import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
+import { socketDevices } from "../../os/net/unix_diag.ts";
+import { runCommand } from "../process/child.ts";
+import { isWithin, majorAndMinor } from "./mount_table.ts";
+import { within } from "../process/process_group.ts";
+
+/** A process, and the name of its program. */
+export interface FileUser extends ProcessIdentity {
+  readonly program: string;
+}
+
+/** How many users an error names. */
+const NAMED = 5;
+/** What of /proc has no links to files that processes use. */
+const OTHERS = ["[!0-9]*", "*/task", "*/net", "*/attr", "*/ns", "*/fdinfo"]
+  .flatMap((path) => ["-o", "-path", `/proc/${path}`]).slice(1);
+/** Has find(1) print the device of the file that a link leads to, and the link. */
+const PRINT_DEVICE = ["-exec", "stat", "-L", "-c", "%d %n", "{}", "+"];
+/** How long the search may take, in milliseconds. */
+const PATIENCE = 5_000;
+
+/** A file, or a directory with all that is below it. */
+export interface Place {
+  readonly path: string;
+  /** The mount namespace that has it there, as /proc names it; absent: any. */
+  readonly namespace?: string;
+  /** A process there; absent: this one. */
+  readonly pid?: number;
+}
+
+/**
+ * Processes that have one of these places open, mapped, or as their current or root directory. Found by
+ * their paths first, for no other file system is to be asked: it may hang. This process is left out. If they cannot be
+ * looked for, nobody is found, and `complain` hears why.
+ *
+ * @param others MAJOR:MINOR of other file systems: where a mount covers them, their files have the same paths
+ */
+export async function usersOf(
+  places: readonly Place[],
+  complain: (text: string) => void,
+  others: ReadonlySet<string> = new Set(),
+): Promise<FileUser[]> {
+  /** Links in /proc, with the process of each. */
+  const links = new Map<string, number>();
+  const paths = [...new Set(places.map(({ path }) => path))];
+  const sockets = await socketsIn(places, others);
+  const tests = [...paths.flatMap(linksTo), ...[...sockets.keys()].flatMap(linkNamed)];
+  const what = [
+    ...["(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
+    ...(others.size === 0 ? [] : PRINT_DEVICE),
+  ];
+  await search(paths.join(", "), what, complain, (line) => {
+    const [, device, stated = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
+    if (others.has(majorAndMinor(Number(device)))) return void links.delete(stated);
+    const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
+    if (link === undefined) return;
+    const file = target.replace(/ \(deleted\)$/, "");
+    const found = sockets.get(target) ?? places.filter(({ path }) => isWithin(file, path));
+    // Elsewhere other files have the same names: in a container, "/" is no more than its root.
+    const isMeant = ({ namespace }: Place) =>
+      namespace === undefined || namespace === namespaceOf(pid);
+    if (found.some(isMeant)) links.set(link, Number(pid));
+  });
+  return othersAmong(links.values());
+}
+
+/**
+ * Processes with files on a block device, whatever their paths: those of a detached file system say nothing. Asks
+ * every file system that anybody uses, so it is for when {@linkcode usersOf} has found nobody.
+ *
+ * @param shown the device that its files show, where that is one of its own make, as with btrfs
+ */
+export async function holdersOf(
+  device: string,
+  complain: (text: string) => void,
+  shown?: number,
+): Promise<FileUser[]> {
+  const { rdev } = await Deno.stat(device).catch(() => ({ rdev: null }));
+  const pids: number[] = [];
+  await search(device, ["-lname", "/*", ...PRINT_DEVICE], complain, (line) => {
+    const [, on, pid] = /^(\d+) \/proc\/(\d+)\//.exec(line) ?? [];
+    if (Number(on) === rdev || Number(on) === shown) pids.push(Number(pid));
+  });
+  return othersAmong(pids);
+}
+
+/** Lets find(1) do `what` with the links of all processes. */
+async function search(
+  where: string,
+  what: readonly string[],
+  complain: (text: string) => void,
+  onLine: (line: string) => void,
+): Promise<void> {
+  const command = ["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o", ...what];
+  try {
+    await within(PATIENCE, (signal) => runCommand({ command, environment: {}, onLine }, signal));
+  } catch (error) {
+    complain(`who uses ${where} is not known: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** Without this process, and those that it was started by: their end may be its own. */
+function othersAmong(found: Iterable<number>): FileUser[] {
+  const pids = new Set(found);
+  for (let pid = Deno.pid; pid > 1; pid = parentOf(pid)) pids.delete(pid);
+  return [...pids].flatMap((pid) => {
+    const identity = identityOf(pid);
+    return identity === undefined ? [] : [{ ...identity, program: programOf(pid) }];
+  });
+}
+
+/** Tests of find(1) for links to this path, or to what is below it. */
+function linksTo(path: string): string[] {
+  // All links lead to below a container's "/": its processes show by their root directories. Elsewhere an open
+  // file may have been removed since.
+  if (path === "/") return linkNamed(path);
+  return [
+    ...linkNamed(path),
+    ...linkNamed(`${path} (deleted)`),
+    "-o",
+    "-lname",
+    `${quote(path)}/*`,
+  ];
+}
+
+function linkNamed(name: string): string[] {
+  return ["-o", "-lname", quote(name)];
+}
+
+/** For a pattern of the shell. */
+function quote(text: string): string {
+  return text.replace(/[\\*?[]/g, "\\$&");
+}
+
+/**
+ * Sockets that wait for others at these places, as links name them: they keep a file system busy, though their
+ * owners have no file of it open.
+ */
+async function socketsIn(
+  places: readonly Place[],
+  others: ReadonlySet<string>,
+): Promise<Map<string, Place[]>> {
+  const found = new Map<string, Place[]>();
+  const devices = others.size === 0 ? undefined : knownSocketDevices();
+  for (const place of places) {
+    const table = await Deno.readTextFile(`/proc/${place.pid ?? "self"}/net/unix`).catch(() => "");
+    for (const line of table.split("\n")) {
+      // 0000000000000000: 00000002 00000000 00010000 0001 01 652004 /srv/socket
+      const [, flags, type, inode, name] =
+        /^\S+ \S+ \S+ (\S+) (\S+) \S+ +(\d+) (\/.*)$/.exec(line) ?? [];
+      const waits = flags === "00010000" || type === "0002";
+      if (name === undefined || !waits || !isWithin(name, place.path)) continue;
+      if (others.has(devices?.get(Number(inode)) ?? "")) continue;
+      const link = `socket:[${inode}]`;
+      found.set(link, [...found.get(link) ?? [], place]);
+    }
+  }
+  return found;
+}
+
+/** Undefined: the kernel does not tell, and names have to do. */
+function knownSocketDevices(): Map<number, string> | undefined {
+  try {
+    return socketDevices();
+  } catch {
+    return undefined;
+  }
+}
+
+/** The mount namespace of a process; undefined: it has ended. */
+function namespaceOf(pid: string): string | undefined {
+  try {
+    return Deno.readLinkSync(`/proc/${pid}/ns/mnt`);
+  } catch {
+    return undefined;
+  }
+}
+
+/** `pid 123 (bash), pid 124 (tail)`. */
+export function nameUsers(users: readonly FileUser[]): string {
+  const names = users.slice(0, NAMED).map(({ pid, program }) => `pid ${pid} (${program})`);
+  if (users.length > NAMED) names.push(`${users.length - NAMED} more`);
+  return names.join(", ");
+}
+
+function programOf(pid: number): string {
+  try {
+    return Deno.readTextFileSync(`/proc/${pid}/comm`).trim();
+  } catch {
+    return "ended";
+  }
+}

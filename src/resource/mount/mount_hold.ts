@@ -1,0 +1,48 @@
+/**
+ * How a command gets a volume's device to itself, to format or repair it: it locks a file, and the group's
+ * start waits before the mount for as long as that is locked. The lock ends with the command, however that ends.
+ */
+import { pause } from "../process/process_group.ts";
+
+/** Pause between two looks at the lock, milliseconds. */
+const LOOK = 100;
+
+/** A command's hold on the mount of a volume. */
+export interface MountHold extends Disposable {
+  /** Whether a start has come as far as the mount, and waits. */
+  isHeeded(): boolean;
+}
+
+function fileOf(runtime: string, volume: string): string {
+  return `${runtime}/${volume}.hold`;
+}
+
+/** Keeps a volume from being mounted on this node; null: another command does. */
+export function holdMount(runtime: string, volume: string): MountHold | null {
+  const file = Deno.openSync(fileOf(runtime, volume), { create: true, write: true, mode: 0o600 });
+  if (!file.tryLockSync(true)) {
+    file.close();
+    return null;
+  }
+  file.truncateSync(0);
+  return { isHeeded: () => file.statSync().size > 0, [Symbol.dispose]: () => file.close() };
+}
+
+/** Resolves when no command holds the mount of a volume. `waits` is called once if one does. */
+export async function whenNotHeld(
+  runtime: string,
+  volume: string,
+  signal: AbortSignal,
+  waits: () => void,
+): Promise<void> {
+  using file = await Deno.open(fileOf(runtime, volume), { write: true }).catch((error) => {
+    if (error instanceof Deno.errors.NotFound) return null;
+    throw error;
+  });
+  for (let look = 0; file !== null && !file.tryLockSync(true); look++) {
+    if (look === 0) waits();
+    file.truncateSync(signal.aborted ? 0 : 1);
+    if (signal.aborted) throw new Error("bascule volume format or fsck still works on it");
+    await pause(LOOK, signal);
+  }
+}

@@ -1,0 +1,173 @@
+/** From a device to its mounted file system: the check that the policy asks for, then mount(8). */
+import type { MountResource } from "../../config/types.ts";
+import { type CommandResult, runCommand } from "../process/child.ts";
+import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./file_systems.ts";
+import { childEnvironment, operationOutput, type ResourceContext } from "../kind.ts";
+import { outletsOf } from "../process/output/outlet.ts";
+import { isAbsence } from "../process/program.ts";
+import { patienceWith, whileWorking } from "./while_working.ts";
+
+/** How often a check or a replay that takes long is told of, milliseconds. */
+const PROGRESS = 10_000;
+/** A mount whose disk has done nothing for so long will not go on, milliseconds. */
+const STALL_PATIENCE = 120_000;
+/** The exit code of an fsck(8) that could not do its work, and has found nothing. */
+const NOT_CHECKED = 8;
+
+/** One attempt to mount. Its methods reject with what is wrong, and the mend. */
+export class Mounting {
+  /** A mount(8) was killed: the kernel goes on with its work. */
+  wasCutShort = false;
+  readonly #config: MountResource;
+  readonly #context: ResourceContext;
+  readonly #signal: AbortSignal;
+  readonly #output: (line: string) => void;
+  /** How far the running check is, if it says so. */
+  #progress: string | null = null;
+
+  constructor(config: MountResource, context: ResourceContext, signal: AbortSignal) {
+    this.#config = config;
+    this.#context = context;
+    this.#signal = signal;
+    this.#output = operationOutput(context, config.id);
+  }
+
+  /** Checks the file system as `fsck` says. */
+  async check(): Promise<void> {
+    const { fsck, options = "", path, id } = this.#config;
+    if (fsck === "never" || fsck === undefined && options.split(",").includes("ro")) return;
+    const type = await this.#probe().catch((error) =>
+      this.#config.type ?? void this.#unchecked(`its type is not known: ${error.message}`)
+    );
+    const tools = toolsOf(type);
+    if (fsck === undefined) return tools?.preen && await this.#checkWith(tools.preen, tools);
+    if (tools === undefined) {
+      if (type) this.#context.log("warning", `${id}: no check of ${type} is known; none is made`);
+      return;
+    }
+    if (tools.preen === undefined) {
+      // Only the kernel replays these journals.
+      await this.mount();
+      const { code, text } = await this.#run(["umount", path], this.#signal);
+      if (code !== 0) throw new Error(text);
+    }
+    await this.#checkWith(tools.check, tools);
+  }
+
+  /** Mounts it. */
+  async mount(): Promise<void> {
+    const { path, device, type, options } = this.#config;
+    const command = [
+      "mount",
+      ...(type === undefined ? [] : ["-t", type]),
+      ...(options === undefined ? [] : ["-o", options]),
+      device,
+      path,
+    ];
+    const said: string[] = [];
+    this.wasCutShort = true;
+    const { code, text } = await this.#runOnDisk(command, (line) => {
+      said.push(line);
+      this.#output(line);
+    });
+    this.wasCutShort = false;
+    if (code === 0) return;
+    // Its last line may be no more than a hint.
+    const why = said.find((line) => line.startsWith("mount: "))?.replace(/\.$/, "") ?? text;
+    throw new Error(await this.#explain(why));
+  }
+
+  async #checkWith(command: readonly string[], tools: FileSystemTools): Promise<void> {
+    const { device } = this.#config;
+    const ended = await this.#run([...command, device], this.#signal, (line) => {
+      const progress = checkProgress(line);
+      if (progress === null) this.#output(line);
+      else this.#progress = progress;
+    }).catch((error) => isAbsence(error) ? null : Promise.reject(error));
+    if (ended === null) {
+      return this.#unchecked(`there is no ${command[0]}; install ${tools.package}`);
+    }
+    const isTooOld = ended.text.includes("newer version");
+    if (ended.code === NOT_CHECKED || isTooOld) return this.#unchecked(ended.text);
+    if (ended.code <= tools.sound) return;
+    throw new Error(
+      `its file system is damaged (${command[0]} exited with code ${ended.code}); ` +
+        this.#repairAdvice(tools.repair),
+    );
+  }
+
+  /** A check that cannot be made is no reason to stay down, unless it was asked for. */
+  #unchecked(why: string): void {
+    const { id, fsck } = this.#config;
+    if (fsck === "always") throw new Error(`${why}; mend that, or leave fsck out`);
+    this.#context.log("warning", `${id}: it is mounted without a check: ${why}`);
+  }
+
+  async #probe(): Promise<string | undefined> {
+    const found: string[] = [];
+    const command = probeCommand(this.#config.device);
+    const { code, text } = await this.#runOnDisk(command, (line) => found.push(line));
+    if (code !== 0 && found.length > 0) throw new Error(text);
+    return found[0];
+  }
+
+  /** What is on a device that could not be mounted, and what to do. */
+  async #explain(why: string): Promise<string> {
+    const { device, type, volume } = this.#config;
+    let seen: string | undefined;
+    try {
+      seen = await this.#probe();
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : error;
+      return `${why}; what is on it is not known: ${reason}`;
+    }
+    const disk = volume === undefined ? device : `volume ${volume}`;
+    if (seen === undefined) {
+      const make = volume === undefined
+        ? `mkfs.${type ?? "ext4"} ${device} on its node`
+        : `bascule volume format ${volume}, else bascule volume fsck ${volume}`;
+      return `blkid sees no file system on ${disk}; if it is new, say ${make}`;
+    }
+    const sees = `${why}; blkid sees ${seen} on ${disk}`;
+    if (type !== undefined && type !== seen) return `${sees}; mend type`;
+    const advice = this.#repairAdvice(toolsOf(seen)?.repair ?? [`fsck.${seen}`]);
+    return `${sees}; dmesg may say more; if it is damaged, ${advice}`;
+  }
+
+  #repairAdvice(repair: readonly string[]): string {
+    const { device, volume } = this.#config;
+    if (volume !== undefined) return `say bascule volume fsck ${volume}`;
+    return `say ${repair.join(" ")} ${device} on its node`;
+  }
+
+  /** Runs what does nothing but wait for the disk. */
+  #runOnDisk(command: readonly string[], onLine: (line: string) => void): Promise<CommandResult> {
+    const run = (signal: AbortSignal) => this.#run(command, signal, onLine);
+    const isFrozen = () => this.#context.leaseHolds?.() === false;
+    const patience = patienceWith(this.#config, this.#context, STALL_PATIENCE);
+    return whileWorking(this.#config.device, this.#signal, run, patience, isFrozen);
+  }
+
+  async #run(
+    command: readonly string[],
+    signal: AbortSignal,
+    onLine = this.#output,
+  ): Promise<CommandResult> {
+    const { id } = this.#config;
+    const began = performance.now();
+    this.#progress = null;
+    const timer = setInterval(() => {
+      const seconds = Math.round((performance.now() - began) / 1000);
+      const progress = this.#progress === null ? "" : `: ${this.#progress}`;
+      this.#context.log("info", `${id}: ${command[0]} has worked for ${seconds} s${progress}`);
+    }, PROGRESS);
+    try {
+      const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };
+      // The daemon of a FUSE mount outlives this run.
+      const outlets = outletsOf(this.#context, id);
+      return await runCommand({ command, environment, onLine, outlets }, signal);
+    } finally {
+      clearInterval(timer);
+    }
+  }
+}

@@ -1,0 +1,58 @@
+/** Patience with a disk for as long as it has something to do. */
+
+import type { MountResource } from "../../config/types.ts";
+import type { ResourceContext } from "../kind.ts";
+import { deviceNumber } from "./mount_table.ts";
+
+/** A disk that has done nothing for so long will not go on, milliseconds. */
+const STALL_PATIENCE = 30_000;
+/** Looks in that time. */
+const LOOKS = 10;
+
+/** For how long the disk of a mount may do nothing: a volume rests while it waits for a silent replica. */
+export function patienceWith(
+  { volume }: Pick<MountResource, "volume">,
+  context: Pick<ResourceContext, "volumes">,
+  least = STALL_PATIENCE,
+): number {
+  return volume === undefined ? least : Math.max(least, context.volumes(volume).replicaWait ?? 0);
+}
+
+/**
+ * Does something under a signal that is aborted, too, when this block device has done nothing for as long as
+ * `patience`, in milliseconds. The time in which it `isExcused` does not count.
+ */
+export async function whileWorking<T>(
+  device: string,
+  signal: AbortSignal,
+  action: (signal: AbortSignal) => Promise<T>,
+  patience = STALL_PATIENCE,
+  isExcused = () => false,
+): Promise<T> {
+  const statistics = await Deno.stat(device)
+    .then((info) => `/sys/dev/block/${deviceNumber(info)}/stat`, () => "");
+  const stalled = new AbortController();
+  let moved = sectorsMoved(statistics);
+  let since = performance.now();
+  const timer = setInterval(() => {
+    const now = sectorsMoved(statistics);
+    if (now !== moved || isExcused()) since = performance.now();
+    moved = now;
+    if (performance.now() - since >= patience) stalled.abort("its disk does nothing");
+  }, patience / LOOKS);
+  try {
+    return await action(AbortSignal.any([signal, stalled.signal]));
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+/** Undefined where the kernel does not say. */
+function sectorsMoved(statistics: string): string | undefined {
+  try {
+    const [, , read, , , , written] = Deno.readTextFileSync(statistics).trim().split(/\s+/);
+    return `${read} ${written}`;
+  } catch {
+    return undefined;
+  }
+}

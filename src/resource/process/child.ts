@@ -1,0 +1,300 @@
+/** Children of the agent, each the leader of its own process group, their output line by line. */
+
+import { signalText } from "../../config/values/signals.ts";
+import {
+  endAsAnyOther,
+  groupMembers,
+  identityOf,
+  isThere,
+  killGroup,
+} from "../../os/process/process.ts";
+import type { ProcessIdentity, Signal } from "../../os/process/process.ts";
+import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
+import { findAccount, mayEnter, withGroups } from "./account.ts";
+import type { Enclosure } from "../reach.ts";
+import { forEachLine } from "./output/lines.ts";
+import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
+import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
+import { Missing } from "./program.ts";
+import { SETSID, startSession } from "./session.ts";
+
+/** How long output is waited for after the child ended, in milliseconds. */
+const OUTPUT_PATIENCE = 200;
+
+/** What to run. */
+export interface ChildOptions {
+  /** Program and arguments. */
+  readonly command: readonly string[];
+  /** How errors name it. Default: only the program, since its arguments may be passwords. */
+  readonly title?: string;
+  /** Set on top of the agent's own environment. */
+  readonly environment: Readonly<Record<string, string>>;
+  /** Default: the agent's own, or `/` where the account of the child may not enter that. */
+  readonly directory?: string;
+  /** Name or number; default: the agent's own. */
+  readonly user?: string;
+  /** What it reads from its standard input; default: nothing. */
+  readonly input?: string;
+  /** Default: it runs whether or not there is a lease. */
+  readonly enclosure?: Enclosure | undefined;
+  /** For what may outlive this run of the agent. All that it says then counts as `stderr`. */
+  readonly outlets?: OutletPlace | undefined;
+  readonly onLine: (line: string, from: Output) => void;
+}
+
+/** Where a child said something. */
+export type Output = "stdout" | "stderr";
+
+/** What a child says. */
+type Voice = Pick<Outlet, "lastLine" | "drained">;
+
+/** Those that this run has started, until they end: only the runtime may wait for them. */
+const started = new Map<number, Child>();
+
+/** A running or ended child. */
+export class Child {
+  /** Resolves when the child itself ended, to words such as `exited with code 3`. */
+  readonly exited: Promise<CommandResult>;
+  /** Pid, which is also the id of its process group. */
+  readonly pid: number;
+  /** Undefined: it had ended before anybody looked. */
+  readonly identity: ProcessIdentity | undefined;
+  readonly #voices: readonly Voice[];
+  /** Nobody is left in the group: from then on the number may be another's. */
+  #gone = false;
+
+  /** Use {@linkcode Child.spawn} or {@linkcode Child.adopt}. */
+  private constructor(pid: number, end: Promise<CommandResult>, voices: readonly Voice[]) {
+    this.pid = pid;
+    this.identity = identityOf(pid);
+    this.#voices = voices;
+    this.exited = end.finally(() => {
+      if (started.get(pid) === this) started.delete(pid);
+      this.members();
+    });
+  }
+
+  /** Starts a child. Rejects when it cannot be run, with the mend. */
+  static async spawn(options: ChildOptions): Promise<Child> {
+    const { input, onLine, outlets, enclosure } = options;
+    const { outlet, inlet } = (outlets && makeOutlet(outlets)) ?? {};
+    if (outlet !== undefined) outlet.onLine = (line) => onLine(line, "stderr");
+    const process = await launch(options, inlet?.fd).finally(() => inlet?.close());
+    enclosure?.started(process.pid);
+    if (input !== undefined) void feed(process.stdin, input);
+    const end = exitOf(process, outlet !== undefined && enclosure !== undefined);
+    const child = new Child(process.pid, end, [outlet ?? listenTo(process, onLine)]);
+    started.set(child.pid, child);
+    return child;
+  }
+
+  /** One that an earlier run has started. Null: it is gone, and the number of its group may be another's. */
+  static adopt(identity: ProcessIdentity, outlets: readonly Outlet[]): Child | null {
+    if (!isThere(identity)) return null;
+    return started.get(identity.pid) ??
+      new Child(identity.pid, endOf(identity).then(resultOf), outlets);
+  }
+
+  /** The last line that it said. */
+  get lastLine(): string {
+    return this.#voices.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
+  }
+
+  /** Living members of its process group: itself and what it started. */
+  members(): number[] {
+    if (this.#gone) return [];
+    // The kernel gives the number to nobody else while the group has a member.
+    const leader = identityOf(this.pid);
+    const isOurs = leader === undefined || leader.startTime === this.identity?.startTime;
+    const members = isOurs ? groupMembers(this.pid) : [];
+    this.#gone = members.length === 0;
+    return members;
+  }
+
+  /** Sends a signal to the whole group. */
+  signal(signal: Signal): void {
+    if (this.members().length > 0) killGroup(this.pid, signal);
+  }
+
+  /** Resolves to true once the group is gone, to false when the signal is aborted first. */
+  async ended(signal: AbortSignal): Promise<boolean> {
+    let told: Promise<unknown> | null = this.exited;
+    while (!this.#gone) {
+      if (signal.aborted) return false;
+      // The end of the child itself is told; what it started has to be looked for. To look while
+      // somebody is left takes milliseconds: not before there is hope.
+      const look = new AbortController();
+      const waits = [pause(LOOK_INTERVAL, AbortSignal.any([signal, look.signal]))];
+      if (told !== null) waits.push(told.then(() => void (told = null)));
+      await Promise.race(waits);
+      look.abort();
+      this.members();
+    }
+    return true;
+  }
+
+  /** KILLs the whole group and waits until it is gone. Rejects when something withstands. */
+  async kill(): Promise<void> {
+    if (this.members().length > 0) await endGroup(this.pid);
+    this.#gone = true;
+    await this.exited;
+    await this.outputEnded();
+  }
+
+  /** Waits a little for the last lines; what it left running may hold the pipes for ever. */
+  async outputEnded(): Promise<void> {
+    const patience = new AbortController();
+    const drained = Promise.all(this.#voices.map((voice) => voice.drained()));
+    await Promise.race([drained, pause(OUTPUT_PATIENCE, patience.signal)]);
+    patience.abort();
+  }
+}
+
+/** `output`: the descriptor that it writes to; default: two pipes. */
+async function launch(options: ChildOptions, output?: number): Promise<Deno.ChildProcess> {
+  const [program = "", ...args] = options.command;
+  const account = options.user === undefined ? undefined : await findAccount(options.user);
+  const environment = account === undefined ? {} : { HOME: account.home };
+  const login = account === undefined ? [] : await withGroups(options.user!, account);
+  const isShut = account !== undefined && !mayEnter(Deno.cwd(), account);
+  const directory = options.directory ?? (isShut ? "/" : undefined);
+  const { enclosure } = options;
+  const common = {
+    env: { ...environment, ...options.environment, ...enclosure?.environment },
+    ...(directory !== undefined && { cwd: directory }),
+    stdin: options.input === undefined ? "null" : "piped",
+    // The runtime takes a descriptor here, as for node:child_process, though its types do not say so.
+    stdout: (output ?? "piped") as "piped",
+    stderr: (output ?? "piped") as "piped",
+  } as const;
+  try {
+    if (enclosure !== undefined) {
+      const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
+      const leader = (file: string) =>
+        login.length > 0
+          ? [...enclosure.command, "", "", login[0]!, ...login]
+          : [...enclosure.command, ids, directory ?? "", file];
+      return await startSession(leader, program, args, common);
+    }
+    if ((account === undefined || login.length > 0) && SETSID !== null) {
+      const leader = [SETSID, ...login];
+      return await startSession(() => leader, program, args, common);
+    }
+    const process = new Deno.Command(program, {
+      args,
+      ...common,
+      ...(account !== undefined && { uid: account.uid, gid: account.gid }),
+      detached: true,
+    }).spawn();
+    endAsAnyOther(process.pid);
+    return process;
+  } catch (error) {
+    throw new Error(cannotRun(program, options.directory, error), { cause: error });
+  }
+}
+
+/** `outlives`: the runtime is not to take it along when the agent ends by an error; its guard decides. */
+async function exitOf(process: Deno.ChildProcess, outlives: boolean): Promise<CommandResult> {
+  if (outlives) letOutlive(process);
+  // The runtime must not take the wait for one that nothing will end.
+  const waiting = outlives ? setInterval(() => {}, 2 ** 30) : undefined;
+  const { code, signal } = await process.status.finally(() => clearInterval(waiting));
+  return { code, text: signal === null ? `exited with code ${code}` : `was ended by ${signal}` };
+}
+
+/** The runtime throws for one that has just ended, and whose status it has not told yet. */
+export function letOutlive(process: Deno.ChildProcess): void {
+  try {
+    process.unref();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BadResource)) throw error;
+  }
+}
+
+function resultOf(end: ProcessEnd): CommandResult {
+  if (end === null) return { code: -1, text: "ended" };
+  if ("code" in end) return { code: end.code, text: `exited with code ${end.code}` };
+  return { code: 128 + end.signal, text: `was ended by ${signalText(end.signal)}` };
+}
+
+function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): Voice {
+  const voice = { lastLine: "", drained: async () => void await ended };
+  const read = (from: Output) =>
+    forEachLine(process[from], (line) => onLine(voice.lastLine = line, from));
+  const ended: Promise<unknown> = Promise.all([read("stdout"), read("stderr")])
+    .catch((error) => onLine(`its output cannot be read any more: ${error}`, "stderr"));
+  return voice;
+}
+
+/** How a command ended. */
+export interface CommandResult {
+  readonly code: number;
+  /** `exited with code 3`, with the last line that it said. */
+  readonly text: string;
+}
+
+/**
+ * Runs a command to its end; what it leaves running, such as a daemon, lives on. When the signal is
+ * aborted it is KILLed with its whole process group, and the rejection says after how long.
+ */
+export async function runCommand(
+  options: ChildOptions,
+  signal: AbortSignal,
+): Promise<CommandResult> {
+  const name = options.title ?? options.command[0];
+  if (signal.aborted) throw new Error(`${name} was not run: ${signal.reason}`);
+  const began = performance.now();
+  let { onLine } = options;
+  const child = await Child.spawn({ ...options, onLine: (line, from) => onLine(line, from) });
+  const aborted = Promise.withResolvers<"aborted">();
+  const abort = () => aborted.resolve("aborted");
+  signal.addEventListener("abort", abort, { once: true });
+  if (signal.aborted) abort();
+  try {
+    const ended = await Promise.race([child.exited, aborted.promise]);
+    if (ended === "aborted") {
+      await child.kill();
+      const seconds = ((performance.now() - began) / 1000).toFixed(1);
+      throw new Error(
+        `${name} was killed after ${seconds} s with its whole process group` +
+          (child.lastLine === "" ? "" : `; its last words: ${child.lastLine}`),
+      );
+    }
+    await child.outputEnded();
+    const said = child.lastLine === "" ? "" : `: ${child.lastLine}`;
+    return { code: ended.code, text: `${name} ${ended.text}${said}` };
+  } finally {
+    // What comes from now on is not the command's word, but that of a daemon.
+    onLine = options.outlets?.onLine ?? onLine;
+    signal.removeEventListener("abort", abort);
+  }
+}
+
+/** A child need not read what it is given. */
+async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<void> {
+  const writer = stdin.getWriter();
+  try {
+    await writer.write(new TextEncoder().encode(input));
+    await writer.close();
+  } catch {
+    // It has ended, or closed its end.
+  }
+}
+
+function cannotRun(program: string, directory: string | undefined, error: unknown): string {
+  const where = directory === undefined ? "" : ` in ${directory}`;
+  if (error instanceof Deno.errors.NotFound || error instanceof Missing) {
+    return `${program} cannot be run${where}: there is no such program or directory; ` +
+      "install it or mend its path";
+  }
+  if (error instanceof Deno.errors.PermissionDenied) {
+    const entry = directory === undefined || directory === "/"
+      ? ""
+      : `, and let that user enter ${directory}`;
+    return `${program} cannot be run${where}: permission denied; make it executable for this user` +
+      entry;
+  }
+  return `${program} cannot be run${where}: ${
+    error instanceof Error ? error.message : String(error)
+  }`;
+}

@@ -1,0 +1,394 @@
+/** Runs the resources of one group on this node: the pure runner with real resources and timers. */
+import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import { runsPrograms } from "../guard/guarded_start.ts";
+import type { ResourceContext, ResourceKind } from "../kind.ts";
+import { Lacks } from "../process/lacking.ts";
+import { createResource, forRunner } from "./resource.ts";
+import { Runner } from "./runner.ts";
+import {
+  type ResourceStatus,
+  type RunnerEffect,
+  type RunnerEvent,
+  startOf,
+} from "./runner_types.ts";
+import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
+import type { Rule } from "../../journal/rules.ts";
+import { firstChanged } from "../../config/changes/resource_changes.ts";
+import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
+import { readOn } from "../process/output/outlet.ts";
+import { perform } from "./perform.ts";
+import { StopRetry } from "./stop_retry.ts";
+
+/** States in which a resource was started, and nothing is under way. */
+const UP = ["running", "suspended", "failed"];
+
+interface Running {
+  readonly resource: number;
+  readonly controller: AbortController;
+}
+
+/** Drives one group. Every call returns at once; callbacks may come before it does. */
+export class GroupRunner {
+  #config: GroupConfig;
+  readonly #context: GroupContext;
+  readonly #callbacks: GroupCallbacks;
+  readonly #create: typeof createResource;
+  #resources: readonly ResourceKind[];
+  /** What stands in their place once those that change have stopped. */
+  #next: { readonly config: GroupConfig; readonly resources: readonly ResourceKind[] } | null =
+    null;
+  /** What an earlier run left is being taken under this one's watch. */
+  #adopts = false;
+  readonly #runner: Runner;
+  readonly #running = new Map<number, Running>();
+  readonly #lacks = new Lacks();
+  readonly #queue: RunnerEvent[] = [];
+  #handling = false;
+  #closed = false;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #startEpoch = 0;
+  #stopEpoch = 0;
+  /** Resolves when the sweep ends, to whether nothing is left; null: none is under way. */
+  #sweeping: Promise<boolean> | null = null;
+  /** The cluster is in maintenance. */
+  #held = false;
+  /** Other nodes are searching for stray copies of the group. */
+  #deferred = false;
+  /** It was started, and not stopped since. */
+  #wanted = false;
+  /** The stop under way is this runner's own: nobody waits for its end. */
+  #retrying = false;
+  readonly #retry = new StopRetry();
+
+  /**
+   * @param create makes the resources; tests put in their own
+   */
+  constructor(
+    config: GroupConfig,
+    context: GroupContext,
+    callbacks: GroupCallbacks,
+    create: typeof createResource = createResource,
+  ) {
+    this.#config = config;
+    this.#context = context;
+    this.#callbacks = callbacks;
+    this.#create = create;
+    this.#resources = this.#createFrom(config, 0);
+    this.#runner = new Runner(forRunner(config, this.#resources, context));
+    if (context.guard) context.guard.onFired = () => this.#feed({ type: "tick" });
+  }
+
+  /**
+   * Starts the resources in order; answered by `started` or `startFailed`, the latter to be followed
+   * by a stop.
+   */
+  start(record: GroupRecord, options: StartOptions = {}): void {
+    this.#wanted = true;
+    this.#lacks.forget();
+    this.#startEpoch = record.epoch;
+    this.#adopts = options.adopts ?? false;
+    if (this.#adopts) {
+      this.#resources.forEach((_, index) => this.#pass("inherit", index));
+      this.#feed({ type: "adopt" });
+    }
+    // All addresses are probed at once, while the resources before them start.
+    if (options.part === undefined) this.warmUp();
+    this.#feed(startOf(this.#config, options.part));
+  }
+
+  /** Other resources: those that differ, and all behind them, are stopped; where the group runs, the new ones start. */
+  follow(config: GroupConfig): void {
+    const changed = firstChanged(this.#config.resources, config.resources);
+    if (changed === null && this.#next === null) return;
+    const from = changed ?? config.resources.length;
+    const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
+    this.#next = { config, resources };
+    this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
+  }
+
+  /** Stops the resources from this one on, and starts them again. No failure is counted. */
+  restartFrom(from: number): void {
+    this.#next = { config: this.#config, resources: this.#resources };
+    const resources = forRunner(this.#config, this.#resources, this.#context);
+    this.#feed({ type: "replace", from, resources });
+  }
+
+  /** The last thing before a restart in place. */
+  leave(): void {
+    this.#resources.forEach((_, index) => this.#pass("leave", index));
+    this.#context.guard?.leave();
+  }
+
+  /** A start is likely. Changes nothing. */
+  warmUp(): void {
+    for (const resource of this.#resources) resource.warmUp?.();
+  }
+
+  /**
+   * Stops what runs without the group having been started here. To be called before any start; one that
+   * comes meanwhile waits, and has all its time then.
+   *
+   * @param instance the state directory of the agent
+   * @param devices resolves when no file system waits any more for a device that nobody serves
+   * @param begins resolves to whether anything is to be stopped; until then nothing is, and nothing starts
+   */
+  async sweep(
+    instance: string,
+    devices = Promise.resolve(),
+    begins = Promise.resolve(true),
+  ): Promise<Swept> {
+    const { resources } = this.#config;
+    const all = resources.map((config, index) => ({ config, kind: this.#resources[index]! }));
+    const sweep = (): Promise<Swept[]> =>
+      Promise.all([
+        sweepLeftovers(resources, instance, this.#context),
+        devices.then(() => stopStrays(all, instance)),
+      ]);
+    const { guard } = this.#context;
+    guard?.disinherit();
+    const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
+    this.#feed({ type: "hold", on: true });
+    this.#sweeping = sweeps.then((swept) => {
+      this.#sweeping = null;
+      this.#feedHold();
+      return swept.every(({ failed }) => failed.length === 0);
+    });
+    return allSwept(await sweeps);
+  }
+
+  /** Stops them in reverse, whatever they are doing; always answered by `stopped`. */
+  stop(options: { readonly forced: boolean; readonly epoch: number }): void {
+    this.#context.guard?.stopping(options.forced);
+    this.#stopEpoch = options.epoch;
+    this.#wanted = false;
+    this.#retrying = false;
+    this.#retry.reset();
+    // What is left waits for devices that nobody has connected yet.
+    const isCutOff = this.#adopts &&
+      this.resources().some(({ kind, state }) => kind === "volume" && state !== "running");
+    this.#adopts = false;
+    if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
+    this.#feed({ type: "stop", forced: options.forced });
+  }
+
+  /**
+   * Stops again what withstood the last stop: another node may run the group by now. It also comes by itself,
+   * ever more seldom.
+   */
+  retryStop(): void {
+    this.#retry.cancel();
+    if (this.#wanted || !this.#runner.states().includes("unclean")) return;
+    if (this.#held) return this.#retryLater();
+    this.#retrying = true;
+    this.#feed({ type: "stop", forced: true });
+  }
+
+  /** The lease is lost: addresses are gone when this returns. */
+  suspend(): void {
+    this.#feed({ type: "suspend" });
+  }
+
+  /** The lease is back. */
+  resume(): void {
+    this.#feed({ type: "resume" });
+  }
+
+  /** Maintenance begins or ends. */
+  hold(on: boolean): void {
+    this.#held = on;
+    this.#context.guard?.hold(on);
+    this.#feedHold();
+  }
+
+  /** While this is on, no resource is started or restarted. Stops and monitors continue. */
+  deferStarts(on: boolean): void {
+    this.#deferred = on;
+    this.#feedHold();
+  }
+
+  /** State of the resources, in order. */
+  resources(): ResourceStatus[] {
+    const states = this.#runner.states();
+    return this.#config.resources.map(({ id, kind }, index) => ({
+      id,
+      kind,
+      state: states[index]!,
+    }));
+  }
+
+  /** Whether what is left waits for volumes that are not served yet. */
+  get adopts(): boolean {
+    return this.#adopts &&
+      this.resources().some(({ kind, state }) => kind === "volume" && state === "starting");
+  }
+
+  /** Nothing of the group runs, starts or stops here, as far as this run knows. */
+  get isIdle(): boolean {
+    return !this.#wanted && this.#sweeping === null &&
+      this.#runner.states().every((state) => state === "stopped");
+  }
+
+  /** Ends timers and operations under way; resources stay as they are. */
+  close(): void {
+    this.#closed = true;
+    this.#lacks.forget();
+    clearTimeout(this.#timer);
+    this.#retry.cancel();
+    for (const { controller } of this.#running.values()) controller.abort("the agent ends");
+  }
+
+  #feed(event: RunnerEvent): void {
+    if (this.#closed && event.type === "suspend") {
+      this.#resources.forEach((_, index) => this.#pass("suspend", index));
+    }
+    if (this.#closed) return;
+    // Before the deaths that come of it, which are no failures.
+    if (event.type !== "stop" && event.type !== "suspend" && this.#context.guard?.takeFired()) {
+      const resources = this.#config.resources.flatMap((one, at) => runsPrograms(one) ? [at] : []);
+      this.#queue.push({ type: "lost", resources });
+    }
+    this.#queue.push(event);
+    if (this.#handling) return;
+    this.#handling = true;
+    try {
+      for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
+        for (const effect of this.#runner.step(performance.now(), next)) this.#carryOut(effect);
+      }
+    } finally {
+      this.#handling = false;
+    }
+    this.#setTimer();
+    const isUp = this.#runner.states().every((state) => UP.includes(state));
+    const isSteady = this.#wanted && (isUp || (this.#adopts && this.#next === null));
+    this.#callbacks.steady?.(isSteady ? this.#startEpoch : 0, this.#config.resources);
+  }
+
+  #feedHold(): void {
+    this.#feed({ type: "hold", on: this.#held || this.#deferred || this.#sweeping !== null });
+  }
+
+  #setTimer(): void {
+    clearTimeout(this.#timer);
+    const at = this.#runner.wakeAt();
+    if (at === Infinity || this.#closed) return;
+    const wait = Math.max(0, Math.ceil(at - performance.now()));
+    this.#timer = setTimeout(() => this.#feed({ type: "tick" }), Math.min(wait, 2 ** 31 - 1));
+  }
+
+  #carryOut(effect: RunnerEffect): void {
+    switch (effect.type) {
+      case "run":
+        this.#run(effect);
+        return;
+      case "abort":
+        return this.#running.get(effect.operation)?.controller.abort(effect.reason);
+      case "suspend":
+      case "resume":
+        return this.#pass(effect.type, effect.resource);
+      case "replaced":
+        ({ config: this.#config, resources: this.#resources } = this.#next!);
+        this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
+        [this.#next, this.#adopts] = [null, false];
+        return this.#callbacks.mended();
+      case "started":
+        this.#adopts = false;
+        return this.#callbacks.started(this.#startEpoch);
+      case "startFailed":
+        return this.#callbacks.startFailed(this.#startEpoch, this.#awaitMend(effect.reason));
+      case "stopped":
+        return this.#tellStopped(this.#stopEpoch, effect.clean);
+      case "failed":
+        return this.#callbacks.failed(this.#awaitMend(effect.reason));
+      case "note": {
+        const { level, rule, text } = effect;
+        // Outside maintenance the hold is short, and the restart after it reports the failure.
+        if (rule === "failed-held" && !this.#held) return;
+        return this.#note(level, rule, text, effect.resource);
+      }
+    }
+  }
+
+  async #run(effect: Extract<RunnerEffect, { type: "run" }>): Promise<void> {
+    const { operation, resource, action } = effect;
+    const controller = new AbortController();
+    this.#running.set(operation, { resource, controller });
+    const config = this.#config.resources[resource]!;
+    const performer = {
+      resource: this.#resources[resource]!,
+      guard: runsPrograms(config) ? this.#context.guard : undefined,
+      lacks: this.#lacks,
+      onlyAdopts: effect.left === true && config.kind !== "volume",
+      excuse: () => this.#feed({ type: "lost", resources: [resource] }),
+    };
+    const result = await perform(performer, action, controller.signal);
+    this.#running.delete(operation);
+    this.#feed({ type: "finished", operation, ...result });
+  }
+
+  /** Why the group failed; what may mend itself is watched. */
+  #awaitMend(reason: string): string {
+    const isAwaited = this.#lacks.watch(() => this.isIdle, () => this.#callbacks.mended());
+    return isAwaited ? `${reason}; it may run here as soon as that has changed` : reason;
+  }
+
+  /** Others may start the group then: nothing of it may run here any more. */
+  #tellStopped(epoch: number, clean: boolean): void {
+    const { stopped } = this.#callbacks;
+    this.#context.guard?.stopped(clean);
+    if (this.#runner.states().includes("unclean")) this.#retryLater();
+    if (this.#retrying) {
+      this.#retrying = false;
+      return;
+    }
+    if (this.#sweeping === null) stopped(epoch, clean);
+    else void this.#sweeping.then((swept) => stopped(epoch, clean && swept));
+  }
+
+  #retryLater(): void {
+    this.#retry.schedule(() => this.retryStop());
+  }
+
+  #pass(what: "suspend" | "resume" | "inherit" | "leave", index: number): void {
+    try {
+      this.#resources[index]![what]?.();
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      const { id } = this.#config.resources[index]!;
+      const rule = what === "suspend" ? "suspend-failed" : "resume-failed";
+      this.#note("error", rule, `${id}: ${what} failed: ${reason}`, index);
+      if (what === "resume") this.#queue.push({ type: "died", resource: index, reason });
+    }
+  }
+
+  #createFrom(config: GroupConfig, from: number): ResourceKind[] {
+    return config.resources.slice(from).map((resource, nth) => {
+      const context = this.#contextOf(config, from + nth);
+      readOn(context, resource.id);
+      return this.#create(resource, context);
+    });
+  }
+
+  #contextOf({ resources }: GroupConfig, index: number): ResourceContext {
+    const { id } = resources[index]!;
+    return {
+      ...this.#context,
+      group: this.#config.name,
+      mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
+      log: (level, text) => this.#context.log(level, text, id),
+      epoch: () => this.#startEpoch,
+      died: (reason) => this.#feed({ type: "died", resource: index, reason }),
+    };
+  }
+
+  #note(level: Note["level"], rule: Rule, text: string, index: number): void {
+    this.#callbacks.note({
+      level,
+      rule,
+      group: this.#config.name,
+      node: this.#context.node,
+      text,
+      known: { resource: this.#config.resources[index]!.id },
+    });
+  }
+}

@@ -1,0 +1,54 @@
+/** One operation of the runner at a real resource. */
+import type { GroupGuard } from "../guard/group_guard.ts";
+import { startGuarded } from "../guard/guarded_start.ts";
+import type { ResourceKind } from "../kind.ts";
+import type { Lacks } from "../process/lacking.ts";
+import type { Action, Finished } from "./runner_types.ts";
+
+/** A resource, and how its group stands. */
+export interface Performer {
+  readonly resource: ResourceKind;
+  /** Undefined: it runs no programs, or there is none. */
+  readonly guard: GroupGuard | undefined;
+  readonly lacks: Lacks;
+  /** A start may take under its watch what runs, and no more. */
+  readonly onlyAdopts: boolean;
+  /** Called when a start may have failed for being frozen. */
+  readonly excuse: () => void;
+}
+
+/** What an operation came to, in the runner's words. Never rejects. */
+export async function perform(
+  { resource, guard, lacks, onlyAdopts, excuse }: Performer,
+  action: Action,
+  signal: AbortSignal,
+): Promise<Finished> {
+  try {
+    switch (action) {
+      case "start":
+        if (onlyAdopts) {
+          const found = await look(resource, signal);
+          if (found.failure !== undefined) return found;
+        }
+        await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
+        lacks.started(resource, null);
+        return {};
+      case "stop":
+      case "forcedStop": {
+        if (guard) await guard.settled(signal, action === "forcedStop");
+        const { clean } = await resource.stop(signal, action === "forcedStop");
+        return { unclean: !clean };
+      }
+      case "monitor":
+        return await look(resource, signal);
+    }
+  } catch (error) {
+    if (action === "start") lacks.started(resource, error);
+    return { failure: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+async function look(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
+  const { state, reason, hard = false } = await resource.monitor(signal);
+  return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
+}

@@ -1,0 +1,76 @@
+/** What one step of the runner orders: operations with their deadlines, aborts, notes. */
+
+import {
+  ABORT_GRACE,
+  type Action,
+  type Operation,
+  type RunnerEffect,
+  type Slot,
+} from "./runner_types.ts";
+import type { Rule } from "../../journal/rules.ts";
+
+/** Gathers the effects of a step. */
+export class Orders {
+  readonly #slots: readonly Slot[];
+  readonly #effects: RunnerEffect[] = [];
+  #nextOperation = 1;
+
+  constructor(slots: readonly Slot[]) {
+    this.#slots = slots;
+  }
+
+  /** All since the last call, in order. */
+  take(): RunnerEffect[] {
+    return this.#effects.splice(0);
+  }
+
+  /** One more. */
+  add(effect: RunnerEffect): void {
+    this.#effects.push(effect);
+  }
+
+  /** Begins an operation. */
+  run(now: number, resource: number, action: Action): void {
+    const slot = this.#slots[resource]!;
+    const { startTimeout, stopTimeout, monitorTimeout } = slot.config;
+    const timeout = { start: startTimeout, monitor: monitorTimeout }[action as string] ??
+      stopTimeout;
+    const id = this.#nextOperation++;
+    const operation = { id, action, began: now, deadline: now + timeout, aborted: null };
+    if (action === "monitor") {
+      slot.monitor = operation;
+    } else {
+      this.dropMonitor(slot, `${action} comes first`);
+      slot.operation = operation;
+    }
+    const left = slot.state === "left";
+    this.#effects.push({ type: "run", operation: id, resource, action, ...(left && { left }) });
+  }
+
+  /** Tells an operation to end. */
+  abort(now: number, operation: Operation, reason: string): void {
+    if (operation.aborted !== null) return;
+    operation.aborted = reason;
+    operation.deadline = now + ABORT_GRACE;
+    this.#effects.push({ type: "abort", operation: operation.id, reason });
+  }
+
+  /** Ends a monitor whose answer no longer matters. */
+  dropMonitor(slot: Slot, reason: string): void {
+    if (slot.monitor === null) return;
+    this.#effects.push({ type: "abort", operation: slot.monitor.id, reason });
+    slot.monitor = null;
+  }
+
+  /** Says how long an operation took. */
+  noteEnd(now: number, resource: number, { began }: Operation, rule: Rule, what: string): void {
+    const seconds = ((now - began) / 1000).toFixed(1);
+    const { id } = this.#slots[resource]!.config;
+    this.note("info", rule, resource, `${id} ${what} in ${seconds} s`);
+  }
+
+  /** Says something about a resource. */
+  note(level: "info" | "warning" | "error", rule: Rule, resource: number, text: string): void {
+    this.#effects.push({ type: "note", level, rule, resource, text });
+  }
+}
