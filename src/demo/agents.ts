@@ -31,7 +31,7 @@ export class Agents {
     for (const node of NODES) {
       await Deno.mkdir(this.#files.state(node), { recursive: true });
       await Deno.mkdir(this.#files.runtime(node), { recursive: true });
-      if (node !== "temoin") await this.say(node, ["volume", "create", volume]);
+      if (node !== "witness") await this.say(node, ["volume", "create", volume]);
     }
   }
 

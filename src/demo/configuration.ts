@@ -90,7 +90,7 @@ function cluster(
     ``,
     ...NODES.flatMap((name) => [
       `[nodes.${name}]`,
-      ...(name === "temoin" ? [`witness = true`] : []),
+      ...(name === "witness" ? [`witness = true`] : []),
       `links = ${JSON.stringify(stage.links(name))}`,
       ``,
     ]),
@@ -98,13 +98,13 @@ function cluster(
     `size = "${sizeMiB}MiB"`,
     `protocol = "C"`,
     `[volumes.${VOLUME}.replicas]`,
-    ...NODES.filter((name) => name !== "temoin").map((name) =>
+    ...NODES.filter((name) => name !== "witness").map((name) =>
       `${name} = { disk = ${JSON.stringify(files.disk(name))}, ` +
       `address = "${stage.replicaAddress(name)}" }`
     ),
     ``,
     `[groups.${GROUP}]`,
-    `prefer = ["serveur-a"]`,
+    `prefer = ["node1"]`,
     `failback = "never"`,
     `resources = ["volume:${VOLUME}", ${resources.join(", ")}]`,
     ``,

@@ -67,16 +67,16 @@ async function play(agents: Agents, files: Files): Promise<boolean> {
   await agents.prepare(VOLUME);
   for (const node of NODES) agents.start(node);
   for (const node of NODES) await until(node, () => true);
-  await agents.say("serveur-a", ["volume", "format", VOLUME, "--yes"]);
+  await agents.say("node1", ["volume", "format", VOLUME, "--yes"]);
   timeline.event(`bascule volume format ${VOLUME}`);
-  await mountedBy("serveur-a");
+  await mountedBy("node1");
 
   const [file, text] = [`${files.mountPoint}/bonjour`, crypto.randomUUID()];
   await Deno.writeTextFile(file, text);
-  timeline.event(`a file is written; bascule move ${GROUP} serveur-b`);
-  await agents.say("serveur-a", ["move", GROUP, "serveur-b"]);
-  await mountedBy("serveur-b");
+  timeline.event(`a file is written; bascule move ${GROUP} node2`);
+  await agents.say("node1", ["move", GROUP, "node2"]);
+  await mountedBy("node2");
   const isThere = await Deno.readTextFile(file).catch(() => null) === text;
-  timeline.event(`serveur-b ${isThere ? "has" : "LACKS"} the file, from its own disk`);
+  timeline.event(`node2 ${isThere ? "has" : "LACKS"} the file, from its own disk`);
   return isThere;
 }

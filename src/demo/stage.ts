@@ -6,7 +6,7 @@
 import { type Host, insidePrivateNamespaces, Namespaces } from "./namespaces.ts";
 
 /** The nodes of the demonstration, by the names of its configuration. */
-export const NODES = ["serveur-a", "serveur-b", "temoin"] as const;
+export const NODES = ["node1", "node2", "witness"] as const;
 /** One of them. */
 export type NodeName = typeof NODES[number];
 
@@ -35,7 +35,7 @@ export interface Stage {
   remove(): Promise<void>;
 }
 
-const NUMBER: Record<NodeName, number> = { "serveur-a": 1, "serveur-b": 2, temoin: 9 };
+const NUMBER: Record<NodeName, number> = { node1: 1, node2: 2, witness: 9 };
 
 /** Network namespaces: a LAN with a virtual address, and a second network for heartbeats and data. */
 export async function namespaceStage(): Promise<Stage> {
@@ -80,7 +80,7 @@ export function loopbackStage(): Stage {
     ],
     replicaAddress: (node) => `127.77.1.${NUMBER[node]}:6941`,
     virtualAddress: null,
-    clientTargets: [`127.77.0.${NUMBER["serveur-a"]}`, `127.77.0.${NUMBER["serveur-b"]}`],
+    clientTargets: [`127.77.0.${NUMBER.node1}`, `127.77.0.${NUMBER.node2}`],
     on: (_host, command) => [...command],
     powerCut(_node, agent) {
       // Children first would let the agent notice; the agent first leaves nobody to restart them.

@@ -29,7 +29,7 @@ export function formatDuration(milliseconds: number): string {
   return `${Math.floor(minutes / 60)} h ${two(minutes % 60)} min`;
 }
 
-/** `owner=serveur-a, silentForMs=1000`: what was known, numbers whole. */
+/** `owner=node1, silentForMs=1000`: what was known, numbers whole. */
 export function formatFacts(known: Readonly<Record<string, string | number | boolean>>): string {
   return Object.entries(known).map(([key, value]) =>
     `${key}=${typeof value === "number" ? Math.round(value) : value}`

@@ -12,7 +12,7 @@ function risk(group: Partial<GroupStatus>, upToDate: readonly string[]): string 
   const groups = [{ ...DOCUMENT.groups[0]!, ...group }];
   const volumes = [{ ...DOCUMENT.volumes[0]!, upToDate }];
   const document = { ...DOCUMENT, groups, volumes };
-  return promotionRisk(document, GROUP as unknown as GroupConfig, "serveur-a").join("\n");
+  return promotionRisk(document, GROUP as unknown as GroupConfig, "node1").join("\n");
 }
 
 Deno.test("a forced promotion never says that a group is stopped which may be served unheard", () => {
@@ -21,8 +21,8 @@ Deno.test("a forced promotion never says that a group is stopped which may be se
     /^group web: who owns it is not known here; .* not heard MAY SERVE CLIENTS right now: look/,
   );
   assert.match(
-    risk({ owner: "serveur-b", state: "unknown" }, []),
-    /^group web: serveur-b is the owner on record, .* it is not heard, and MAY SERVE CLIENTS/,
+    risk({ owner: "node2", state: "unknown" }, []),
+    /^group web: node2 is the owner on record, .* it is not heard, and MAY SERVE CLIENTS/,
   );
   assert.match(
     risk({ owner: null, state: "stopped" }, []),
@@ -32,8 +32,8 @@ Deno.test("a forced promotion never says that a group is stopped which may be se
 
 Deno.test("a forced promotion names who has what it gives up, by its node or its id", () => {
   assert.match(
-    risk({}, ["serveur-b"]),
-    /every acknowledged write is on serveur-b\n +LOST .*: what s/,
+    risk({}, ["node2"]),
+    /every acknowledged write is on node2\n +LOST .*: what n/,
   );
   assert.match(
     risk({}, ["0a1b"]),

@@ -17,7 +17,7 @@ withApi("events shows the newest, of a level and about a group", async ({ dir, j
   const at = ["--runtime-dir", dir];
   const [code, out, err] = await bascule("events", "--last", "3", ...at);
   assert.deepEqual([code, numbers(out), err], [0, [PAGE + 98, PAGE + 99, PAGE + 100], ""]);
-  assert.match(out, /^\d{4}-\d\d-\d\d [\d:.]{12} info +serveur-a take +web: no 1098 \[epoch=4, /);
+  assert.match(out, /^\d{4}-\d\d-\d\d [\d:.]{12} info +node1 take +web: no 1098 \[epoch=4, /);
   assert.deepEqual(numbers((await bascule("events", "--level", "warning", ...at))[1]), [0, 7]);
   assert.deepEqual(numbers((await bascule("events", "mail", ...at))[1]), [0]);
   const [, json] = await bascule("events", "--json", "--last", "1", ...at);
@@ -53,15 +53,15 @@ withApi("events puts the journals of several nodes in order", async ({ dir, jour
   await Deno.writeTextFile(
     file,
     [
-      line(1, { ...about, node: "serveur-b", text: "no 1" }),
-      line(2, { ...about, node: "serveur-a", by: "serveur-b", text: "no 2" }),
+      line(1, { ...about, node: "node2", text: "no 1" }),
+      line(2, { ...about, node: "node1", by: "node2", text: "no 2" }),
     ].join("\n"),
   );
   journal.append(note("no 3"));
   const at = ["--runtime-dir", dir];
   const [code, out, err] = await bascule("events", "--with", file, "--last", "3", ...at);
   assert.deepEqual([code, numbers(out), err], [0, [1, 2, 3], ""]);
-  assert.match(out, /serveur-a .*no 2 \(seen by serveur-b\)/);
+  assert.match(out, /node1 .*no 2 \(seen by node2\)/);
   await Deno.writeTextFile(file, "nothing\n");
   const [wrong, , why] = await bascule("events", "--with", file, ...at);
   assert.deepEqual([wrong, why], [

@@ -16,23 +16,23 @@ const CONFIG = RUNNING;
 
 const WEB: GroupStatus = {
   name: "web",
-  owner: "serveur-a",
+  owner: "node1",
   state: "running",
   epoch: 7,
   resources: [],
   why: {
     action: "none",
-    to: "serveur-b",
+    to: "node2",
     rule: "connectivity-soon",
-    text: "serveur-b reaches 1 of 1 ping targets, serveur-a 0: the group goes there if that lasts",
+    text: "node2 reaches 1 of 1 ping targets, node1 0: the group goes there if that lasts",
     known: { own: 0, reaches: 1 },
   },
   candidates: [
-    { node: "serveur-b", against: null, reaches: 1, of: 1 },
-    { node: "serveur-a", against: null, reaches: 0, of: 1 },
-    { node: "serveur-c", against: "failed the group (it exited)", reaches: null, of: 1 },
+    { node: "node2", against: null, reaches: 1, of: 1 },
+    { node: "node1", against: null, reaches: 0, of: 1 },
+    { node: "node3", against: "failed the group (it exited)", reaches: null, of: 1 },
   ],
-  failures: { "serveur-c": { reason: "it exited", count: 2, againIn: 90_000 } },
+  failures: { "node3": { reason: "it exited", count: 2, againIn: 90_000 } },
 };
 
 Deno.test("explain names the one way out of a failure that does not age", () => {
@@ -49,20 +49,20 @@ Deno.test("explain says what is known, the rule, every candidate, and the last d
   const decision = {
     ...note("it is taken"),
     id: 3,
-    node: "serveur-a",
+    node: "node1",
     time: "2026-11-25T10:00:00Z",
   };
   assert.deepEqual(explainGroup(DOCUMENT, WEB, [decision]), [
-    "web: running on serveur-a, epoch 7",
-    "  seen from  serveur-a, with a quorum (2 of 3 votes)",
-    "  decision   none serveur-b, by the rule connectivity-soon",
-    "  because    serveur-b reaches 1 of 1 ping targets, serveur-a 0: the group goes there if that lasts",
+    "web: running on node1, epoch 7",
+    "  seen from  node1, with a quorum (2 of 3 votes)",
+    "  decision   none node2, by the rule connectivity-soon",
+    "  because    node2 reaches 1 of 1 ping targets, node1 0: the group goes there if that lasts",
     "  known      own=0, reaches=1",
-    "  candidates  serveur-b  could take it                 reaches 1 of 1 targets",
-    "              serveur-a  owns it                       reaches 0 of 1 targets",
-    "              serveur-c  failed the group (it exited)  pings not measured",
-    "  failed     on serveur-c 2 times: it may try again in 90 s, or at once after bascule cleanup web",
-    "  last decisions on serveur-a",
+    "  candidates  node2  could take it                 reaches 1 of 1 targets",
+    "              node1  owns it                       reaches 0 of 1 targets",
+    "              node3  failed the group (it exited)  pings not measured",
+    "  failed     on node3 2 times: it may try again in 90 s, or at once after bascule cleanup web",
+    "  last decisions on node1",
     "    2026-11-25T10:00:00Z take: it is taken [epoch=4, sole=true]",
   ]);
 });
@@ -122,11 +122,11 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
   const nodes = DOCUMENT.nodes.map((node) => ({
     ...node,
     voter: true,
-    config: node.name === "serveur-b" ? "aaaa" : "bbbb",
+    config: node.name === "node2" ? "aaaa" : "bbbb",
   }));
   assert.deepEqual(outcomeLines({ ...DOCUMENT, nodes, config: CONFIG }, "bbbb"), [
-    "configuration bbbb is in force; voters: serveur-a, serveur-b, temoin",
-    "serveur-b still runs another: what changes there needs a restart of the agent; " +
+    "configuration bbbb is in force; voters: node1, node2, witness",
+    "node2 still runs another: what changes there needs a restart of the agent; " +
     'say "bascule restart" there, one node after the other (in place: its groups go on)',
   ]);
   const [, handover] = outcomeLines({ ...DOCUMENT, nodes }, "bbbb", ["groups.web is taken out"]);
@@ -139,14 +139,14 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
     restarts: ["r"],
     starts: ["s"],
   };
-  assert.equal(changeLine(change, DOCUMENT), "web: serveur-a keeps k; restarts r; starts s");
+  assert.equal(changeLine(change, DOCUMENT), "web: node1 keeps k; restarts r; starts s");
   assert.match(changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT), /stops all of it/);
 });
 
 Deno.test("push promises no restart in place that will be refused", () => {
-  const groups = [{ name: "web", owner: "serveur-b", state: "stopped", resources: [] }] as const;
+  const groups = [{ name: "web", owner: "node2", state: "stopped", resources: [] }] as const;
   const [, stopped, clients] = selfRestartLines({ ...DOCUMENT, groups }, "bbbb");
-  assert.match(stopped!, /^serveur-b waits .*"bascule start web"/);
+  assert.match(stopped!, /^node2 waits .*"bascule start web"/);
   assert.match(clients!, /NBD clients.*--disconnect/);
 });
 
@@ -159,7 +159,7 @@ Deno.test("status shows maintenance, pings, and every configuration that is not 
   const nodes = DOCUMENT.nodes.map((node) => ({ ...node, config: "aaaa" }));
   assert.deepEqual(show({ config: pushed, nodes }).slice(0, 2), [
     "the pushed configuration waits for a restart of this agent: groups.web.resources",
-    "serveur-a, serveur-b run another configuration than the one that was pushed, and serve a group " +
+    "node1, node2 run another configuration than the one that was pushed, and serve a group " +
     "as that says: copy the pushed file there, or restart the agent that has it",
   ]);
   assert.match(show({ config: { ...CONFIG, file: "cccc" } })[0]!, /bascule config push/);
@@ -167,10 +167,10 @@ Deno.test("status shows maintenance, pings, and every configuration that is not 
   assert.match(show({ config: smaller })[0]!, /cannot be pushed: volumes\.data\.size …$/);
   const unpushed = show({ config: { ...CONFIG, pushed: "bbbb" }, nodes });
   assert.match(unpushed[0]!, /than the one that was pushed; bascule config push brings/);
-  const unvoted = { ...CONFIG, voters: "temoin has no vote yet" };
-  assert.equal(show({ config: unvoted })[0], "temoin has no vote yet: bascule config push");
-  const waits = { ...CONFIG, pushed: "aaaa", waitsFor: "temoin to come up and join the voters" };
-  assert.match(show({ config: waits })[0]!, /waits for temoin to come up and join the voters/);
+  const unvoted = { ...CONFIG, voters: "witness has no vote yet" };
+  assert.equal(show({ config: unvoted })[0], "witness has no vote yet: bascule config push");
+  const waits = { ...CONFIG, pushed: "aaaa", waitsFor: "witness to come up and join the voters" };
+  assert.match(show({ config: waits })[0]!, /waits for witness to come up and join the voters/);
   const reach = { "192.0.2.254": false, "192.0.2.253": true };
   const measured = DOCUMENT.nodes.map((node) => ({ ...node, reach }));
   const lines = show({ nodes: measured, groups: [WEB] });
@@ -189,7 +189,7 @@ withApi("commands reach an agent whose configuration file is broken just now", a
   }
   assert.deepEqual(await bascule("unstandby", "-c", file), [
     0,
-    "serveur-a may run groups again\n",
+    "node1 may run groups again\n",
     "",
   ]);
   assert.match((await bascule("volume", "status", "-c", file))[1], /data +Primary/);

@@ -8,17 +8,17 @@ Deno.test("a host is found by its name in any case, with and without its domain"
       names.map((name) => ({ name, links: [], witness: false, fence: [], resyncMax: null })),
       host,
     )?.name;
-  assert.equal(find("serveur-a", "serveur-b", "serveur-a"), "serveur-a");
-  assert.equal(find("SERVEUR-A", "serveur-b", "serveur-a"), "serveur-a");
-  assert.equal(find("Serveur-A.example.org", "serveur-b", "serveur-a"), "serveur-a");
+  assert.equal(find("node1", "node2", "node1"), "node1");
+  assert.equal(find("NODE1", "node2", "node1"), "node1");
+  assert.equal(find("Node1.example.org", "node2", "node1"), "node1");
   assert.equal(
-    find("serveur-a", "serveur-b.example.org", "Serveur-A.example.org"),
-    "Serveur-A.example.org",
+    find("node1", "node2.example.org", "Node1.example.org"),
+    "Node1.example.org",
   );
   assert.equal(find("a.lyon", "a", "a.lyon"), "a.lyon");
   assert.equal(find("a", "a.lyon", "a.paris"), undefined);
   assert.equal(find("a.nice", "a.lyon", "b"), undefined);
-  assert.equal(find("serveur", "serveur-a"), undefined);
+  assert.equal(find("node", "node1"), undefined);
 });
 
 Deno.test("--node names a node whatever its case", () => {

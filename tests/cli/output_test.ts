@@ -5,14 +5,14 @@ import { formatTable, writeText } from "../../src/cli/base/output.ts";
 Deno.test("table: columns line up, without spaces at the ends of lines", () => {
   assert.deepEqual(
     formatTable(["NODE", "STATE", "LINKS"], [
-      ["serveur-a", "online", "2/2"],
+      ["node1", "online", "2/2"],
       ["témoin", "late", ""],
       ["b"],
     ]),
     [
-      "NODE       STATE   LINKS",
-      "serveur-a  online  2/2",
-      "témoin     late",
+      "NODE    STATE   LINKS",
+      "node1   online  2/2",
+      "témoin  late",
       "b",
     ],
   );

@@ -22,7 +22,7 @@ function warnings(document: StatusDocument): string {
 
 Deno.test("the prompt names the unreachable nodes, the risk and the effect on each group", () => {
   const text = forcedQuorumRisk(ALONE, makeConfig({ groups: ["app"] }).groups).join("\n");
-  assert.match(text, /^serveur-a has 1 of 3 votes\. Unreachable nodes: serveur-b/);
+  assert.match(text, /^node1 has 1 of 3 votes\. Unreachable nodes: node2/);
   assert.match(text, /group web: stays stopped.*"bascule volume promote data --force"/);
   assert.match(text, /group app: starts on a remaining node/);
   assert.match(text, /WARNING: [^]* run twice/);
@@ -35,10 +35,10 @@ Deno.test("the prompt warns that a group which another node serves will be stopp
 });
 
 Deno.test("status names the command that works without a quorum", () => {
-  assert.match(warnings(ALONE), /run on serveur-a: bascule quorum force/);
+  assert.match(warnings(ALONE), /run on node1: bascule quorum force/);
   assert.doesNotMatch(warnings(DOCUMENT), /quorum force/);
   const quorum = { ...ALONE.quorum, mode: "fencing", joint: false };
-  assert.match(warnings({ ...ALONE, quorum, volumes: [] }), /bascule confirm-off serveur-b/);
+  assert.match(warnings({ ...ALONE, quorum, volumes: [] }), /bascule confirm-off node2/);
 });
 
 Deno.test("the API accepts forceQuorum, and no further keys with it", () => {

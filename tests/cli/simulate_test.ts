@@ -18,13 +18,13 @@ Deno.test("simulate: what cannot be done is said in one line, with the mend", as
     [["--shrink"], /^--shrink is about one world; name it with --seed N or --faults FILE\n$/],
     [["--seed", "1", "--faults", "x"], /^--seed draws a world and --faults reads one/],
     [["--faults", "/nowhere"], /^\/nowhere: no such file; make one with --seed N --save FILE\n$/],
-    [[...config, "--crash", "serveur-x@5s"], /no node is called serveur-x; .*serveur-a/],
+    [[...config, "--crash", "node9@5s"], /no node is called node9; .*node1/],
     [
-      [...config, "--crash", "temoin@50s", "--until", "9s"],
+      [...config, "--crash", "witness@50s", "--until", "9s"],
       /^--until 9s: something happens later, at 50\.000 s; look on longer\n$/,
     ],
     [config, /bascule\.toml: say what happens to that cluster, as in --crash NODE@5s/],
-    [[...config, "--crash", "temoin@5s", "--seeds", "9"], /^--seeds has no effect on your own/],
+    [[...config, "--crash", "witness@5s", "--seeds", "9"], /^--seeds has no effect on your own/],
     [["--seed", "1", "--jobs", "2"], /^--jobs has no effect on --seed N; leave it out\n$/],
     [["-c", "/nowhere.toml", "--crash", "a@5s"], /^\/nowhere\.toml: no such file/],
   ];
@@ -36,14 +36,14 @@ Deno.test("simulate: what cannot be done is said in one line, with the mend", as
 });
 
 Deno.test("simulate: a timeline of one's own configuration, and how it ends", async () => {
-  const args = ["-c", `${ROOT}config/bascule.toml`, "--power", "serveur-a@5s", "--until", "20s"];
+  const args = ["-c", `${ROOT}config/bascule.toml`, "--power", "node1@5s", "--until", "20s"];
   const { code, out, err } = await simulate(...args);
   assert.deepEqual([code, err], [0, ""]);
-  assert.match(out, / 5\.000 {2}you +power node=serveur-a\n/);
-  assert.match(out, /serveur-b {2}take +web: serveur-b takes the group: serveur-a has no lease/);
-  assert.match(out, /\nnode +serveur-a +its agent does not run\n/);
-  assert.match(out, /\ngroup +web +runs on serveur-b\n/);
-  const [, outage] = /\noutage +web +(\d\.\d+) s in all: .*\(serveur-a → serveur-b\)\n$/.exec(out)!;
+  assert.match(out, / 5\.000 {2}you +power node=node1\n/);
+  assert.match(out, /node2 +take +web: node2 takes the group: node1 has no lease/);
+  assert.match(out, /\nnode +node1 +its agent does not run\n/);
+  assert.match(out, /\ngroup +web +runs on node2\n/);
+  const [, outage] = /\noutage +web +(\d\.\d+) s in all: .*\(node1 → node2\)\n$/.exec(out)!;
   // Dead a second after its last heartbeat, which is up to 200 ms old; then the take and the start.
   assert.ok(Number(outage) > 0.8 && Number(outage) < 1.3, `an outage of ${outage} s`);
 });

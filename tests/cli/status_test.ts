@@ -6,21 +6,21 @@ import { DOCUMENT, withApi, withDirectory } from "../status/fixtures.ts";
 import { bascule, command } from "./program.ts";
 
 const TABLE = `\
-cluster web, seen from serveur-a: quorum, 2 of 3 votes (majority)
+cluster web, seen from node1: quorum, 2 of 3 votes (majority)
 
-NODE       STATE    ROLE     LINKS
-serveur-a  online   data     1 of 1 up
-serveur-b  late     data     1 of 2 up; down: udp://198.51.100.2:6940
-temoin     offline  witness  0 of 0 up
+NODE     STATE    ROLE     LINKS
+node1    online   data     1 of 1 up
+node2    late     data     1 of 2 up; down: udp://198.51.100.2:6940
+witness  offline  witness  0 of 0 up
 
-GROUP  OWNER      STATE    RESOURCES HERE
-web    serveur-a  running  volume:data, ip:192.0.2.3/24 (suspended)
-mail   -          stopped  no candidate is online
+GROUP  OWNER  STATE    RESOURCES HERE
+web    node1  running  volume:data, ip:192.0.2.3/24 (suspended)
+mail   -      stopped  no candidate is online
 
-VOLUME  ROLE     DISK      CONNECTION  PEER       PEER DISK     OUT OF SYNC
-data    Primary  UpToDate  SyncSource  serveur-b  Inconsistent  3.0 GiB
+VOLUME  ROLE     DISK      CONNECTION  PEER   PEER DISK     OUT OF SYNC
+data    Primary  UpToDate  SyncSource  node2  Inconsistent  3.0 GiB
 
-data: resync to serveur-b [#######-----------------------] 25 %, 1.0 GiB of 4.0 GiB, 128 MiB/s, 24 s left
+data: resync to node2 [#######-----------------------] 25 %, 1.0 GiB of 4.0 GiB, 128 MiB/s, 24 s left
 `;
 
 withApi("status shows tables, or the document", async ({ dir }) => {
@@ -49,23 +49,23 @@ withApi("operators' commands reach the agent", async ({ dir, commands }) => {
   await Deno.writeTextFile(config, SAMPLE);
   const [node = ""] = /(?<=\[nodes\.)[^\]]+/.exec(SAMPLE)!;
   const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-  assert.deepEqual(await tell("standby", "serveur-b"), [0, "serveur-b is in standby\n", ""]);
+  assert.deepEqual(await tell("standby", "node2"), [0, "node2 is in standby\n", ""]);
   // The agent of this test moves nothing, as one in maintenance.
   assert.deepEqual(
-    await tell("standby", "serveur-a"),
-    [1, "serveur-a is in standby\n", "web still runs on serveur-a\n"],
+    await tell("standby", "node1"),
+    [1, "node1 is in standby\n", "web still runs on node1\n"],
   );
   assert.equal((await tell("unstandby", "--node", node))[1], `${node} may run groups again\n`);
-  assert.equal((await tell("move", "web"))[1], "web has moved to serveur-a\n");
-  assert.equal((await tell("move", "web", "serveur-b"))[1], "web has moved to serveur-b\n");
+  assert.equal((await tell("move", "web"))[1], "web has moved to node1\n");
+  assert.equal((await tell("move", "web", "node2"))[1], "web has moved to node2\n");
   assert.match((await tell("unmove", "web"))[1], /^web may go back by itself/);
   assert.equal((await tell("cleanup", "web"))[1], "failures of web are forgotten\n");
   assert.deepEqual(commands, [
-    { type: "standby", node: "serveur-b", on: true },
-    { type: "standby", node: "serveur-a", on: true },
+    { type: "standby", node: "node2", on: true },
+    { type: "standby", node: "node1", on: true },
     { type: "standby", node, on: false },
     { type: "move", group: "web" },
-    { type: "move", group: "web", to: "serveur-b" },
+    { type: "move", group: "web", to: "node2" },
     { type: "unmove", group: "web" },
     { type: "cleanup", group: "web" },
   ]);
@@ -130,10 +130,10 @@ Deno.test("sizes and durations are short", () => {
 
 Deno.test("the table names the nodes that a running group could not go to", () => {
   const [web] = DOCUMENT.groups;
-  const groups = [{ ...web!, failed: { "serveur-b": "it did not stop in order" } }];
+  const groups = [{ ...web!, failed: { "node2": "it did not stop in order" } }];
   assert.equal(
     statusLines({ ...DOCUMENT, groups })[1],
-    "web CANNOT GO TO serveur-b, where it failed: it did not stop in order; see bascule explain web",
+    "web CANNOT GO TO node2, where it failed: it did not stop in order; see bascule explain web",
   );
 });
 
@@ -145,11 +145,11 @@ Deno.test("the table says what is unusual about a pair, and the way on", () => {
     lines({ have: false, joint: false }),
     /WAITS FOR ITS PEER[^]*bascule volume promote/,
   );
-  assert.match(lines({ joint: true, solo: "serveur-a" }), /serveur-a decides alone/);
-  const fence = { node: "serveur-b", state: "failed", attempts: 3, detail: "no answer" } as const;
+  assert.match(lines({ joint: true, solo: "node1" }), /node1 decides alone/);
+  const fence = { node: "node2", state: "failed", attempts: 3, detail: "no answer" } as const;
   assert.match(
     lines({ joint: true, fence }),
-    /serveur-b COULD NOT BE FENCED \(3 attempts\): no answer[^]*bascule confirm-off serveur-b/,
+    /node2 COULD NOT BE FENCED \(3 attempts\): no answer[^]*bascule confirm-off node2/,
   );
   assert.equal(
     lines({ joint: true }).startsWith("\n"),

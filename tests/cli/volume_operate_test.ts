@@ -11,7 +11,7 @@ import { DOCUMENT } from "../status/fixtures.ts";
 
 const VOLUME: VolumeStatus = {
   ...DOCUMENT.volumes[0]!,
-  peers: [{ node: "serveur-b", disk: "DUnknown", outOfSyncBytes: 0 }],
+  peers: [{ node: "node2", disk: "DUnknown", outOfSyncBytes: 0 }],
 };
 const SPLIT = {
   reason: "the target was written apart from the source",
@@ -21,22 +21,22 @@ const SPLIT = {
 };
 
 Deno.test("before a discard both sides are summed up: how much differs, who wrote when", () => {
-  assert.deepEqual(splitLines(VOLUME, "serveur-a"), []);
-  assert.deepEqual(splitLines({ ...VOLUME, split: SPLIT }, "serveur-a"), [
+  assert.deepEqual(splitLines(VOLUME, "node1"), []);
+  assert.deepEqual(splitLines({ ...VOLUME, split: SPLIT }, "node1"), [
     "volume data: both replicas have data of their own (the target was written apart from the " +
     "source); at most 8 blocks of 4 KiB differ",
-    "  serveur-a: 3 blocks written since, the last about 2026-01-02T03:04:05.000Z",
-    "  serveur-b: 5 blocks written since; " +
+    "  node1: 3 blocks written since, the last about 2026-01-02T03:04:05.000Z",
+    "  node2: 5 blocks written since; " +
     "Primary since 2026-01-03T00:00:00.000Z",
   ]);
-  const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "serveur-a");
+  const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "node1");
   assert.match(unknown[0]!, /how many blocks differ is not known, all of them may$/);
 });
 
 Deno.test("volume status says what each side of a split wrote", () => {
   // Breaks when only the command that gives data up tells which to keep.
-  const shown = volumeLines([{ ...VOLUME, split: SPLIT }], "serveur-a").join("\n");
-  assert.match(shown, /discard data\n {2}serveur-a: 3 blocks written.*\n {2}serveur-b: 5 blocks/);
+  const shown = volumeLines([{ ...VOLUME, split: SPLIT }], "node1").join("\n");
+  assert.match(shown, /discard data\n {2}node1: 3 blocks written.*\n {2}node2: 5 blocks/);
 });
 
 Deno.test("the status shows a verify, its last result, a split and a disconnection", () => {
@@ -51,7 +51,7 @@ Deno.test("the status shows a verify, its last result, a split and a disconnecti
   const running = { ...VOLUME, peers: [{ ...VOLUME.peers[0]!, verify }] };
   assert.match(
     progressLines(running)[1]!,
-    /^data: verify with serveur-b \[#+-+\] 50 %, .* 5 s left$/,
+    /^data: verify with node2 \[#+-+\] 50 %, .* 5 s left$/,
   );
   const verified = { at: 0, differing: 2, repaired: true };
   assert.deepEqual(progressLines({ ...VOLUME, verified }), [

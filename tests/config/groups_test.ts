@@ -26,8 +26,8 @@ bad("unknown volume", [["volume:logs", "volume:log"]], [
   '32:3: groups.web.resources[1]: there is no volume "log"; did you mean "logs"?',
 ]);
 
-bad("prefer names an unknown node", [['["a"]', '["serveur-a"]']], [
-  '29:11: groups.web.prefer[0]: there is no node "serveur-a"; the nodes are a, b, w',
+bad("prefer names an unknown node", [['["a"]', '["node1"]']], [
+  '29:11: groups.web.prefer[0]: there is no node "node1"; the nodes are a, b, w',
 ]);
 
 bad("prefer names a witness", [['["a"]', '["w"]']], [

@@ -116,8 +116,8 @@ bad("link of another scheme", [['"udp://198.51.100.1:6940"', '"tcp://198.51.100.
   '9:34: nodes.a.links[1]: "tcp://198.51.100.1:6940" is not a link; write udp://HOST:PORT or serial:/dev/ttyS0',
 ]);
 
-bad("link to a name", [["udp://198.51.100.1:6940", "udp://serveur-a:6940"]], [
-  '9:34: nodes.a.links[1]: "serveur-a" is not an IP address, and names are not looked up; write the address itself',
+bad("link to a name", [["udp://198.51.100.1:6940", "udp://node1:6940"]], [
+  '9:34: nodes.a.links[1]: "node1" is not an IP address, and names are not looked up; write the address itself',
 ]);
 
 bad("link without a port", [["udp://198.51.100.1:6940", "udp://198.51.100.1"]], [

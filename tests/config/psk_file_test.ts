@@ -12,11 +12,11 @@ function problemsOf(text: string): string[] {
 }
 
 Deno.test("pre-shared keys: a client a line, as psktool writes them", () => {
-  const text = `# of the web servers\n\nalice:${KEY}\r\nserveur-b.example:${KEY.repeat(4)}\n`;
+  const text = `# of the web servers\n\nalice:${KEY}\r\nnode2.example:${KEY.repeat(4)}\n`;
   const { keys } = parsePreSharedKeys(text);
   assert.deepEqual([...keys!], [
     ["alice", Uint8Array.fromHex(KEY)],
-    ["serveur-b.example", Uint8Array.fromHex(KEY.repeat(4))],
+    ["node2.example", Uint8Array.fromHex(KEY.repeat(4))],
   ]);
 });
 

@@ -125,8 +125,8 @@ bad("three replicas", [[
 
 bad(
   "replica on an unknown node",
-  [['b = { disk = "/dev/sdc"', 'serveur-b = { disk = "/dev/sdc"']],
-  ['26:1: volumes.logs.replicas.serveur-b: there is no node "serveur-b"; the nodes are a, b, w'],
+  [['b = { disk = "/dev/sdc"', 'node2 = { disk = "/dev/sdc"']],
+  ['26:1: volumes.logs.replicas.node2: there is no node "node2"; the nodes are a, b, w'],
 );
 
 bad("disk that is not absolute", [['a = { disk = "/dev/sdc"', 'a = { disk = "sdc"']], [

@@ -19,7 +19,7 @@ function checkSummary({ code, output }: { code: number; output: string }): void 
   assert.match(output, /client outage, graceful move +\d+ ms/);
   assert.match(output, /records read back and compared by SHA-256 +[1-9]\d+/);
   assert.match(output, /^ +lost +0$/m);
-  assert.match(output, /serveur-b has the file|not shown here: a file system on the volume; \w/);
+  assert.match(output, /node2 has the file|not shown here: a file system on the volume; \w/);
 }
 
 Deno.test("the demonstration loses nothing, in namespaces where they are allowed", async (t) => {

@@ -10,8 +10,8 @@ const SERVER = "Deno.serve({ port: +Deno.args[0] }, () => new Response(process.e
 /** Namespaces have neither devices nor units: in their place a server says on which node it runs. */
 function groupsOfManual(): string {
   const { text } = blocksOf("docs/services.md").find(({ language }) => language === "toml")!;
-  return text.slice(text.indexOf("[groups.")).replaceAll("serveur-a", "alpha").replaceAll(
-    "serveur-b",
+  return text.slice(text.indexOf("[groups.")).replaceAll("node1", "alpha").replaceAll(
+    "node2",
     "beta",
   )
     .replaceAll("192.0.2.", "10.88.0.")

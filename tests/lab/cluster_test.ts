@@ -15,7 +15,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     // It hears of it a heartbeat later.
     await lab.until("the witness says that all is well", async () => {
       const text = await lab.whenAnswered(lab.witness, "bascule status");
-      return text.includes("quorum, 3 of 3 votes") && /^web +serveur-a +running/m.test(text) &&
+      return text.includes("quorum, 3 of 3 votes") && /^web +node1 +running/m.test(text) &&
         !/offline|Connecting|Inconsistent/.test(text);
     });
     await lab.everywhere("systemctl is-system-running");

@@ -306,14 +306,14 @@ export class Lab {
 
   async #makeGuests(shared: { emulated: boolean; image: Image; programs: string }): Promise<void> {
     const { memoryMiB = 512, sizeMiB, spareDisk } = this.plan;
-    for (const [index, name] of ["serveur-a", "serveur-b", "temoin"].entries()) {
+    for (const [index, name] of ["node1", "node2", "witness"].entries()) {
       const cards = [];
       for (const [number, network] of this.networks.entries()) {
         cards.push({ address: `10.89.${number}.${index + 1}/24`, tap: await network.lay(name) });
       }
       const directory = `${this.#directory}/${index}`;
       const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
-      const own = name === "temoin" ? { memoryMiB: 384, disks: [] } : { memoryMiB, disks };
+      const own = name === "witness" ? { memoryMiB: 384, disks: [] } : { memoryMiB, disks };
       const hardware = { ...shared, ...own, name, cards, directory };
       this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#room));
     }

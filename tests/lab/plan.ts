@@ -70,11 +70,11 @@ key_file = "/etc/bascule/key"
 ${installed ? MODEST : 'keepalive = "1s"'}
 deadtime = "${deadtime}s"
 quorum = "majority"
-[nodes.serveur-a]
+[nodes.node1]
 links = ["udp://10.89.0.1:6940", "udp://10.89.1.1:6940"]
-[nodes.serveur-b]
+[nodes.node2]
 links = ["udp://10.89.0.2:6940", "udp://10.89.1.2:6940"]
-[nodes.temoin]
+[nodes.witness]
 witness = true
 links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
 [volumes.data]
@@ -83,10 +83,10 @@ timeout = "30s"
 ${device === undefined ? "" : `device = "${device}"`}
 resync = { stall = "1m" }
 [volumes.data.replicas]
-serveur-a = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
-serveur-b = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
+node1 = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
+node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
 [groups.web]
-prefer = ["serveur-a"]
+prefer = ["node1"]
 resources = [
   "volume:data",
   ${resources.join(",\n  ")},

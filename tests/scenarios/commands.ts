@@ -76,13 +76,13 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   run(stage, [duration = ""]) {
     stage.pass(parseDuration(duration));
   },
-  /** `until web serveur-b 10s`: until the group answers there, `nobody`, or the time is over. */
+  /** `until web node2 10s`: until the group answers there, `nobody`, or the time is over. */
   until(stage, [group = "", node = "", duration = ""]) {
     const where = node === "nobody" ? "" : node;
     if (stage.pass(parseDuration(duration), () => stage.answersAt(group) === where)) return;
     stage.line("clients", "", `${group} does not answer at ${node} after ${duration}`);
   },
-  /** `until-note serveur-a shrink 5s`: until a machine notes a decision by this rule. */
+  /** `until-note node1 shrink 5s`: until a machine notes a decision by this rule. */
   "until-note"(stage, [node = "", rule = "", duration = ""]) {
     let seen = false;
     stage.onNote = (who, note) => seen ||= who === node && note.rule === rule;
@@ -99,7 +99,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       const machine = stage.machine(word);
       machine.onMain(() => machine.agent!.dispatch({ type: "shutdown" }));
     }),
-  /** `pause serveur-a 3s [main|volume]`: not scheduled for so long. */
+  /** `pause node1 3s [main|volume]`: not scheduled for so long. */
   pause(stage, [node = "", duration = "", thread]) {
     const machine = stage.machine(node);
     const threads = thread === "main"
@@ -109,7 +109,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       : [machine.main, machine.worker];
     machine.hold(threads, parseDuration(duration));
   },
-  /** `freeze serveur-a 3s`: the whole machine stands still, and its clock with it. */
+  /** `freeze node1 3s`: the whole machine stands still, and its clock with it. */
   freeze: (stage, [node = "", duration = ""]) =>
     stage.machine(node).freeze(parseDuration(duration)),
   cut: (stage, words) => stage.network.cut(routesOf(stage, words)),
@@ -146,7 +146,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     stage.forgive();
     ask(stage, words, ([group = ""]) => ({ type: "promote", group }));
   },
-  /** `volume serveur-a discard`: what `bascule volume` asks of the volume on a node. */
+  /** `volume node1 discard`: what `bascule volume` asks of the volume on a node. */
   volume(stage, [node = "", word = ""]) {
     const operation = VOLUME_OPERATIONS.find((each) => each === word);
     if (operation === undefined) throw new Error(`volume: ${word} is no operation of a volume`);

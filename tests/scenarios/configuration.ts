@@ -1,5 +1,5 @@
 /**
- * The configuration of a transcript, from one line: `cluster serveur-a serveur-b temoin:witness`.
+ * The configuration of a transcript, from one line: `cluster node1 node2 witness:witness`.
  * Options stand behind the names (`links=2`), further keys on lines of their own
  * (`groups.web.failback = "now"`). It becomes a file that passes the production parser.
  */

@@ -4,12 +4,12 @@
  * A transcript is comments (`# …`), and blocks of a command, perhaps some lines of input, a line
  * `----`, and what the command showed. Blank lines stand between blocks.
  *
- *     cut serveur-a
+ *     cut node1
  *     ----
  *
  *     run 3s
  *     ----
- *       4.2  serveur-b  peer-dead   No frame from serveur-a …
+ *       4.2  node2  peer-dead   No frame from node1 …
  */
 
 /** A command and what it showed. */

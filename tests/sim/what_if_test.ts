@@ -69,23 +69,23 @@ function play(
 
 Deno.test("a crash on the annotated configuration: who takes over, why, and the outage", () => {
   const { lines, outages, groups, nodes } = play(annotated(), [
-    ["crash", "serveur-a@5s"],
-    ["restart", "serveur-a@30s"],
+    ["crash", "node1@5s"],
+    ["restart", "node1@30s"],
   ], 60_000);
   const take = lines.find(({ rule }) => rule === "take")!;
-  assert.equal(take.who, "serveur-b");
-  assert.match(take.text, /serveur-a has no lease any more/);
+  assert.equal(take.who, "node2");
+  assert.match(take.text, /node1 has no lease any more/);
   assert.ok(take.at > 5700 && take.at < 6300, `${take.at}`);
   assert.equal(outages.length, 1);
   const [{ from, to, before, after }] = outages as [EndState["outages"][0]];
-  assert.deepEqual([before, after, from], ["serveur-a", "serveur-b", 5000]);
+  assert.deepEqual([before, after, from], ["node1", "node2", 5000]);
   assert.ok(to - from < 1300, `${to - from} ms`);
-  assert.deepEqual(groups, [{ name: "web", state: "runs on serveur-b" }]);
+  assert.deepEqual(groups, [{ name: "web", state: "runs on node2" }]);
   assert.ok(nodes.every(({ state }) => state.startsWith("runs")));
 });
 
 Deno.test("one of two links, or the witness alone, costs nobody anything", () => {
-  for (const words of ["serveur-a-*/0@5s", "temoin-*@5s", "serveur-a>serveur-b/1@5s"]) {
+  for (const words of ["node1-*/0@5s", "witness-*@5s", "node1>node2/1@5s"]) {
     const { outages, lines } = play(annotated(), [["cut", words]], 30_000);
     assert.deepEqual(outages, [], words);
     assert.ok(lines.some(({ rule }) => rule === "link-down"), words);
@@ -116,8 +116,8 @@ Deno.test("several groups and volumes move as they must", () => {
 
 Deno.test("when nobody can run a group the end says why", () => {
   const { groups, outages } = play(annotated(), [
-    ["crash", "serveur-a@5s"],
-    ["crash", "temoin@5s"],
+    ["crash", "node1@5s"],
+    ["crash", "witness@5s"],
   ], 30_000);
   assert.match(groups[0]!.state, /runs nowhere; .*No majority of voters/);
   assert.equal(outages[0]!.to, Infinity);
@@ -126,9 +126,9 @@ Deno.test("when nobody can run a group the end says why", () => {
 Deno.test("every kind can be written as its help says", () => {
   const config = annotated();
   for (const [kind, words] of Object.entries(HAPPENINGS)) {
-    const filled = words.replace(/^NODE-NODE/, "serveur-a-temoin").replace(/^NODE/, "serveur-a")
+    const filled = words.replace(/^NODE-NODE/, "node1-witness").replace(/^NODE/, "node1")
       .replace("[/LINK]", "/1").replace("/VOLUME", "/data").replace("GROUP", "web")
-      .replace("[>NODE]", ">serveur-b").replaceAll("TIME", "1500ms");
+      .replace("[>NODE]", ">node2").replaceAll("TIME", "1500ms");
     assert.equal(parseHappening(kind as Happening, filled, config).at, 1500, filled);
   }
 });
@@ -140,12 +140,12 @@ Deno.test("words that mean nothing are answered with the mend", () => {
       assert.match(error.message, message);
       return true;
     });
-  bad("crash", "serveur-a", /says not when; write --crash NODE@TIME/);
-  bad("crash", "servur-a@5s", /no node is called servur-a; did you mean serveur-a\?/);
-  bad("crash", "serveur-a@5", /"5" has no unit/);
-  bad("cut", "serveur-a@5s", /names no two nodes; .*The nodes are serveur-a, serveur-b, temoin/);
-  bad("cut", "serveur-a-temoin/7@5s", /no link is called 7; there are 0, 1 and r/);
-  bad("freeze", "serveur-a@5s", /says not for how long/);
+  bad("crash", "node1", /says not when; write --crash NODE@TIME/);
+  bad("crash", "nodde1@5s", /no node is called nodde1; did you mean node1\?/);
+  bad("crash", "node1@5", /"5" has no unit/);
+  bad("cut", "node1@5s", /names no two nodes; .*The nodes are node1, node2, witness/);
+  bad("cut", "node1-witness/7@5s", /no link is called 7; there are 0, 1 and r/);
+  bad("freeze", "node1@5s", /says not for how long/);
   bad("move", "wob@5s", /no group is called wob; did you mean web\?/);
-  bad("fail-disk", "temoin@5s", /temoin has no replica/);
+  bad("fail-disk", "witness@5s", /witness has no replica/);
 });

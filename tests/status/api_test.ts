@@ -56,12 +56,12 @@ withApi("events come after an id", async ({ dir, journal }) => {
   };
   assert.deepEqual(answer.events.map(({ id, text }) => `${id} ${text}`), ["2 two", "3 three"]);
   assert.equal(answer.last, 3);
-  assert.equal(answer.events[0]?.node, "serveur-a");
+  assert.equal(answer.events[0]?.node, "node1");
   await assert.rejects(request(dir, "GET", "/v1/events?after=-1"), /whole number/);
 });
 
 withApi("a command is checked, carried out and answered", async ({ dir, commands }) => {
-  const command = { type: "move", group: "web", to: "serveur-b" };
+  const command = { type: "move", group: "web", to: "node2" };
   assert.deepEqual(await request(dir, "POST", "/v1/command", command), {});
   assert.deepEqual(commands, [command]);
   for (

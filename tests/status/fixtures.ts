@@ -8,17 +8,17 @@ import type { ConfigStatus, StatusDocument } from "../../src/status/types.ts";
 /** A cluster in the middle of a resync. */
 export const DOCUMENT: StatusDocument = {
   cluster: "web",
-  node: "serveur-a",
+  node: "node1",
   quorum: { have: true, mode: "majority", votes: 2, expected: 3 },
   nodes: [
     {
-      name: "serveur-a",
+      name: "node1",
       state: "online",
       role: "data",
       links: [{ address: "udp://192.0.2.1:6940", up: true }],
     },
     {
-      name: "serveur-b",
+      name: "node2",
       state: "late",
       role: "data",
       links: [
@@ -26,12 +26,12 @@ export const DOCUMENT: StatusDocument = {
         { address: "udp://198.51.100.2:6940", up: false },
       ],
     },
-    { name: "temoin", state: "offline", role: "witness", links: [] },
+    { name: "witness", state: "offline", role: "witness", links: [] },
   ],
   groups: [
     {
       name: "web",
-      owner: "serveur-a",
+      owner: "node1",
       state: "running",
       resources: [
         { id: "volume:data", kind: "volume", state: "running" },
@@ -54,13 +54,13 @@ export const DOCUMENT: StatusDocument = {
       connection: "SyncSource",
       peers: [
         {
-          node: "serveur-b",
+          node: "node2",
           disk: "Inconsistent",
           outOfSyncBytes: 3 * 2 ** 30,
           resync: { doneBytes: 2 ** 30, totalBytes: 4 * 2 ** 30, bytesPerSecond: 2 ** 27 },
         },
       ],
-      upToDate: ["serveur-a"],
+      upToDate: ["node1"],
       generation: "9f3c",
     },
   ],
@@ -113,7 +113,7 @@ export function withApi(
   command: (command: OperatorCommand) => Promise<string | null> = () => Promise.resolve(null),
 ): void {
   withDirectory(name, async (dir) => {
-    const journal = Journal.open(`${dir}/state`, { node: "serveur-a", moduleUrl: PROGRAM });
+    const journal = Journal.open(`${dir}/state`, { node: "node1", moduleUrl: PROGRAM });
     const commands: OperatorCommand[] = [];
     const provider = {
       status: () => DOCUMENT,

@@ -5,7 +5,7 @@ import { note } from "./fixtures.ts";
 function logged(level: "debug" | "info" | undefined, body: () => void): string[] {
   const lines: string[] = [];
   setUpLogging({
-    node: "serveur-a",
+    node: "node1",
     write: (line) => void lines.push(line),
     ...(level !== undefined && { level }),
   });
@@ -19,17 +19,17 @@ function logged(level: "debug" | "info" | undefined, body: () => void): string[]
 
 Deno.test("a note is one line: time, level, node, rule, group, text", () => {
   const lines = logged(undefined, () => {
-    logNote(note("took it from serveur-b"));
-    logNote({ level: "error", rule: "peer-dead", node: "temoin", text: "silent", known: {} });
+    logNote(note("took it from node2"));
+    logNote({ level: "error", rule: "peer-dead", node: "witness", text: "silent", known: {} });
     logNote(note("tick", "debug"));
   });
   const time = String.raw`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}`;
   assert.equal(lines.length, 2);
   assert.match(
     lines[0]!,
-    new RegExp(`${time} info    serveur-a take +web: took it from serveur-b\n$`),
+    new RegExp(`${time} info    node1 take +web: took it from node2\n$`),
   );
-  assert.match(lines[1]!, new RegExp(`${time} error   temoin peer-dead +silent\n$`));
+  assert.match(lines[1]!, new RegExp(`${time} error   witness peer-dead +silent\n$`));
 });
 
 Deno.test("what a script said stays one line and steers no terminal; braces stay braces", () => {

@@ -33,12 +33,12 @@ Deno.test("metrics tell what the status does", () => {
   for (
     const line of [
       "bascule_quorum 1",
-      'bascule_node_online{node="serveur-b"} 0',
-      'bascule_group_running{group="web",owner="serveur-a"} 1',
+      'bascule_node_online{node="node2"} 0',
+      'bascule_group_running{group="web",owner="node1"} 1',
       'bascule_group_running{group="mail",owner=""} 0',
       'bascule_volume_frozen{volume="data"} 1',
       'bascule_volume_clients{volume="data"} 2',
-      `bascule_volume_out_of_sync_bytes{volume="data",peer="serveur-b"} ${3 * 2 ** 30}`,
+      `bascule_volume_out_of_sync_bytes{volume="data",peer="node2"} ${3 * 2 ** 30}`,
       'bascule_requests_total{volume="data",kind="write"} 5',
       'bascule_request_bytes_total{volume="data",kind="write"} 16384',
     ]

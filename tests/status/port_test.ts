@@ -43,7 +43,7 @@ function portTest(
         next = Promise.withResolvers();
       },
     }, MAIN_MODULE);
-    const nodes = [{ name: "Serveur-a", witness: false, links: [], fence: [], resyncMax: null }];
+    const nodes = [{ name: "Node1", witness: false, links: [], fence: [], resyncMax: null }];
     const rig: Rig = {
       port,
       notes,
@@ -71,7 +71,7 @@ const event: JournalEntry = {
   time: "2026-12-19T03:00:00.000Z",
   level: "warning",
   rule: "restart",
-  node: "serveur-a",
+  node: "node1",
   text: EVIL,
   known: { why: EVIL },
   group: "web",
@@ -94,7 +94,7 @@ portTest(
       assert.ok(policy.includes(`${tag}-src 'sha256-${hash}'`), tag);
     }
     // The first view says all of it without the script.
-    for (const text of ["serveur-b", "resync to serveur-b: 25 %", "temoin is offline"]) {
+    for (const text of ["node2", "resync to node2: 25 %", "witness is offline"]) {
       assert.ok(body.includes(text), text);
     }
     const { view } = JSON.parse((await get("/page.json")).split("\r\n\r\n")[1]!);
@@ -111,14 +111,14 @@ portTest("each question has its code and a line that says why", async ({ get }) 
   };
   assert.equal(
     await answers("/health/groups/web"),
-    "503 web is on serveur-a, but ip:192.0.2.3/24 is suspended\n",
+    "503 web is on node1, but ip:192.0.2.3/24 is suspended\n",
   );
   assert.equal(
     await answers("/health/groups/mail"),
     "503 mail is stopped: no candidate is online\n",
   );
   assert.match(await answers("/health/groups/x"), /^404 there is no group x; .* has web, mail\n$/);
-  assert.equal(await answers("/health/volumes"), "503 data: serveur-b has not every write\n");
+  assert.equal(await answers("/health/volumes"), "503 data: node2 has not every write\n");
   assert.equal(await answers("/health/volumes/data"), await answers("/health/volumes"));
   assert.match(await answers("/health"), /^503 mail is stopped: no candidate is online/);
   assert.match(await answers("/metrics"), /^200 .*[^]*^bascule_quorum 1$/m);
@@ -146,7 +146,7 @@ portTest("a port that somebody else has is named, and taken when it is free", as
 });
 
 portTest("nothing is changed over it: GET and HEAD alone are answered", async ({ ask }) => {
-  const command = JSON.stringify({ type: "standby", node: "serveur-a", on: true });
+  const command = JSON.stringify({ type: "standby", node: "node1", on: true });
   for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
     const length = `Content-Length: ${command.length}`;
     const answer = await ask(
@@ -167,7 +167,7 @@ portTest("a page of a stranger cannot read it under a name of its own", async ({
     (await ask("GET /v1/status HTTP/1.1", ...headers)).split(" ")[1];
   for (
     const good of [
-      "serveur-a:6940",
+      "node1:6940",
       "192.0.2.1:80",
       "[2001:db8::1]:80",
       "LocalHost",
@@ -179,8 +179,8 @@ portTest("a page of a stranger cannot read it under a name of its own", async ({
   for (
     const bad of [
       "evil.net",
-      "serveur-a.evil.net",
-      "evil.serveur-a",
+      "node1.evil.net",
+      "evil.node1",
       "badexample.org",
       "192.0.2.1.evil.net",
       "",

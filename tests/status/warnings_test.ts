@@ -19,8 +19,8 @@ const WELL: StatusDocument = {
   volumes: [{
     ...data!,
     connection: "Connected",
-    peers: [{ node: "serveur-b", disk: "UpToDate", outOfSyncBytes: 0 }],
-    upToDate: ["serveur-a", "serveur-b"],
+    peers: [{ node: "node2", disk: "UpToDate", outOfSyncBytes: 0 }],
+    upToDate: ["node1", "node2"],
   }],
 };
 
@@ -29,14 +29,14 @@ const told = (document: Partial<StatusDocument>) =>
 
 Deno.test("a cluster that is well has nothing to say", () => {
   assert.deepEqual(told({}), []);
-  assert.deepEqual(nodeHealth(WELL), { well: true, text: "serveur-a is well, 2 of 3 votes" });
-  assert.equal(syncHealth(WELL.volumes, "serveur-a").well, true);
-  assert.equal(groupHealth(WELL.groups[0]!, "serveur-a").well, true);
+  assert.deepEqual(nodeHealth(WELL), { well: true, text: "node1 is well, 2 of 3 votes" });
+  assert.equal(syncHealth(WELL.volumes, "node1").well, true);
+  assert.equal(groupHealth(WELL.groups[0]!, "node1").well, true);
 });
 
 Deno.test("the worst is said first, and a node's death once", () => {
   const [a, b, w] = WELL.nodes;
-  const lost = { ...WELL.volumes[0]!, connection: "Connecting" as const, upToDate: ["serveur-a"] };
+  const lost = { ...WELL.volumes[0]!, connection: "Connecting" as const, upToDate: ["node1"] };
   const peers = [{ ...lost.peers[0]!, why: "nothing was heard for 4000 ms" }];
   assert.deepEqual(
     told({
@@ -45,11 +45,11 @@ Deno.test("the worst is said first, and a node's death once", () => {
       volumes: [{ ...lost, peers }],
     }),
     [
-      "error NO QUORUM: 1 of 3 votes, serveur-a takes nothing over",
+      "error NO QUORUM: 1 of 3 votes, node1 takes nothing over",
       "warning restore the missing nodes; if they are permanently lost and powered off, run on " +
-      "serveur-a: bascule quorum force",
-      "warning serveur-b is offline",
-      "warning data: only serveur-a has every write, serveur-b has not",
+      "node1: bascule quorum force",
+      "warning node2 is offline",
+      "warning data: only node1 has every write, node2 has not",
     ],
   );
 });
@@ -57,14 +57,14 @@ Deno.test("the worst is said first, and a node's death once", () => {
 Deno.test("another key and a state directory in trouble are named", () => {
   assert.deepEqual(told({ otherKey: true, stateDirectory: "the disk of /s IS FULL" }), [
     "error the disk of /s IS FULL",
-    "warning somebody speaks for this cluster with ANOTHER KEY than serveur-a has: make the key files the same",
+    "warning somebody speaks for this cluster with ANOTHER KEY than node1 has: make the key files the same",
   ]);
   const nodes = WELL.nodes.map((node, index) =>
     index === 1 ? { ...node, state: "offline" as const } : node
   );
   const removedKeys = [{ node: "x", key: 1, refused: true }, { node: "y", key: 1, refused: false }];
   assert.match(told({ removedKeys }).join("\n"), /x IS REFUSED .*\n.*y STILL USES KEY 1/);
-  assert.ok(told({ otherKey: true, nodes }).some((text) => text.includes("perhaps serveur-b,")));
+  assert.ok(told({ otherKey: true, nodes }).some((text) => text.includes("perhaps node2,")));
 });
 
 Deno.test("what mends itself, or somebody wants so, is no alarm", () => {
@@ -76,7 +76,7 @@ Deno.test("what mends itself, or somebody wants so, is no alarm", () => {
   };
   assert.deepEqual(warningsOf(document).map(({ level }) => level), ["note", "note"]);
   assert.equal(nodeHealth(document).well, true);
-  assert.equal(syncHealth(document.volumes, "serveur-a").well, false);
+  assert.equal(syncHealth(document.volumes, "node1").well, false);
 });
 
 Deno.test("a group is well on the one node that runs all of it", () => {
@@ -84,17 +84,17 @@ Deno.test("a group is well on the one node that runs all of it", () => {
   const [first, ...rest] = group.resources;
   for (
     const [other, node, why] of [
-      [group, "serveur-b", "web runs on serveur-a, not on serveur-b"],
-      [{ ...group, state: "frozen" }, "serveur-a", "web is frozen on serveur-a"],
+      [group, "node2", "web runs on node1, not on node2"],
+      [{ ...group, state: "frozen" }, "node1", "web is frozen on node1"],
       [
         { ...group, owner: null, state: "stopped" },
-        "serveur-a",
+        "node1",
         "web is stopped",
       ],
       [
         { ...group, resources: [{ ...first!, state: "failed" }, ...rest] },
-        "serveur-a",
-        "web is on serveur-a, but volume:data is failed",
+        "node1",
+        "web is on node1, but volume:data is failed",
       ],
     ] as const
   ) assert.deepEqual(groupHealth(other, node), { well: false, text: why });
@@ -106,16 +106,16 @@ Deno.test("a witness knows of replicas what the record says", () => {
     role: "Unknown" as const,
     disk: "Diskless" as const,
     connection: "StandAlone" as const,
-    peers: ["serveur-a", "serveur-b"].map((node) => ({
+    peers: ["node1", "node2"].map((node) => ({
       node,
       disk: "UpToDate",
       outOfSyncBytes: 0,
     })),
   };
-  assert.deepEqual(told({ node: "temoin", volumes: [seen] }), []);
-  assert.equal(syncHealth([seen], "temoin").well, true);
+  assert.deepEqual(told({ node: "witness", volumes: [seen] }), []);
+  assert.equal(syncHealth([seen], "witness").well, true);
   assert.match(
-    syncHealth([{ ...seen, upToDate: ["serveur-a"] }], "temoin").text,
-    /serveur-b has not/,
+    syncHealth([{ ...seen, upToDate: ["node1"] }], "witness").text,
+    /node2 has not/,
   );
 });

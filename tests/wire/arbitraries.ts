@@ -14,7 +14,7 @@ import type {
 import { FRAME_VERSION } from "../../src/wire/frame.ts";
 
 const name = fc.oneof(
-  fc.constantFrom("a", "serveur-b", "témoin", "constructor", "toString", "節點"),
+  fc.constantFrom("a", "node2", "témoin", "constructor", "toString", "節點"),
   fc.string({ minLength: 1, maxLength: 12 }).filter((text) => text !== "__proto__"),
 );
 const count = fc.oneof(fc.nat(1000), fc.maxSafeNat());

@@ -59,7 +59,7 @@ export function gapsIn(answers: Answers): string[] {
   const rules = Number(fence !== undefined) + Number(survivor === true);
   return [
     (servers.length < 2 || servers.length > 3) &&
-    "--server: name two or three, each as in --server serveur-a=192.0.2.1,198.51.100.1",
+    "--server: name two or three, each as in --server node1=192.0.2.1,198.51.100.1",
     isPair && rules !== 1 &&
     "two servers cannot tell a dead peer from a cut cable; give one of --witness-node NAME=ADDRESS " +
       "(the safest), --fence PROGRAM and --survivor",

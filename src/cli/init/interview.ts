@@ -32,7 +32,7 @@ const QUESTIONS: readonly Question[] = [{
 }, {
   text:
     "\nA node is its host name and its address on each network, best two, in the same order on all:\n" +
-    "serveur-a=192.0.2.1,198.51.100.1\nThis server",
+    "node1=192.0.2.1,198.51.100.1\nThis server",
   proposal() {
     const own = ownAddresses().slice(0, 2);
     return own.length === 0 ? undefined : `${Deno.hostname()}=${own.join(",")}`;

@@ -5,7 +5,7 @@ import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
 import type { IpResource, ResourceConfig } from "../types.ts";
 import { checkDataNode } from "../sections/volumes.ts";
 
-/** `"eth0"`, or `{ serveur-a = "ens3", serveur-b = "eth0" }`. */
+/** `"eth0"`, or `{ node1 = "ens3", node2 = "eth0" }`. */
 export function interfaces(nodes: NodeSet): Reader<NonNullable<IpResource["interface"]>> {
   return (value, problems) => {
     if (value.kind !== "table") return interfaceName(value, problems);

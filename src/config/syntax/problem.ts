@@ -11,7 +11,7 @@ export interface Place {
   readonly line: number;
   /** 1-based; 0 means the file as a whole. */
   readonly column: number;
-  /** As in `nodes.serveur-a.links[0]`; empty where no key is concerned. */
+  /** As in `nodes.node1.links[0]`; empty where no key is concerned. */
   readonly key: string;
 }
 

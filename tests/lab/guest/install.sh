@@ -23,7 +23,7 @@ apt-get -qq -y -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::Cache:
   -o APT::Sandbox::User=root --no-install-recommends --download-only install "${packages[@]}"
 rm -rf "$root"/var/lib/apt/lists/* "$root/etc/apt/sources.list"
 : >"$root/etc/resolv.conf"
-printf '%s\n' '127.0.0.1 localhost' '10.89.0.1 serveur-a' '10.89.0.2 serveur-b' '10.89.0.3 temoin' \
+printf '%s\n' '127.0.0.1 localhost' '10.89.0.1 node1' '10.89.0.2 node2' '10.89.0.3 witness' \
   >"$root/etc/hosts"
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
 hostname localhost

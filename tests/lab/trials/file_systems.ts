@@ -132,7 +132,7 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
   plan: { ...COUNTERS.ext4, memoryMiB: 1536 },
   async play(lab) {
     const owner = await lab.owner();
-    assert.match(await owner.must("bascule demo --mount"), /serveur-b has the file/);
+    assert.match(await owner.must("bascule demo --mount"), /node2 has the file/);
     assert.equal(await owner.must("echo /sys/block/nbd*/pid"), "/sys/block/nbd0/pid\n");
     await waitForCount(lab);
   },

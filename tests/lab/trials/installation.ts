@@ -41,8 +41,8 @@ async function type(lab: Lab): Promise<void> {
   const machines = new Map([
     ["all three", lab.guests],
     ["both servers", [lab.a, lab.b]],
-    ["serveur-a", [lab.a]],
-    ["temoin", [lab.witness]],
+    ["node1", [lab.a]],
+    ["witness", [lab.witness]],
   ]);
   const own = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), block);
   for (const [, where = "", lines] of own.matchAll(/^# On (.*)\n((?:[^#].*\n)+)/gm)) {

@@ -38,7 +38,7 @@ export const MACHINES: readonly Trial[] = [{
     const copy = "grep -q ' /srv ' /proc/$(pgrep -f '^sleep 7777$')/mountinfo";
     await lab.until("the copy is there", async () => (await lab.a.run(copy)).code === 0);
     await lab.a.must("echo written >/srv/unsynced");
-    await lab.a.must("bascule move web serveur-b");
+    await lab.a.must("bascule move web node2");
     await lab.waitForOwner(lab.b);
     assert.equal(await lab.b.must("cat /srv/unsynced"), "written\n");
     assert.notEqual((await lab.a.run(copy)).code, 0);
@@ -53,16 +53,16 @@ export const MACHINES: readonly Trial[] = [{
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);
     const [clients, servers] = lab.networks;
-    await clients.lose("serveur-a", true);
+    await clients.lose("node1", true);
     await lab.until("the link is seen as lost", async () => {
-      const node = (await lab.status(lab.b))?.nodes.find(({ name }) => name === "serveur-a");
+      const node = (await lab.status(lab.b))?.nodes.find(({ name }) => name === "node1");
       return node?.links.some(({ up }) => !up) === true;
     });
     const before = files.count;
     await lab.until("files are still written", () => Promise.resolve(files.count > before));
     await lab.waitForOwner(lab.a);
 
-    await servers.lose("serveur-a", true);
+    await servers.lose("node1", true);
     await lab.until("the other server has the address", () => hasAddress(lab.b));
     assert.ok(!await hasAddress(lab.a), "both servers have the address");
     await lab.waitForOwner(lab.b);

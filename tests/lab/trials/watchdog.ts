@@ -57,7 +57,7 @@ export const WATCHDOG: readonly Trial[] = [{
     await arm(lab);
     assert.match(
       await lab.a.must("bascule status"),
-      /watchdog \/dev\/watchdog0 resets serveur-a/,
+      /watchdog \/dev\/watchdog0 resets node1/,
     );
     assert.match(await lab.b.must("bascule status"), /watchdog \/dev\/watchdog0 is off/);
     const before = await lab.a.must(BOOT);
@@ -82,7 +82,7 @@ export const WATCHDOG: readonly Trial[] = [{
     await arm(lab);
     const before = await lab.a.must(BOOT);
     await lab.a.must(`touch ${STUCK}`);
-    await lab.a.run("timeout 60 bascule move web serveur-b", 10_000).catch(() => null);
+    await lab.a.run("timeout 60 bascule move web node2", 10_000).catch(() => null);
     await lab.waitForOwner(lab.b);
     await waitForReset(lab, lab.a, before);
     await lab.waitInSync();
