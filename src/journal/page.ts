@@ -1,4 +1,4 @@
-/** The manual's page about the journal, made of the rules: `docs/messages.md`. */
+/** The manual's page about the journal, made of the rules: `docs/reference/events.md`. */
 import type { Explanation } from "./explanation.ts";
 import { CHAPTERS } from "./rules.ts";
 

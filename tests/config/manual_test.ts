@@ -3,7 +3,7 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 import { configOf } from "./sample.ts";
 
-const MANUAL = textOf("docs/configuration.md");
+const MANUAL = textOf("docs/reference/configuration.md");
 
 Deno.test("whole configurations in the manual are good", () => {
   const pages = [MANUAL, textOf("docs/install.md")];

@@ -85,7 +85,7 @@ function tomlOf(value: unknown): string {
 
 Deno.test("every piece of configuration in the manual is good in the manual's example", () => {
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
-  const example = read(blocksOf("docs/configuration.md")[0]!.text);
+  const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
   // What the importer writes is compared with the importer, in `manual_test.ts`.
   const pieces = blocksIn("toml").filter(({ page }) => page !== "docs/migrate.md");
   assert.ok(pieces.length >= 5);

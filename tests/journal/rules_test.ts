@@ -5,7 +5,7 @@ import { messagesPage } from "../../src/journal/page.ts";
 import { RULES } from "../../src/journal/rules.ts";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
-const PAGE = new URL("../../docs/messages.md", import.meta.url);
+const PAGE = new URL("../../docs/reference/events.md", import.meta.url);
 
 Deno.test("the page of messages says what the program says", () => {
   if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(PAGE, messagesPage());
