@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
 import { writePackage } from "../../tools/package/debian.ts";
 import { NATIVE } from "../../tools/package/executable.ts";
-import { manualPage, roff } from "../../tools/package/manual_page.ts";
-import { ROOT } from "../../tools/source_tree.ts";
+import {
+  CONFIGURATION_REFERENCE,
+  configurationPage,
+} from "../../tools/package/configuration_page.ts";
+import { manualPage } from "../../tools/package/manual_page.ts";
+import { roff } from "../../tools/package/roff.ts";
+import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { bascule } from "../cli/program.ts";
 import { sh, testWhere } from "../shell.ts";
 
@@ -26,6 +31,7 @@ testWhere(
     assert.equal(await dpkg("--verify bascule"), "");
     assert.match(await sh(dir, "cat lib/systemd/system/*"), /^ExecStart=\/usr\/bin\/bascule run$/m);
     assert.equal(await sh(dir, "stat -c %a usr usr/bin/* usr/share/man/man8/*"), "755\n755\n644\n");
+    assert.match(await sh(dir, "zcat usr/share/man/man5/*"), /^\.TH BASCULE\.TOML 5 /);
     const words = (text: string) => text.trim().split(/\s+/);
     assert.deepEqual(
       words(await sh(dir, "cat usr/share/bash-completion/completions/bascule")),
@@ -88,6 +94,8 @@ testWhere(
         "bascule volume create [--keep-data]",
         "-c, --config FILE",
         "bascule demo",
+        "EXIT STATUS",
+        "bascule.toml(5)",
       ]
     ) {
       assert.ok(shown.includes(text), text);
@@ -95,3 +103,38 @@ testWhere(
     assert.doesNotMatch(shown, /--role|config receive/);
   },
 );
+
+/** What a terminal shows of bascule.toml(5). Fails if groff prints a warning. */
+async function rendered(dir: string, markdown: string): Promise<string> {
+  await Deno.writeTextFile(`${dir}/page`, configurationPage(markdown, "1", date));
+  assert.equal(await sh(dir, "groff -man -Tutf8 -ww -z page 2>&1"), "");
+  return await sh(dir, "groff -man -Tutf8 -P-cbou page");
+}
+
+testWhere("which groff", "bascule.toml(5) has an entry for every key", async (dir) => {
+  const markdown = textOf(CONFIGURATION_REFERENCE);
+  const shown = await rendered(dir, markdown);
+  // tests/config/manual_test.ts checks that these rows list every key that the program accepts.
+  const keys = [...markdown.matchAll(/^\| `(\w+)` +\|/gm)].map(([, key]) => key);
+  assert.ok(keys.length > 100, `only ${keys.length} keys were found`);
+  assert.deepEqual(keys.filter((key) => !new RegExp(`^ {7}${key}( |$)`, "m").test(shown)), []);
+  assert.match(shown, /^\[cluster\]$/m);
+  assert.doesNotMatch(shown, /`|\]\(|\| ---|&\w+;/, "no Markdown or HTML remains");
+});
+
+testWhere("which groff", "Markdown is translated to roff without losing text", async (dir) => {
+  const markdown = [
+    "# Title",
+    ".so A & <5 **bold `a\\b`** [page](../quorum.md#x) [section](#x)",
+    "## The `x` table",
+    "3. first\n   - nested\n4. second",
+    "```toml\n.key = 'v'\n  indented\n```",
+    "| key | meaning | default |\n| - | - | - |\n| `interval` | a \\| b | `1` |\n| `timeouts` | | none |",
+  ].join("\n\n");
+  const shown = await rendered(dir, markdown);
+  assert.ok(shown.includes(".so A & <5 bold a\\b page (docs/quorum.md) section"), shown);
+  assert.match(shown, /^THE x TABLE\n +3\. +first\s+\S +nested\s+4\. +second$/m);
+  assert.match(shown, /^( +)\.key = 'v'\n\1 {2}indented$/m);
+  assert.match(shown, /interval\s+a \| b\s+Default: 1\s+timeouts\s+Default: none/);
+  assert.throws(() => configurationPage("![a](b.png)", "1", date), /cannot show this image/);
+});

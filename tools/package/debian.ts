@@ -5,6 +5,7 @@ import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { bash, fish, zsh } from "@optique/core/completion";
 import { filesUnder, textOf } from "../source_tree.ts";
+import { CONFIGURATION_REFERENCE, configurationPage } from "./configuration_page.ts";
 import type { Architecture } from "./executable.ts";
 import { manualPage } from "./manual_page.ts";
 import { outputOf } from "./programs.ts";
@@ -62,7 +63,7 @@ function contentOf({ version, date, executable }: Release): Files {
     [NEEDRESTART]: textOf("tools/package/debian/needrestart.conf"),
     // Its first lines say how it is installed by hand.
     "lib/systemd/system/bascule.service": textOf("config/bascule.service")
-      .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8)\n")
+      .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8) man:bascule.toml(5)\n")
       .replaceAll("/usr/local/bin/bascule", `/${EXECUTABLE}`),
     "usr/share/bash-completion/completions/bascule": bash.generateScript("bascule", [
       "completions",
@@ -76,6 +77,9 @@ function contentOf({ version, date, executable }: Release): Files {
       "completions",
       "fish",
     ]),
+    "usr/share/man/man5/bascule.toml.5.gz": packed(
+      configurationPage(textOf(CONFIGURATION_REFERENCE), version, date),
+    ),
     "usr/share/man/man8/bascule.8.gz": packed(manualPage(version, date)),
     ...Object.fromEntries(pages.map((page) => [`${DOC}/${page}`, textOf(page)])),
     [`${DOC}/copyright`]: `${textOf("LICENSE")}\n${textOf("tools/package/debian/bundled.txt")}`,

@@ -1,99 +1,92 @@
-/** bascule(8), made of the parsers that `--help` is made of. */
-import { or } from "@optique/core/constructs";
-import type { DocEntry, DocPage } from "@optique/core/doc";
-import { formatMessage, type Message } from "@optique/core/message";
-import { getDocPageSync } from "@optique/core/parser";
-import { formatUsage, formatUsageTerm } from "@optique/core/usage";
-import { BRIEF } from "../../src/cli/cli.ts";
-import { commands } from "../../src/cli/commands.ts";
+/** Generates bascule(8). Its commands and options come from the parsers that produce `--help`. */
 import { DEFAULT_KEY_FILE } from "../../src/cli/config/config_key.ts";
-import { globalOptions } from "../../src/cli/base/options.ts";
-import { DEFAULT_PATHS } from "../../src/config/sections/cluster.ts";
 import { DEFAULT_CONFIG_FILE } from "../../src/config/load.ts";
+import { DEFAULT_PATHS } from "../../src/config/sections/cluster.ts";
+import {
+  commandEntries,
+  type CommandEntry,
+  EXIT_CODES,
+  globalItems,
+  type Item,
+} from "./command_reference.ts";
+import { item, pageHead, roff } from "./roff.ts";
 
-/** What roff would act on, or set as another character than a shell takes: groff_char(7). */
-const ESCAPES: Readonly<Record<string, string>> = {
-  "\\": "\\e",
-  "-": "\\-",
-  '"': "\\(dq",
-  "'": "\\(aq",
-  "`": "\\(ga",
-  "^": "\\(ha",
-  "~": "\\(ti",
-};
+const DESCRIPTION = [
+  `bascule keeps services available on a cluster of two or three Linux machines. When the active
+  node fails, its services, virtual IP addresses (VIPs) and file systems fail over automatically to
+  another node. bascule does the work of Heartbeat or Pacemaker, DRBD and keepalived in one program,
+  with one configuration file.`,
+  `Every node runs one agent, "bascule run", normally as the systemd unit bascule.service. The agents
+  exchange authenticated heartbeats over one or more links. A node that sends no heartbeat for the
+  failure-detection timeout (deadtime) is considered down.`,
+  `Resources are organized in groups. A group runs on one node at a time. Its resources start in the
+  configured order, stop in reverse order, and are monitored while they run. A volume is a block
+  device that is replicated between two data nodes. By default, replication is synchronous: a write
+  is acknowledged only after every in-sync replica has stored it. A replica that has missed writes
+  is resynchronized automatically, and its node cannot take over until then.`,
+  `To prevent split brain, a failover requires quorum. The third vote usually comes from a witness, a
+  small machine that stores no volume data and runs no services. A two-node cluster without a
+  witness uses fencing (STONITH) instead, or explicitly accepts the risk of split brain.`,
+  `Most commands send a request to the agent on the local node through a Unix socket, and are normally
+  run as root. To create a cluster, run "bascule init". To see the state of a cluster, run "bascule
+  status". To find out why a group runs on a particular node or does not run, run "bascule explain".
+  To watch a failover on a single machine, run "bascule demo".`,
+];
 
-/** A line of roff that shows this text, whatever is in it. */
-export function roff(text: string): string {
-  const byNumber = (char: string) =>
-    `\\[u${char.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0")}]`;
-  return text.trim().replace(/\s+/g, " ")
-    .replace(/[\\"'`^~-]|[^ -~]/gu, (char) => ESCAPES[char] ?? byNumber(char))
-    .replace(/^\./, "\\&.");
-}
+const FILES: readonly Item[] = [
+  [
+    DEFAULT_CONFIG_FILE,
+    "The configuration file. It must be the same on every node. See bascule.toml(5).",
+  ],
+  [
+    DEFAULT_KEY_FILE,
+    "The usual location of the cluster key (cluster.key_file). The key file must be the same on " +
+    "every node and must have mode 0600.",
+  ],
+  [
+    DEFAULT_PATHS.state,
+    "The state directory (paths.state). It contains this node's copy of the cluster state, the " +
+    "event log and the output of resources.",
+  ],
+  [
+    DEFAULT_PATHS.runtime,
+    "The runtime directory (paths.runtime). It contains the agent's control socket and the NBD " +
+    "sockets of the volumes.",
+  ],
+  ["/usr/share/doc/bascule/config/bascule.toml", "An annotated sample configuration."],
+];
 
-/** The whole page. */
+/** The whole page, in roff. */
 export function manualPage(version: string, date: Date): string {
+  const summary = "high availability for two or three Linux machines";
   return [
-    `.TH BASCULE 8 ${date.toISOString().slice(0, 10)} "bascule ${roff(version)}"`,
-    ".nh",
-    ".ad l",
-    ".SH NAME",
-    "bascule \\- high availability for two or three Linux machines",
+    ...pageHead({ name: "bascule", section: 8, summary }, version, date),
     ".SH SYNOPSIS",
     "\\fBbascule\\fR \\fICOMMAND\\fR [\\fIOPTION\\fR...]",
     ".SH DESCRIPTION",
-    roff(plain(BRIEF)),
+    DESCRIPTION.map(roff).join("\n.PP\n"),
     ".SH OPTIONS",
-    ...entriesOf(getDocPageSync(globalOptions)!).flatMap(entryLines),
-    ...item("-h, --help", "Show what a command takes."),
-    ...item("--version", "Show the version."),
+    "Every command accepts these options, before or after the command name.",
+    ...globalItems().flatMap(item),
     ".SH COMMANDS",
-    ...commandLines([]),
-    ".SS completions",
-    "Write the script by which a shell completes: bascule completions bash, zsh or fish.",
+    ...commandEntries().flatMap(commandLines),
     ".SH EXIT STATUS",
-    ...item("0", "Done."),
-    ...item("1", "Failed."),
-    ...item("2", "Bad usage or bad configuration."),
+    ...EXIT_CODES.flatMap(item),
     ".SH FILES",
-    ...item(DEFAULT_CONFIG_FILE, "The configuration, the same on every node."),
-    ...item(DEFAULT_KEY_FILE, "The cluster's secret key."),
-    ...item(DEFAULT_PATHS.state, "The votes and the journal of this node."),
-    ...item(DEFAULT_PATHS.runtime, "The agent's sockets."),
+    ...FILES.flatMap(item),
     ".SH SEE ALSO",
-    "The manual, and an annotated configuration, in /usr/share/doc/bascule.",
+    "\\fBbascule.toml\\fR(5), \\fBsystemctl\\fR(1), \\fBjournalctl\\fR(1)",
+    ".PP",
+    "The full manual is in /usr/share/doc/bascule. Start with README.md.",
     "",
   ].join("\n");
 }
 
-/** Of the command that `words` name, or of all that begin with them. */
-function commandLines(words: readonly string[]): string[] {
-  const page = getDocPageSync(or(...commands), words)!;
-  const entries = entriesOf(page);
-  const members = entries.flatMap(({ term }) => term.type === "command" ? [term.name] : []);
+function commandLines({ name, brief, description, synopsis, options }: CommandEntry): string[] {
   return [
-    ...(words.length === 0 ? [] : [`.SS ${roff(words.join(" "))}`, roff(plain(page.brief))]),
-    ...(members.length > 0 ? members.flatMap((name) => commandLines([...words, name])) : [
-      ".PP",
-      `\\fB${roff(formatUsage("bascule", page.usage ?? []))}\\fR`,
-      ...entries.flatMap(entryLines),
-    ]),
+    `.SS ${roff(name)}`,
+    ...(synopsis === undefined ? [] : [`\\fB${roff(synopsis)}\\fR`, ".PP"]),
+    roff(`${brief} ${description}`),
+    ...options.flatMap(item),
   ];
-}
-
-function entriesOf({ sections }: DocPage): DocEntry[] {
-  return sections.flatMap(({ entries }) => entries);
-}
-
-function entryLines({ term, description, default: otherwise }: DocEntry): string[] {
-  const text = plain(description) + (otherwise === undefined ? "" : ` [${plain(otherwise)}]`);
-  return item(formatUsageTerm(term, { optionsSeparator: ", ", context: "doc" }), text);
-}
-
-function item(term: string, text: string): string[] {
-  return [".TP", `\\fB${roff(term)}\\fR`, roff(text)];
-}
-
-function plain(text: Message | undefined): string {
-  return formatMessage(text ?? [], { quotes: false });
 }

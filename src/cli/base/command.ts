@@ -1,10 +1,10 @@
 /**
- * What a command of the command line is made of.
+ * The definition of a command.
  *
- * A command is one file: the parser of its own options, a function `run…(options)` that does the
- * work and resolves to an exit code, and {@link defineCommand}, which ties the two together. It
- * joins the program by one import and one line in `commands.ts`. The global options come in beside
- * its own.
+ * Each command consists of a parser for its own options and a function `run…(options)` that does
+ * the work and resolves to an exit code. {@link defineCommand} combines the two, and passes the
+ * global options to the function together with the command's own. To add a command to the program,
+ * list it in `src/cli/commands.ts`.
  *
  * @module
  */
@@ -21,17 +21,25 @@ export type Action = (globals: GlobalOptions) => Promise<number>;
 /** A command, ready for `commands.ts`. */
 export type Command = Parser<"sync", { readonly action: Action }, unknown>;
 
-/** A command from its name, a line for the help, the parser of its options, and its work. */
+/** Help for a command that needs more than one sentence. */
+export interface Help {
+  /** One sentence, shown in the list of commands. */
+  readonly brief: Message;
+  /** Details, shown only in the command's own help and in the reference. */
+  readonly description: Message;
+}
+
+/** Creates a command from its name, its help, the parser of its options, and its function. */
 export function defineCommand<Options extends object>(
   name: string,
-  brief: Message,
+  help: Message | Help,
   options: Parser<"sync", Options, unknown>,
   run: (options: Options & GlobalOptions) => Promise<number>,
 ): Command {
   const action = map(options, (own) => ({
     action: ((globals) => run({ ...own, ...globals })) satisfies Action,
   }));
-  return command(name, action, { brief });
+  return command(name, action, "brief" in help ? help : { brief: help });
 }
 
 /** Commands under a common first word, such as `config key`. */

@@ -30,7 +30,7 @@ export const explainCommand = defineCommand(
   message`Say for each group what is known, which rule applied, what speaks against each node, and what was decided last.`,
   object({
     group: optional(argument(groupName, {
-      description: message`Default: every group.`,
+      description: message`The group to explain. Default: all groups.`,
     })),
     last: withDefault(
       option("--last", integer({ metavar: "N", min: 0, max: LOOKED_THROUGH }), {

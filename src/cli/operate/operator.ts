@@ -18,7 +18,7 @@ import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/op
 import { printLine } from "../base/output.ts";
 
 const nodeArgument = optional(argument(nodeName, {
-  description: message`Default: this machine.`,
+  description: message`The node. Default: the local node.`,
 }));
 const groupArgument = argument(groupName, {
   description: message`A group of the configuration.`,
@@ -47,7 +47,7 @@ export const moveCommand = defineCommand(
   object({
     group: groupArgument,
     to: optional(argument(nodeName, {
-      description: message`Default: the best of the others.`,
+      description: message`The target node. Default: the best of the other candidate nodes.`,
     })),
   }),
   runMove,
