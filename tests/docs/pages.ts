@@ -10,7 +10,9 @@ export interface Block {
   readonly text: string;
 }
 
+/** Includes the blocks in numbered steps, without their indentation. */
 export function blocksOf(page: string): readonly Block[] {
-  return [...textOf(page).matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)]
-    .map(([, language = "", text = ""]) => ({ page, language, text }));
+  return [...textOf(page).matchAll(/^( *)```(\w*)\n([\s\S]*?)^\1```$/gm)].map((
+    [, indent, language = "", text = ""],
+  ) => ({ page, language, text: text.replace(new RegExp(`^${indent}`, "gm"), "") }));
 }

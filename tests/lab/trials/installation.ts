@@ -1,6 +1,6 @@
-/** From three fresh machines to a serving cluster, by the very lines of the manual. */
+/** Installs a cluster on three fresh machines by executing the steps of the quick start. */
 import assert from "node:assert/strict";
-import { textOf } from "../../../tools/source_tree.ts";
+import { quickStartSteps } from "../../docs/quick_start.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
 import { UNHURRIED } from "../services.ts";
@@ -35,19 +35,18 @@ async function prepare(lab: Lab): Promise<void> {
     rmdir /srv/ftp; systemctl start ssh nginx`);
 }
 
-/** Each comment of the block names the machines of the lines below it. */
+/** Runs each step of the quick start on the nodes that it names. */
 async function type(lab: Lab): Promise<void> {
-  const block = /^## In short\n[^]*?^```sh\n([^]*?)^```/m.exec(textOf("docs/install.md"))![1]!;
   const machines = new Map([
-    ["all three", lab.guests],
-    ["both servers", [lab.a, lab.b]],
+    ["all three nodes", lab.guests],
+    ["both data nodes", [lab.a, lab.b]],
     ["node1", [lab.a]],
     ["witness", [lab.witness]],
   ]);
-  const own = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), block);
-  for (const [, where = "", lines] of own.matchAll(/^# On (.*)\n((?:[^#].*\n)+)/gm)) {
-    const guests = machines.get(where);
-    assert.ok(guests, `the manual names machines that the trial does not know: ${where}`);
+  for (const { nodes, command } of quickStartSteps()) {
+    const guests = machines.get(nodes);
+    assert.ok(guests, `the quick start names nodes that the trial does not know: ${nodes}`);
+    const lines = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), command);
     await Promise.all(guests.map((guest) => guest.must(`set -e; cd /usr/local/bin\n${lines}`)));
   }
 }
@@ -72,7 +71,7 @@ async function reinstall(lab: Lab): Promise<void> {
 export const INSTALLATION: readonly Trial[] = [{
   name: "installation",
   about:
-    "apt install and bascule init as docs/install.md has them; it serves again after a reboot of all",
+    "apt install and bascule init as in docs/quick-start.md; the cluster serves again after a reboot of all nodes",
   plan: { ...PLAIN, installed: true, fresh: true, memoryMiB: 1024 },
   async play(lab) {
     await prepare(lab);
