@@ -1,4 +1,4 @@
-/** How much, how long, how many: as people read it. */
+/** Formats sizes, durations and counts for display. */
 
 /** `1 node`, `2 nodes`. */
 export function count(number: number, noun: string): string {

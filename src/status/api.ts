@@ -1,21 +1,14 @@
 /**
- * What an agent says and takes from outside: an HTTP API on a unix socket, for root and for the
- * command line on the same machine. What other machines may read, and no more, is in `web/`.
+ * The agent's HTTP API on a unix socket, used by root and by the command line on the same machine.
+ * The read-only status port for other machines is in `web/`.
  *
- * - `api.ts` (here): the server; `client.ts`: who asks it;
- * - `types.ts`: the status document; `metrics.ts`: what a collector of metrics wants of it;
- *   `warnings.ts`: what an operator should not overlook; `progress.ts`, `amounts.ts`: words for people;
- *   `journal.ts`: the decisions, kept; `logging.ts`: the log.
+ * - `api.ts` is the server, and `client.ts` is its client.
+ * - `types.ts` defines the status document. `metrics.ts`, `warnings.ts` and `progress.ts` derive
+ *   the metrics, the warnings and the progress bars from it.
+ * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.
  *
- * ```
- * GET  /v1/status            the status document
- * GET  /v1/metrics           the same as metrics for Prometheus, in its text format
- * GET  /v1/config            the configuration: what runs, what the file holds, how they differ
- * GET  /v1/events?after=N    {events: […], last}: journal entries above N, oldest first
- * POST /v1/command           an operator's command as JSON; answers when it is done: {} or {error}
- * ```
- *
- * Errors are `{error}` with a fitting HTTP status; a command that the cluster refuses is a 409.
+ * The routes are described in docs/reference/api.md. An error is returned as `{error}` with an HTTP
+ * error status. A command that the cluster refuses has status 409.
  *
  * @module
  */
@@ -68,7 +61,7 @@ export interface StatusProvider {
   readonly journal: Pick<Journal, "page" | "last">;
 }
 
-/** Why the API cannot be served, and the mend. */
+/** Explains why the API cannot be served, and how to fix that. */
 export class ApiError extends Error {
   override readonly name = "ApiError";
 }
@@ -95,8 +88,8 @@ export function serveApi(
   const path = `${runtimeDir}/${SOCKET}`;
   if (new TextEncoder().encode(path).length > MAX_PATH) {
     throw new ApiError(
-      `${path} is too long for a socket, the most is ${MAX_PATH} bytes; choose a shorter ` +
-        "directory with paths.runtime or --runtime-dir",
+      `the socket path ${path} is too long (the limit is ${MAX_PATH} bytes). Choose a ` +
+        "shorter directory with paths.runtime or --runtime-dir",
     );
   }
   const timeout = options.commandTimeout ?? COMMAND_TIMEOUT;
@@ -139,8 +132,8 @@ function serveOnce(
   try {
     if (!lock.tryLockSync(true)) {
       throw new ApiError(
-        `another agent serves ${path}; stop it, or give this one its own directory with ` +
-          "--runtime-dir",
+        `another agent is already listening on ${path}. Stop that agent, or use ` +
+          "--runtime-dir to select a different directory",
       );
     }
     removeStale(path);
@@ -199,9 +192,9 @@ async function answer(
 ): Promise<Response> {
   const url = new URL(request.url);
   const route = ROUTES.get(url.pathname);
-  if (route === undefined) return refusal(404, `there is no ${url.pathname}`);
+  if (route === undefined) return refusal(404, `unknown path ${url.pathname}`);
   if (request.method !== route.method) {
-    return refusal(405, `${url.pathname} takes ${route.method}, not ${request.method}`);
+    return refusal(405, `${url.pathname} requires ${route.method}, not ${request.method}`);
   }
   try {
     return await route.answer({ request, url, provider, commandTimeout });
@@ -222,7 +215,8 @@ interface Route {
   answer(asked: Asked): Response | Promise<Response>;
 }
 
-const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
+/** The routes by path. */
+export const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ["/v1/status", { method: "GET", answer: ({ provider }) => Response.json(provider.status()) }],
   ["/v1/metrics", { method: "GET", answer: ({ provider }) => metrics(provider.status()) }],
   ["/v1/config", { method: "GET", answer: ({ provider }) => Response.json(provider.config()) }],
@@ -237,7 +231,7 @@ function metrics(document: StatusDocument): Response {
 async function answerEvents({ url, provider }: Asked): Promise<Response> {
   const after = url.searchParams.get("after") ?? "0";
   if (!/^\d{1,15}$/.test(after)) {
-    return refusal(400, `after=${after} is no entry's id; write a whole number`);
+    return refusal(400, `after=${after} is not an event id. Specify a non-negative integer`);
   }
   const { journal } = provider;
   const events = await journal.page(Number(after));
@@ -248,13 +242,15 @@ async function answerEvents({ url, provider }: Asked): Promise<Response> {
 
 async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {
   const body = await readBody(request);
-  if (body === undefined) return refusal(413, `a command has at most ${MAX_BODY} bytes`);
+  if (body === undefined) {
+    return refusal(413, `the request body exceeds the limit of ${MAX_BODY} bytes`);
+  }
   let command: AgentCommand;
   try {
     command = checkCommand(JSON.parse(body));
   } catch (error) {
     if (error instanceof ShapeError) return refusal(400, error.message);
-    if (error instanceof SyntaxError) return refusal(400, "the body is not JSON");
+    if (error instanceof SyntaxError) return refusal(400, "the request body is not valid JSON");
     throw error;
   }
   const late = Promise.withResolvers<undefined>();
@@ -263,7 +259,11 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
     const error = await Promise.race([provider.command(command), late.promise]);
     if (error === undefined) {
       const seconds = commandTimeout / 1000;
-      return refusal(504, `not done after ${seconds} s, and still under way; see bascule status`);
+      return refusal(
+        504,
+        `the command has not finished after ${seconds} s and is still in progress. To follow ` +
+          'it, run "bascule status"',
+      );
     }
     return error === null ? Response.json({}) : refusal(409, error);
   } finally {

@@ -1,4 +1,4 @@
-/** Asks the agent of this machine over its unix socket. */
+/** Sends requests to the local agent over its unix socket. */
 
 import { COMMAND_TIMEOUT, SOCKET } from "./api.ts";
 
@@ -26,7 +26,7 @@ export class AgentRefused extends Error {
 /**
  * Asks the agent and gives the JSON of its answer.
  *
- * @throws {AgentUnreachable} with the socket and the mend
+ * @throws {AgentUnreachable} with the socket's path and a suggested fix
  * @throws {AgentRefused} with what the agent said
  */
 export async function request(
@@ -42,7 +42,7 @@ export async function request(
     const { status, text } = await exchange(socket, method, path, body, limit.signal);
     const answer: unknown = JSON.parse(text);
     if (status === 200) return answer;
-    throw new AgentRefused(errorIn(answer) ?? `the agent answered ${status}`, status);
+    throw new AgentRefused(errorIn(answer) ?? `the agent returned HTTP status ${status}`, status);
   } catch (error) {
     if (error instanceof AgentRefused) throw error;
     throw new AgentUnreachable(
@@ -74,7 +74,7 @@ async function exchange(
     }
     const answer = await new Response(connection.readable).text();
     const [, status] = /^HTTP\/1\.[01] (\d{3}) /.exec(answer) ?? [];
-    if (status === undefined) throw new Error("it hung up");
+    if (status === undefined) throw new Error("the connection was closed without a response");
     return { status: Number(status), text: answer.slice(answer.indexOf("\r\n\r\n") + 4) };
   } finally {
     limit.removeEventListener("abort", close);
@@ -98,17 +98,16 @@ function errorIn(answer: unknown): string | undefined {
 
 function whyUnreachable(socket: string, error: unknown, waited: number | null): string {
   if (waited !== null) {
-    return `the agent at ${socket} runs but did not answer within ${
-      waited / 1000
-    } s: it is stopped, or ` +
-      `the machine is overloaded; see its log`;
+    return `the agent at ${socket} did not respond within ${waited / 1000} s. Its process is ` +
+      "suspended or the machine is overloaded. Check the agent's log";
   }
   const text = error instanceof Error ? String(error.cause ?? error) : String(error);
   if (/permission denied/i.test(text)) {
-    return `permission denied at ${socket}; run this as root, or as the agent's user`;
+    return `permission denied for ${socket}. Run this command as root or as the agent's user`;
   }
   if (/os error (2|20|111)\b/.test(text)) {
-    return `no agent answers at ${socket}; start it with bascule run`;
+    return `no agent is listening on ${socket}. Start the agent with "systemctl start bascule" or ` +
+      '"bascule run"';
   }
-  return `the agent at ${socket} did not answer: ${text}`;
+  return `the agent at ${socket} did not respond: ${text}`;
 }

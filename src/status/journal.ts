@@ -1,6 +1,7 @@
 /**
- * The decision journal: every note of an agent as one line of JSON, kept across restarts and bounded
- * in size. A line torn by a crash is dropped; a disk that refuses or hangs does not stop the agent.
+ * The event log. Each note of the agent is stored as one line of JSON. The log survives restarts
+ * and has a size limit. A line that a crash left incomplete is dropped, and a disk that fails or
+ * hangs does not stop the agent.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import { FILE, type JournalEntry, OLD_FILE, parseJournal, readEntries } from "./journal_entries.ts";
@@ -46,7 +47,10 @@ export class Journal {
       oldPath: `${dir}/${OLD_FILE}`,
       maxBytes: options.maxBytes ?? MAX_BYTES,
       onFailure: (why) =>
-        options.onFailure?.(`the journal in ${dir} cannot be written: ${why}; free space there`),
+        options.onFailure?.(
+          `cannot write the event log in ${dir} on ${options.node}: ${why}. Events are being ` +
+            "lost. Check the disk and its free space",
+        ),
     }, size);
     this.#recent = entries.slice(-RECENT);
     this.#nextId = (entries.at(-1)?.id ?? 0) + 1;

@@ -1,4 +1,4 @@
-/** Entries of the journal, as they stand in its two files. */
+/** The entries of the event log, and how they are read from its two files. */
 import type { Note } from "../cluster/protocol/messages.ts";
 
 /** One entry. Ids grow by one and are never used twice in one state directory. */

@@ -1,4 +1,4 @@
-/** The journal's way to the disk, for which the agent does not wait. */
+/** Writes the event log to disk without blocking the agent. */
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { promisify } from "node:util";
@@ -50,7 +50,7 @@ export class JournalFile {
   /** Takes a line without its line feed. */
   append(line: string): void {
     if (this.#closed) return;
-    if (this.#waitingBytes > MOST) return this.#fail("its disk stands still");
+    if (this.#waitingBytes > MOST) return this.#fail("the disk is not responding");
     const bytes = new TextEncoder().encode(`${line}\n`);
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
@@ -93,7 +93,7 @@ export class JournalFile {
       this.#write = null;
       this.#size += Math.max(0, count);
       if (count === bytes.length) this.#failed = false;
-      else this.#fail(count < 0 ? errnoText(count) : "its disk is full");
+      else this.#fail(count < 0 ? errnoText(count) : "the disk is full");
       this.#dirty = true;
       this.#syncing ??= this.#sync();
     }

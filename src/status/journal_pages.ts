@@ -1,6 +1,6 @@
 /**
- * Old pages of the journal. A Worker reads and parses them, since heartbeats must not wait for a look at
- * the past; it is there only while somebody turns pages.
+ * Reads older pages of the event log. A Worker reads and parses them so that heartbeats are not
+ * delayed. The Worker exists only while pages are being requested.
  */
 import { readPage } from "./journal_entries.ts";
 
@@ -47,7 +47,7 @@ export class PageReader {
     const waiting = { question, ...Promise.withResolvers<string>() };
     const isRunning = this.#worker !== null;
     if (!isRunning && !hasDescriptors()) {
-      return Promise.reject(this.#unread("the agent has too many files open"));
+      return Promise.reject(this.#unread("the agent has too many open files"));
     }
     if (!isRunning) this.#start();
     if (this.#waiting.push(waiting) === 1 && isRunning) this.#askNext();
@@ -55,7 +55,7 @@ export class PageReader {
   }
 
   /** Ends the Worker; who still waits is told `reason`. */
-  close(reason = "the agent ends"): void {
+  close(reason = "the agent is shutting down"): void {
     clearTimeout(this.#idle);
     this.#worker?.terminate();
     this.#worker = null;
@@ -87,7 +87,7 @@ export class PageReader {
   }
 
   #unread(reason: string): Error {
-    return new Error(`the journal in ${this.#dir} cannot be read: ${reason}`);
+    return new Error(`cannot read the event log in ${this.#dir}: ${reason}`);
   }
 }
 

@@ -1,4 +1,4 @@
-/** Reads the log of a resource while an agent may write and rotate it. */
+/** Reads the log of a resource while an agent may be writing and rotating it. */
 import { logFilesOf } from "./resource_logs.ts";
 
 /** One line of it. */

@@ -1,4 +1,4 @@
-/** The agent's log: one line a note on standard error, for a terminal or for the system's journal. */
+/** The agent's log: one line per note on standard error, for a terminal or for journald. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
 import type { Note } from "../cluster/protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";

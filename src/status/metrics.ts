@@ -1,6 +1,6 @@
 /**
- * The status document as metrics in the text format of Prometheus (version 0.0.4), which most
- * collectors read. Times are in seconds, sizes in bytes; latencies are histograms.
+ * Converts the status document to the Prometheus text format (version 0.0.4). Times are in seconds
+ * and sizes are in bytes. Latencies are histograms.
  *
  * @module
  */
@@ -33,34 +33,49 @@ export function metricsText(document: StatusDocument): string {
   const ofRequests = (value: (io: IoStatus) => number) =>
     kinds(volumes).map(([labels, io]): Sample => [labels, value(io)]);
 
-  tell("quorum", "gauge", "Whether this node and those it hears can decide.", [[{}, quorum.have]]);
+  tell("quorum", "gauge", "1 if the scraped node has quorum, otherwise 0.", [[{}, quorum.have]]);
   tell(
     "node_online",
     "gauge",
-    "Whether a node is heard in time.",
+    "1 if the node is online or in standby mode, 0 if it is late or offline.",
     nodes.map(({ name, state }) => [{ node: name }, state === "online" || state === "standby"]),
   );
   tell(
     "group_running",
     "gauge",
-    "Whether a group runs, by its owner.",
+    "1 if the group is running, otherwise 0. The owner label names the active node.",
     groups.map(({ name, owner, state }) => [
       { group: name, owner: owner ?? "" },
       state === "running",
     ]),
   );
-  tell("volume_primary", "gauge", "Whether the replica here is Primary.", [
+  tell("volume_primary", "gauge", "1 if the replica on the scraped node is Primary, otherwise 0.", [
     ...ofVolumes(({ role }) => role === "Primary"),
   ]);
-  tell("volume_up_to_date", "gauge", "Whether the replica here is UpToDate.", [
-    ...ofVolumes(({ disk }) => disk === "UpToDate"),
-  ]);
-  tell("volume_frozen", "gauge", "Whether I/O waits.", ofVolumes(({ frozen }) => frozen));
-  tell("volume_clients", "gauge", "NBD clients connected here.", ofVolumes((one) => one.clients));
+  tell(
+    "volume_up_to_date",
+    "gauge",
+    "1 if the replica on the scraped node is UpToDate, otherwise 0.",
+    [
+      ...ofVolumes(({ disk }) => disk === "UpToDate"),
+    ],
+  );
+  tell(
+    "volume_frozen",
+    "gauge",
+    "1 if I/O on the volume is frozen on the scraped node, otherwise 0.",
+    ofVolumes(({ frozen }) => frozen),
+  );
+  tell(
+    "volume_clients",
+    "gauge",
+    "Number of NBD clients connected to the scraped node.",
+    ofVolumes((one) => one.clients),
+  );
   tell(
     "volume_out_of_sync_bytes",
     "gauge",
-    "What a peer may lack.",
+    "Bytes that may be out of sync on the peer's replica.",
     volumes.flatMap(({ name, peers }) =>
       peers.map(({ node, outOfSyncBytes }): Sample => [
         { volume: name, peer: node },
@@ -68,14 +83,29 @@ export function metricsText(document: StatusDocument): string {
       ])
     ),
   );
-  tell("requests_total", "counter", "Requests answered.", ofRequests((io) => io.requests));
-  tell("request_errors_total", "counter", "Of them with an error.", ofRequests((io) => io.errors));
-  tell("request_bytes_total", "counter", "Bytes of the others.", ofRequests((io) => io.bytes));
+  tell(
+    "requests_total",
+    "counter",
+    "Number of completed I/O requests.",
+    ofRequests((io) => io.requests),
+  );
+  tell(
+    "request_errors_total",
+    "counter",
+    "Number of I/O requests that failed.",
+    ofRequests((io) => io.errors),
+  );
+  tell(
+    "request_bytes_total",
+    "counter",
+    "Bytes covered by successful I/O requests.",
+    ofRequests((io) => io.bytes),
+  );
 
   const timed = kinds(volumes);
   if (timed.length > 0) {
     const name = "request_duration_seconds";
-    const help = "Of requests in all, waiting in the queue, of the local disk, of the replica.";
+    const help = "Duration of I/O requests by phase: total, queue, disk or replica.";
     lines.push(`# HELP bascule_${name} ${help}`, `# TYPE bascule_${name} histogram`);
     for (const [labels, io] of timed) {
       for (const [phase, latency] of Object.entries(io.latency)) {

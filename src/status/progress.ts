@@ -1,5 +1,5 @@
 /**
- * Resyncs as bars, with pace and time left.
+ * Formats the progress of a resync or a verify as a bar, with the rate and the remaining time.
  *
  * @module
  */
@@ -7,21 +7,21 @@
 import type { WalkProgress } from "../volume/types.ts";
 import { count, formatBytes, formatDuration } from "./amounts.ts";
 import type { VolumeStatus } from "./types.ts";
-import { volumeWarnings } from "./warnings.ts";
+import { volumeWarnings } from "./volume_warnings.ts";
 
 const BAR_WIDTH = 30;
 
-/** What to know of a volume beside the table: a failed disk, bars of resync and verify, splits, results. */
-export function progressLines(volume: VolumeStatus): string[] {
+/** The lines that `self` shows below the table for a volume: warnings, progress and verify results. */
+export function progressLines(volume: VolumeStatus, self: string): string[] {
   const { name, connection, peers, verified, growth } = volume;
-  const lines = volumeWarnings(volume).map(({ text }) => text);
+  const lines = volumeWarnings(volume, self).flatMap(({ text }) => text.split("\n"));
   for (const { node, resync, verify } of peers) {
     const direction = connection === "SyncTarget" ? "from" : "to";
     if (resync) lines.push(`${name}: resync ${direction} ${node} ${formatProgress(resync)}`);
     if (verify) lines.push(`${name}: verify with ${node} ${formatProgress(verify)}`);
   }
   if (growth?.problem === null) {
-    lines.push(`${name}: it is to grow to ${formatBytes(growth.size)}`);
+    lines.push(`${name}: waiting to grow to ${formatBytes(growth.size)}`);
   }
   if (verified !== undefined) {
     lines.push(`${name}: last verify ${new Date(verified.at).toISOString()}, ${foundBy(volume)}`);
@@ -32,20 +32,18 @@ export function progressLines(volume: VolumeStatus): string[] {
 function foundBy({ name, peers, verified }: VolumeStatus): string {
   const { differing, repaired, unread = 0 } = verified!;
   const open = peers.some(({ outOfSyncBytes }) => outOfSyncBytes > 0);
-  const mend = repaired
+  const fix = repaired
     ? ", repaired"
     : open
-    ? `: bascule volume verify ${name} --repair copies them`
+    ? `. To repair them, run "bascule volume verify ${name} --repair" on the Primary`
     : "";
   const compared = differing === 0
-    ? unread === 0 ? "both replicas are equal" : "what was compared is equal"
-    : `${count(differing, "block")} differed${mend}`;
+    ? unread === 0 ? "the replicas are identical" : "the compared blocks are identical"
+    : `${count(differing, "block")} differed${fix}`;
   return unread === 0
     ? compared
-    : `${compared}; ${
-      count(unread, "block")
-    } not compared: unreadable on the Primary, and asked of ` +
-      "the other node";
+    : `${compared}; ${count(unread, "block")} could not be read on the Primary and could not ` +
+      "be compared (a copy was requested from the other node)";
 }
 
 /** `[###---] 50 %, 1.0 GiB of 2.0 GiB, 100 MiB/s, 11 s left`. */

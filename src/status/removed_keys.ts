@@ -1,4 +1,4 @@
-/** What the event log and `status` report about a node that uses a key which the key file no longer has. */
+/** The text with which the event log and `status` report a node that uses a removed key. */
 
 import type { RemovedKey } from "./types.ts";
 

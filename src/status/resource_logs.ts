@@ -1,6 +1,7 @@
 /**
- * What each resource prints and says, in two bounded files of its own in the state directory. However much that
- * is, it takes no room from decisions or from other resources, and nobody waits for the disk.
+ * Stores the output and the events of each resource in two size-limited files in the state
+ * directory. A resource that prints a lot therefore cannot displace the event log or the logs of
+ * other resources. Writing never blocks the agent.
  */
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
@@ -73,7 +74,11 @@ export class ResourceLogs {
     const now = performance.now();
     if (now - log.shownSince > SHOWN.within) [log.shown, log.shownSince] = [0, now];
     if (++log.shown === SHOWN.lines + 1) {
-      this.#tell("info", `${group}: ${id} prints more than is shown here: bascule logs ${group}`);
+      this.#tell(
+        "info",
+        `${group}: ${id} prints too much for the agent's log. To see its output, run ` +
+          `"bascule logs ${group}"`,
+      );
     }
     return log.shown <= SHOWN.lines;
   }
@@ -117,9 +122,9 @@ export class ResourceLogs {
     const { files: { now, before }, waiting, lost, failed } = log;
     this.#due.delete(log);
     [log.waiting, log.bytes, log.lost] = [[], 0, 0];
-    const gap = lost === 0
-      ? ""
-      : lineOf(`(${lost} lines are missing: too many at once, or no room)`);
+    const gap = lost === 0 ? "" : lineOf(
+      `(${lost} lines were dropped because they arrived too fast or could not be written)`,
+    );
     // After a failed write a torn line may be left.
     const bytes = new TextEncoder().encode((failed ? "\n" : "") + waiting.join("") + gap);
     try {
@@ -132,7 +137,9 @@ export class ResourceLogs {
       log.failed = true;
       log.lost += lost + waiting.length;
       const why = (error as Error).message;
-      if (!failed) this.#tell("error", `${now} cannot be written: ${why}; free space there`);
+      if (!failed) {
+        this.#tell("error", `cannot write ${now}: ${why}. Check the disk and its free space`);
+      }
     }
   }
 }

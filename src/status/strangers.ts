@@ -1,6 +1,7 @@
 /**
- * Keeps what strangers do from filling the journal: whoever can reach an export may be refused a
- * thousand times a second, and the journal is bounded. What the cluster decided is to stay in it.
+ * Limits the rate of events that unauthenticated clients can cause. A client that can reach an
+ * export may be refused a thousand times per second, which would push the cluster's decisions out
+ * of the size-limited event log.
  *
  * @module
  */
@@ -27,7 +28,9 @@ export class Strangers {
     }
     kept.count++;
     if (kept.count > MOST) return { ...note, level: "debug" };
-    const last = kept.count === MOST ? "; more of this is not told for a minute" : "";
+    const last = kept.count === MOST
+      ? " (further events of this kind are suppressed for up to a minute)"
+      : "";
     return { ...note, text: note.text + last };
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The status document: what `GET /v1/status` and `bascule status --json` give. Scripts rely on it:
- * keys may be added, none renamed or taken away.
+ * The status document, which `GET /v1/status` and `bascule status --json` return. Scripts depend on
+ * it, so keys may be added but must not be renamed or removed. Every key is described in
+ * docs/reference/api.md.
  *
  * @module
  */

@@ -11,7 +11,7 @@ Deno.test("whoever is refused without end does not push the cluster's decisions 
       .filter(({ level }) => level !== "debug");
   const first = kept("tls-handshake", 5);
   assert.equal(first.length, 10);
-  assert.match(first.at(-1)!.text, /^no; more of this is not told/);
+  assert.match(first.at(-1)!.text, /^no \(further events of this kind are suppressed/);
   assert.equal(kept("tls-handshake", 59_000).length, 0);
   assert.equal(kept("export-refused", 59_000).length, 10);
   assert.equal(kept("tls-handshake", 60_005).length, 10);

@@ -34,14 +34,14 @@ withDirectory("without an agent events reads what the last one left", async (dir
   const [none, , why] = await bascule("events", ...at);
   assert.deepEqual([none, why], [
     1,
-    `no agent answers at ${dir}/agent.sock; start it with bascule run\n`,
+    `no agent is listening on ${dir}/agent.sock. Start the agent with "systemctl start bascule" or "bascule run"\n`,
   ]);
   const journal = Journal.open(`${dir}/state`, { node: "a" });
   for (let i = 0; i < 30; i++) journal.append(note(`no ${i}`));
   await journal.close();
   const [code, out, err] = await bascule("events", "--last", "2", ...at);
   assert.deepEqual([code, numbers(out)], [0, [28, 29]]);
-  assert.match(err, /^no agent answers .*; from the journal in .*\/state:\n$/);
+  assert.match(err, /^no agent is listening .*; from the journal in .*\/state:\n$/);
 });
 
 withApi("events puts the journals of several nodes in order", async ({ dir, journal }) => {

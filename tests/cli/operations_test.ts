@@ -158,19 +158,31 @@ Deno.test("status shows maintenance, pings, and every configuration that is not 
   const pushed = { ...CONFIG, pushed: "bbbb", file: "bbbb", restart: ["groups.web.resources"] };
   const nodes = DOCUMENT.nodes.map((node) => ({ ...node, config: "aaaa" }));
   assert.deepEqual(show({ config: pushed, nodes }).slice(0, 2), [
-    "the pushed configuration waits for a restart of this agent: groups.web.resources",
-    "node1, node2 run another configuration than the one that was pushed, and serve a group " +
-    "as that says: copy the pushed file there, or restart the agent that has it",
+    "The pushed configuration takes effect on node1 only after its agent is restarted: " +
+    "groups.web.resources",
+    "CONFIGURATION MISMATCH: the configuration running on node1, node2 differs from the " +
+    "pushed configuration. After a failover, each node would use its own version. Copy the " +
+    "current configuration file to node1, node2. If that file is already in place, restart " +
+    "the agent on node1, node2",
   ]);
   assert.match(show({ config: { ...CONFIG, file: "cccc" } })[0]!, /bascule config push/);
   const smaller = { ...CONFIG, file: "cccc", refused: ["volumes.data.size …"] };
   assert.match(show({ config: smaller })[0]!, /cannot be pushed: volumes\.data\.size …$/);
   const unpushed = show({ config: { ...CONFIG, pushed: "bbbb" }, nodes });
-  assert.match(unpushed[0]!, /than the one that was pushed; bascule config push brings/);
+  assert.match(
+    unpushed[0]!,
+    /the pushed configuration\. To apply .* "bascule config push" on node1/,
+  );
   const unvoted = { ...CONFIG, voters: "witness has no vote yet" };
-  assert.equal(show({ config: unvoted })[0], "witness has no vote yet: bascule config push");
+  assert.equal(
+    show({ config: unvoted })[0],
+    'witness has no vote yet. To update the voters, run "bascule config push"',
+  );
   const waits = { ...CONFIG, pushed: "aaaa", waitsFor: "witness to come up and join the voters" };
-  assert.match(show({ config: waits })[0]!, /waits for witness to come up and join the voters/);
+  assert.match(
+    show({ config: waits })[0]!,
+    /is waiting for witness to come up and join the voters/,
+  );
   const reach = { "192.0.2.254": false, "192.0.2.253": true };
   const measured = DOCUMENT.nodes.map((node) => ({ ...node, reach }));
   const lines = show({ nodes: measured, groups: [WEB] });

@@ -35,7 +35,7 @@ Deno.test("the prompt warns that a group which another node serves will be stopp
 });
 
 Deno.test("status names the command that works without a quorum", () => {
-  assert.match(warnings(ALONE), /run on node1: bascule quorum force/);
+  assert.match(warnings(ALONE), /run "bascule quorum force" on node1/);
   assert.doesNotMatch(warnings(DOCUMENT), /quorum force/);
   const quorum = { ...ALONE.quorum, mode: "fencing", joint: false };
   assert.match(warnings({ ...ALONE, quorum, volumes: [] }), /bascule confirm-off node2/);

@@ -88,7 +88,7 @@ withDirectory("without an agent every command says how to start one", async (dir
     assert.deepEqual(await bascule(...args, "--runtime-dir", dir), [
       1,
       "",
-      `no agent answers at ${dir}/agent.sock; start it with bascule run\n`,
+      `no agent is listening on ${dir}/agent.sock. Start the agent with "systemctl start bascule" or "bascule run"\n`,
     ]);
   }
 });
@@ -133,7 +133,8 @@ Deno.test("the table names the nodes that a running group could not go to", () =
   const groups = [{ ...web!, failed: { "node2": "it did not stop in order" } }];
   assert.equal(
     statusLines({ ...DOCUMENT, groups })[1],
-    "web CANNOT GO TO node2, where it failed: it did not stop in order; see bascule explain web",
+    "web CANNOT FAIL OVER TO node2, where it failed: it did not stop in order. " +
+      'For details, run "bascule explain web"',
   );
 });
 
@@ -143,9 +144,9 @@ Deno.test("the table says what is unusual about a pair, and the way on", () => {
       .slice(1, 3).join("\n");
   assert.match(
     lines({ have: false, joint: false }),
-    /WAITS FOR ITS PEER[^]*bascule volume promote/,
+    /IS WAITING FOR ITS PEER[^]*bascule volume promote/,
   );
-  assert.match(lines({ joint: true, solo: "node1" }), /node1 decides alone/);
+  assert.match(lines({ joint: true, solo: "node1" }), /node1 is running the cluster alone/);
   const fence = { node: "node2", state: "failed", attempts: 3, detail: "no answer" } as const;
   assert.match(
     lines({ joint: true, fence }),

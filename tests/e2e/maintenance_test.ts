@@ -37,7 +37,10 @@ async function endsWithStrayCopy(cluster: Cluster): Promise<void> {
   Deno.writeTextFileSync(`${network.directory}/actions`, "");
   Deno.writeTextFileSync(`${beta.directory}/run/slow`, "");
   await say(alpha, "maintenance", "off");
-  assert.match(await say(alpha, "status"), /wait for the search for stray copies on .*beta/);
+  assert.match(
+    await say(alpha, "status"),
+    /until the search for stray copies has finished on .*beta/,
+  );
   assert.equal(await services(cluster, alpha), 0);
   Deno.removeSync(`${beta.directory}/run/slow`);
   await cluster.until("alpha restarts it", async () => await services(cluster, alpha) === 1);

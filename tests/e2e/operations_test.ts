@@ -47,7 +47,7 @@ e2eTest(
           async () => (await node.status())?.maintenance === true,
         );
       }
-      assert.match(await say(witness, "status"), /MAINTENANCE: nothing is started/);
+      assert.match(await say(witness, "status"), /MAINTENANCE MODE: no group is started/);
 
       const [pid] = await appPids(cluster, alpha);
       Deno.kill(pid!, "SIGKILL");

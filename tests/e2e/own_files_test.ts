@@ -24,7 +24,7 @@ e2eTest(
       await showsLogs(cluster);
       assert.match(
         await must(cluster.witness.command("status")),
-        /serve DIFFERS \(alpha: \w{12}, beta: \w{12}\)/,
+        /serve DIFFERS between nodes \(alpha: \w{12}, beta: \w{12}\)/,
       );
       await sh(cluster.network.directory, "cp alpha/etc/serve beta/etc");
       await refusesRotation(cluster, ssh);

@@ -95,7 +95,7 @@ e2eTest(
       loser.start();
       // That no time ends this wait is shown in simulated time, by `fencing_test.ts`.
       await cluster.until("it says so", async () =>
-        /WAITS FOR ITS PEER/.test((await loser.bascule("status")).stdout));
+        /IS WAITING FOR ITS PEER/.test((await loser.bascule("status")).stdout));
       assert.equal(cluster.fences.length, asked);
       assert.equal((await loser.status())?.quorum.have, false);
       assert.equal((await winner.group())?.state, "running");

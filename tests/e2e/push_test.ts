@@ -42,7 +42,7 @@ e2eTest(
       await push(alpha);
       beta.start();
       for (const node of [alpha, beta]) {
-        await shows(cluster, node, /web CANNOT GO TO beta, whose old file/);
+        await shows(cluster, node, /web CANNOT FAIL OVER TO beta, whose outdated configuration/);
       }
       assert.match((await alpha.bascule("move", "web", "beta")).stderr, /has an old file/);
     }),
@@ -85,7 +85,7 @@ e2eTest(
       const { alpha, beta } = cluster;
       await cluster.start();
       cluster.reconfigure([":6941", ":6951"]);
-      assert.match(await push(alpha), /restart the standby first: beta,.* then alpha;/);
+      assert.match(await push(alpha), /passive nodes first: beta,.* then alpha\./);
       await beta.stop();
       beta.start();
       await cluster.waitInSync(alpha);

@@ -34,18 +34,18 @@ e2eTest(
       const pushed = await must(alpha.command("config", "push"));
       assert.match(pushed, /^ {2}status\.listen was not set, becomes "0\.0\.0\.0:6940"$/m);
       await cluster.until("alpha answers", async () => await web(alpha) !== "no answer");
-      assert.equal(await web(alpha), "200 web runs on alpha");
+      assert.equal(await web(alpha), "200 web is running on alpha");
       await cluster.until("beta answers", async () => await web(beta) !== "no answer");
-      assert.equal(await web(beta), "503 web runs on alpha, not on beta");
+      assert.equal(await web(beta), "503 web is running on alpha, not on beta");
       const own = `http://${network.address("alpha", 0)}:6940/health`;
-      assert.equal(await ask(network, "client", own), "200 alpha is well, 3 of 3 votes");
+      assert.equal(await ask(network, "client", own), "200 alpha is healthy (3 of 3 votes)");
       assert.equal(await ask(network, "witness", own), "no answer", "it is not in allow");
 
       await alpha.powerCut();
       const heard: string[] = [];
       await cluster.until("beta says that it runs the group", async () => {
         heard.push(await web(beta));
-        return heard.at(-1) === "200 web runs on beta";
+        return heard.at(-1) === "200 web is running on beta";
       });
       assert.ok(heard.slice(0, -1).every((answer) => answer.startsWith("503 ")), heard.join("\n"));
       assert.equal(await web(alpha), "no answer");
@@ -57,7 +57,7 @@ e2eTest(
 
       await alpha.powerOn();
       await cluster.waitInSync(beta);
-      const back = "503 web runs on beta, not on alpha";
+      const back = "503 web is running on beta, not on alpha";
       await cluster.until("alpha knows who runs it", async () => await web(alpha) === back);
       assert.equal(await witness.stop(), 0, "an open port does not keep an agent from ending");
     }),

@@ -170,7 +170,7 @@ e2eTest(
       });
       assert.match(
         (await alpha.bascule("status")).stdout,
-        /alpha MAY RUN NO GROUP: the watchdog .*load the driver/,
+        /alpha CANNOT RUN ANY GROUP: the watchdog .*load the driver/,
       );
       assert.equal(await services(cluster, alpha) + await services(cluster, beta), 0);
     }, { cluster: [`watchdog = { device = "/dev/no-watchdog", required = true }`] }),

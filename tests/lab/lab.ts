@@ -143,7 +143,7 @@ export class Lab {
       return !answer.includes("was taken elsewhere");
     });
     // Many services take longer than the agent lets anybody wait for its answer.
-    if (answer.includes("still under way")) await this.waitForOwner(to);
+    if (answer.includes("still in progress")) await this.waitForOwner(to);
     else assert.match(answer, /^HTTP\S+ 200/);
     assert.match(await tell({ type: "unmove" }), /^HTTP\S+ 200/);
     await this.waitForOwner(to);
@@ -236,7 +236,7 @@ export class Lab {
     let said = "";
     await this.until(`the agent answers ${command}`, async () => {
       const { code, stdout, stderr } = await guest.run(command);
-      if (code !== 0 && stderr.includes("did not answer within 5 s")) return false;
+      if (code !== 0 && stderr.includes("did not respond within 5 s")) return false;
       assert.equal(code, 0, `${guest.name}: ${command}: exit code ${code}: ${stdout}${stderr}`);
       said = stdout;
       return true;

@@ -57,7 +57,7 @@ withApi("events come after an id", async ({ dir, journal }) => {
   assert.deepEqual(answer.events.map(({ id, text }) => `${id} ${text}`), ["2 two", "3 three"]);
   assert.equal(answer.last, 3);
   assert.equal(answer.events[0]?.node, "node1");
-  await assert.rejects(request(dir, "GET", "/v1/events?after=-1"), /whole number/);
+  await assert.rejects(request(dir, "GET", "/v1/events?after=-1"), /non-negative integer/);
 });
 
 withApi("a command is checked, carried out and answered", async ({ dir, commands }) => {
@@ -103,14 +103,14 @@ withApi(
   async ({ dir }) => {
     await assert.rejects(
       request(dir, "POST", "/v1/command", { type: "cleanup", group: "web" }),
-      /not done after 0\.2 s, and still under way/,
+      /has not finished after 0\.2 s and is still in progress/,
     );
   },
   () => new Promise(() => {}),
 );
 
 withApi("unknown paths and methods are refused", async ({ dir }) => {
-  await assert.rejects(request(dir, "GET", "/v2/status"), /there is no \/v2\/status/);
+  await assert.rejects(request(dir, "GET", "/v2/status"), /unknown path \/v2\/status/);
   await assert.rejects(request(dir, "POST", "/v1/status", {}), /takes GET, not POST/);
 });
 
@@ -119,11 +119,11 @@ withDirectory("without an agent the error names the socket and the mend", async 
     assert.ok(error instanceof AgentUnreachable);
     assert.equal(
       error.message,
-      `no agent answers at ${dir}/agent.sock; start it with bascule run`,
+      `no agent is listening on ${dir}/agent.sock. Start the agent with "systemctl start bascule" or "bascule run"`,
     );
     return true;
   });
-  await assert.rejects(request(`${dir}/nowhere`, "GET", "/v1/status"), /no agent answers/);
+  await assert.rejects(request(`${dir}/nowhere`, "GET", "/v1/status"), /no agent is listening/);
 });
 
 withDirectory(
@@ -139,11 +139,14 @@ withDirectory(
     });
     await killed.output();
     assert.ok(Deno.statSync(path).isSocket);
-    await assert.rejects(request(dir, "GET", "/v1/status"), /no agent answers/);
+    await assert.rejects(request(dir, "GET", "/v1/status"), /no agent is listening/);
     const api = serveApi(dir, PROVIDER);
     try {
       assert.deepEqual(await request(dir, "GET", "/v1/status"), DOCUMENT);
-      assert.throws(() => serveApi(dir, PROVIDER), /another agent serves .*--runtime-dir/);
+      assert.throws(
+        () => serveApi(dir, PROVIDER),
+        /another agent is already listening on .*--runtime-dir/,
+      );
       assert.deepEqual(await request(dir, "GET", "/v1/status"), DOCUMENT);
     } finally {
       await api.close();
@@ -156,7 +159,7 @@ withDirectory(
 withDirectory("a path too long for a socket says so", (dir) => {
   assert.throws(
     () => serveApi(`${dir}/${"x".repeat(100)}`, PROVIDER),
-    /choose a shorter directory/,
+    /Choose a shorter directory/,
   );
 });
 
@@ -168,7 +171,7 @@ withDirectory(
     const asked = performance.now();
     await assert.rejects(
       request(dir, "GET", "/v1/status"),
-      /runs but did not answer within 5 s: it is/,
+      /did not respond within 5 s\. Its process is/,
     );
     assert.ok(performance.now() - asked < 20_000);
     stopped.close();

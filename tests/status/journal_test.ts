@@ -122,7 +122,7 @@ withDirectory("a disk that refuses is told once and stops nobody", async (dir) =
   journal.append(note("three"));
   await journal.written();
   assert.equal(told.length, 1);
-  assert.match(told[0]!, /cannot be written: .*; free space there/);
+  assert.match(told[0]!, /cannot write the event log .* Check the disk and its free space/);
   assert.deepEqual(await texts(journal), ["1 one", "2 two", "3 three"]);
   Deno.mkdirSync(`${dir}/state`);
   Deno.writeTextFileSync(`${dir}/state/journal.jsonl`, "");
@@ -155,7 +155,7 @@ withDirectory("a page that cannot be read is an error for who asked, and no more
   const journal = Journal.open(dir, OPTIONS);
   const broken = Journal.open(`${dir}/other`, { ...OPTIONS, moduleUrl: "data:text/javascript,x" });
   for (let n = 1; n <= 3000; n++) [journal, broken].forEach((each) => each.append(note(`${n}`)));
-  await assert.rejects(broken.page(0), /the journal in .*other cannot be read: .*x is not defined/);
+  await assert.rejects(broken.page(0), /cannot read the event log in .*other: .*x is not defined/);
   Deno.mkdirSync(`${dir}/journal.1.jsonl`);
   await assert.rejects(journal.page(0), /cannot be read: Is a directory/);
   Deno.removeSync(`${dir}/journal.1.jsonl`);
@@ -171,5 +171,5 @@ withDirectory("with too many files open a page is refused, and the process lives
     try { for (;;) held.push(Deno.openSync("/dev/null")); } catch { held.pop().close(); }
     await reader.read(0, 1).catch(({ message }) => console.log(message));`;
   const said = await must(["prlimit", "--nofile=200", Deno.execPath(), "eval", script]);
-  assert.match(said, /cannot be read: the agent has too many files open/);
+  assert.match(said, /cannot read the event log .*: the agent has too many open files/);
 });

@@ -58,7 +58,7 @@ function portTest(
     try {
       const ready = rig.noted();
       rig.listen({ names: ["example.org"] });
-      assert.match(await ready, /is served at 127\.0\.0\.1:/);
+      assert.match(await ready, /is listening on 127\.0\.0\.1:/);
       await body(rig);
     } finally {
       await served.close();
@@ -111,14 +111,17 @@ portTest("each question has its code and a line that says why", async ({ get }) 
   };
   assert.equal(
     await answers("/health/groups/web"),
-    "503 web is on node1, but ip:192.0.2.3/24 is suspended\n",
+    "503 web is active on node1, but the state of ip:192.0.2.3/24 is suspended\n",
   );
   assert.equal(
     await answers("/health/groups/mail"),
     "503 mail is stopped: no candidate is online\n",
   );
   assert.match(await answers("/health/groups/x"), /^404 there is no group x; .* has web, mail\n$/);
-  assert.equal(await answers("/health/volumes"), "503 data: node2 has not every write\n");
+  assert.equal(
+    await answers("/health/volumes"),
+    "503 data is degraded: the replica on node2 is out of sync\n",
+  );
   assert.equal(await answers("/health/volumes/data"), await answers("/health/volumes"));
   assert.match(await answers("/health"), /^503 mail is stopped: no candidate is online/);
   assert.match(await answers("/metrics"), /^200 .*[^]*^bascule_quorum 1$/m);
@@ -139,10 +142,10 @@ portTest("a port that somebody else has is named, and taken when it is free", as
   const { port } = other.addr;
   const refused = rig.noted();
   rig.listen({ port, listen: `127.0.0.1:${port}` });
-  assert.match(await refused, /cannot be served at 127\.0\.0\.1:\d+: .*in use.*; trying again$/);
+  assert.match(await refused, /cannot listen on 127\.0\.0\.1:\d+: .*in use.*Retrying every 2 s$/);
   const served = rig.noted();
   other.close();
-  assert.match(await served, /is served at/);
+  assert.match(await served, /is listening on/);
 });
 
 portTest("nothing is changed over it: GET and HEAD alone are answered", async ({ ask }) => {
@@ -200,7 +203,10 @@ portTest("who is in no network of allow gets no answer, and the log says who", a
   await served;
   const refused = rig.noted();
   assert.equal(await rig.get("/"), "");
-  assert.match(await refused, /^127\.0\.0\.1 may not ask .* in no network of allow in \[status\]$/);
+  assert.match(
+    await refused,
+    /refused a connection from 127\.0\.0\.1, .* listed in status\.allow$/,
+  );
 });
 
 portTest("another configuration moves it or closes it", async (rig) => {
@@ -274,6 +280,6 @@ Deno.test("status port: an agent whose main thread stands still is not well", as
   };
   await served.promise;
   const answer = await exchange(port, "GET /health/groups/web HTTP/1.0\r\n\r\n");
-  assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent runs, but has not answered for 1 s\n$/);
+  assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent is running but has not responded for 1 s\n$/);
   worker.terminate();
 });

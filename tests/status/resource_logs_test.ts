@@ -46,8 +46,10 @@ withDirectory("a flood is counted, and costs others no line", async (dir) => {
   assert.ok(logs.handle({ ...printed("stopped"), rule: "resource-stop" }));
   await logs.flush(PATIENCE);
   assert.equal(shown.length, 100);
-  assert.deepEqual(told, [`web: ${ID} prints more than is shown here: bascule logs web`]);
-  assert.match(textsOf(dir).join(), /^(GET \/,){32}\(969 lines are missing/);
+  assert.deepEqual(told, [
+    `web: ${ID} prints too much for the agent's log. To see its output, run "bascule logs web"`,
+  ]);
+  assert.match(textsOf(dir).join(), /^(GET \/,){32}\(969 lines were dropped/);
   assert.deepEqual(textsOf(dir, other), ["quiet"]);
 });
 
@@ -61,5 +63,5 @@ withDirectory("a log that cannot be written is told once, and goes on later", as
     await logs.flush(PATIENCE);
   }
   assert.equal(told.length, 1);
-  assert.match(textsOf(dir).join(), /^three,\(2 lines are missing/);
+  assert.match(textsOf(dir).join(), /^three,\(2 lines were dropped/);
 });

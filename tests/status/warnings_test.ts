@@ -29,7 +29,7 @@ const told = (document: Partial<StatusDocument>) =>
 
 Deno.test("a cluster that is well has nothing to say", () => {
   assert.deepEqual(told({}), []);
-  assert.deepEqual(nodeHealth(WELL), { well: true, text: "node1 is well, 2 of 3 votes" });
+  assert.deepEqual(nodeHealth(WELL), { well: true, text: "node1 is healthy (2 of 3 votes)" });
   assert.equal(syncHealth(WELL.volumes, "node1").well, true);
   assert.equal(groupHealth(WELL.groups[0]!, "node1").well, true);
 });
@@ -45,11 +45,12 @@ Deno.test("the worst is said first, and a node's death once", () => {
       volumes: [{ ...lost, peers }],
     }),
     [
-      "error NO QUORUM: 1 of 3 votes, node1 takes nothing over",
-      "warning restore the missing nodes; if they are permanently lost and powered off, run on " +
-      "node1: bascule quorum force",
+      "error NO QUORUM: node1 has 1 of 3 votes and cannot take over any group",
+      "warning To regain quorum, restore the unreachable nodes. If they are permanently " +
+      'lost and powered off, run "bascule quorum force" on node1',
       "warning node2 is offline",
-      "warning data: only node1 has every write, node2 has not",
+      "warning Volume data is degraded: the replica on node2 is out of sync. Only node1 " +
+      "has all writes",
     ],
   );
 });
@@ -57,17 +58,29 @@ Deno.test("the worst is said first, and a node's death once", () => {
 Deno.test("another key and a state directory in trouble are named", () => {
   assert.deepEqual(told({ otherKey: true, stateDirectory: "the disk of /s IS FULL" }), [
     "error the disk of /s IS FULL",
-    "warning somebody speaks for this cluster with ANOTHER KEY than node1 has: make the key files the same",
+    "warning HEARTBEAT AUTHENTICATION FAILED: a node uses a different key from node1, so " +
+    "node1 ignores its heartbeats. Copy the cluster's key file to the node that has the " +
+    "wrong key, and restart the agent on that node",
   ]);
   const nodes = WELL.nodes.map((node, index) =>
     index === 1 ? { ...node, state: "offline" as const } : node
   );
   const removedKeys = [{ node: "x", key: 1, refused: true }, { node: "y", key: 1, refused: false }];
   assert.match(told({ removedKeys }).join("\n"), /x IS REFUSED .*\n.*y STILL USES KEY 1/);
-  assert.ok(told({ otherKey: true, nodes }).some((text) => text.includes("perhaps node2,")));
+  assert.ok(told({ otherKey: true, nodes }).some((text) => text.includes("(probably node2)")));
 });
 
-Deno.test("what mends itself, or somebody wants so, is no alarm", () => {
+Deno.test("the split-brain warning names the peer even while it is offline", () => {
+  const side = { dirtyBlocks: 1, lastWrite: 0, primarySince: 0 };
+  const split = { reason: "both were written", blocks: 2, own: side, peer: side };
+  const nodes = WELL.nodes.map((node) =>
+    node.name === "node2" ? { ...node, state: "offline" as const } : node
+  );
+  const [first] = told({ nodes, volumes: [{ ...WELL.volumes[0]!, role: "Primary", split }] });
+  assert.match(first!, /DESTROY the changes on node2, run on node2: "bascule volume discard data"/);
+});
+
+Deno.test("a condition that is intended or resolves automatically is only a note", () => {
   const [a, b, w] = WELL.nodes;
   const document = {
     ...WELL,
@@ -84,7 +97,7 @@ Deno.test("a group is well on the one node that runs all of it", () => {
   const [first, ...rest] = group.resources;
   for (
     const [other, node, why] of [
-      [group, "node2", "web runs on node1, not on node2"],
+      [group, "node2", "web is running on node1, not on node2"],
       [{ ...group, state: "frozen" }, "node1", "web is frozen on node1"],
       [
         { ...group, owner: null, state: "stopped" },
@@ -94,7 +107,7 @@ Deno.test("a group is well on the one node that runs all of it", () => {
       [
         { ...group, resources: [{ ...first!, state: "failed" }, ...rest] },
         "node1",
-        "web is on node1, but volume:data is failed",
+        "web is active on node1, but the state of volume:data is failed",
       ],
     ] as const
   ) assert.deepEqual(groupHealth(other, node), { well: false, text: why });
@@ -116,6 +129,6 @@ Deno.test("a witness knows of replicas what the record says", () => {
   assert.equal(syncHealth([seen], "witness").well, true);
   assert.match(
     syncHealth([{ ...seen, upToDate: ["node1"] }], "witness").text,
-    /node2 has not/,
+    /node2 is out of sync/,
   );
 });

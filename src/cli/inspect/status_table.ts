@@ -39,7 +39,7 @@ export function statusLines(document: StatusDocument): string[] {
       ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEER", "PEER DISK", "OUT OF SYNC"],
       document.volumes.flatMap(volumeRows),
     ),
-    ...document.volumes.flatMap(progressLines),
+    ...document.volumes.flatMap((volume) => progressLines(volume, node)),
   ];
 }
 

@@ -209,7 +209,9 @@ export function volumeLines(volumes: readonly VolumeStatus[], node: string): str
   return [
     ...formatTable(header, rows),
     // The first line of a split says what its warning has said.
-    ...volumes.flatMap((each) => [...progressLines(each), ...splitLines(each, node).slice(1)]),
+    ...volumes.flatMap((
+      each,
+    ) => [...progressLines(each, node), ...splitLines(each, node).slice(1)]),
     ...volumes.flatMap(({ name, device }) => device ? [`volume ${name} is ${device} here`] : []),
     ...volumes.flatMap(sizeLines),
     ...volumes.flatMap(ioLines),

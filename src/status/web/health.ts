@@ -1,11 +1,13 @@
 /**
- * Questions that load balancers and monitoring ask: yes is 200, no is 503, and a line says why.
+ * Health checks for load balancers and monitoring systems. The response has status 200 or 503, and
+ * one line of text that gives the reason.
  *
  * @module
  */
 
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import { replicaNodes, warningsOf } from "../warnings.ts";
+import { replicaNodes } from "../volume_warnings.ts";
+import { warningsOf } from "../warnings.ts";
 
 /** An answer. */
 export interface Health {
@@ -18,10 +20,10 @@ export interface Health {
 export function nodeHealth(document: StatusDocument): Health {
   const { node, quorum: { have, votes, expected } } = document;
   const counted = `${votes} of ${expected} votes`;
-  if (!have) return { well: false, text: `${node} has no quorum, ${counted}` };
+  if (!have) return { well: false, text: `${node} has no quorum (${counted})` };
   const troubles = warningsOf(document).filter(({ level }) => level !== "note");
   const [first] = troubles;
-  if (first === undefined) return { well: true, text: `${node} is well, ${counted}` };
+  if (first === undefined) return { well: true, text: `${node} is healthy (${counted})` };
   const more = troubles.length === 1 ? "" : ` (and ${troubles.length - 1} more)`;
   return { well: false, text: `${first.text}${more}` };
 }
@@ -32,8 +34,7 @@ export function groupHealth(
   node: string,
 ): Health {
   if (owner !== null && owner !== node) {
-    const is = state === "running" ? "runs" : `is ${state}`;
-    return { well: false, text: `${name} ${is} on ${owner}, not on ${node}` };
+    return { well: false, text: `${name} is ${state} on ${owner}, not on ${node}` };
   }
   if (state !== "running") {
     const where = owner === null ? "" : ` on ${owner}`;
@@ -41,9 +42,10 @@ export function groupHealth(
     return { well: false, text: `${name} is ${state}${where}${why}` };
   }
   const broken = resources.find((resource) => resource.state !== "running");
-  return broken === undefined
-    ? { well: true, text: `${name} runs on ${node}` }
-    : { well: false, text: `${name} is on ${node}, but ${broken.id} is ${broken.state}` };
+  return broken === undefined ? { well: true, text: `${name} is running on ${node}` } : {
+    well: false,
+    text: `${name} is active on ${node}, but the state of ${broken.id} is ${broken.state}`,
+  };
 }
 
 /** Does every replica of these volumes hold every write, so that any of their nodes may be lost? */
@@ -55,18 +57,21 @@ export function syncHealth(volumes: readonly VolumeStatus[], node: string): Heal
     const away = role !== "Unknown" && ["StandAlone", "Connecting"].includes(connection);
     const dirty = peers.find(({ outOfSyncBytes }) => outOfSyncBytes > 0);
     if (behind.length > 0) {
-      return { well: false, text: `${name}: ${behind.join(", ")} has not every write` };
+      return {
+        well: false,
+        text: `${name} is degraded: the replica on ${behind.join(", ")} is out of sync`,
+      };
     }
     if (nodes.length > 1 && away) {
       return { well: false, text: `${name}: the replicas are not connected` };
     }
     if (dirty !== undefined) {
-      return { well: false, text: `${name}: blocks may differ on ${dirty.node}` };
+      return { well: false, text: `${name}: some blocks may be out of sync on ${dirty.node}` };
     }
   }
   const names = volumes.map(({ name }) => name).join(", ");
   return {
     well: true,
-    text: names === "" ? "there are no volumes" : `${names}: every replica has every write`,
+    text: names === "" ? "no volumes are configured" : `${names}: all replicas are in sync`,
   };
 }

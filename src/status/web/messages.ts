@@ -1,4 +1,4 @@
-/** What the main thread and the Worker of the status port say to each other. */
+/** The messages between the main thread and the Worker of the status port. */
 import type { JournalEntry } from "../journal_entries.ts";
 import type { StatusDocument } from "../types.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";

@@ -1,6 +1,6 @@
 /**
- * The page: one document that needs nothing else. It comes with what is known when it is asked for, so
- * that it says all of it without JavaScript, too; its script then asks for the changing part as JSON.
+ * The status page: one self-contained HTML document. It includes the current status, so it also
+ * works without JavaScript. Its script then polls for the changing part as JSON.
  *
  * @module
  */

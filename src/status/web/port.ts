@@ -1,11 +1,10 @@
 /**
- * The status port: what agents answer over TCP, where `[status]` asks for it. Nothing that it answers
- * changes anything.
+ * The status port: the read-only HTTP service that an agent offers if `[status]` is configured.
  *
- * Strangers may reach it, and heartbeats must not wait for them. So a Worker of its own has the port:
- * `server.ts` takes connections, `request.ts` reads them, `routes.ts` answers, out of `health.ts`,
- * `page.ts` and the metrics. This file is the main thread's side: a few times a second at most it gives
- * the Worker a snapshot, and only while somebody asks.
+ * Untrusted clients may reach the port, and they must not delay heartbeats, so a separate Worker
+ * serves it. `server.ts` accepts connections, `request.ts` parses requests, and `routes.ts` builds
+ * the responses from `health.ts`, `page.ts` and the metrics. This file is the main thread's side.
+ * It sends the Worker a snapshot on demand, at most ten times per second.
  *
  * @module
  */
@@ -142,7 +141,7 @@ export class StatusPort {
     this.#provider.note(
       "error",
       "status-port",
-      `the Worker of the status port broke down: ${reason}`,
+      `The status port failed and will be restarted in ${RESTART_PAUSE / 1000} s: ${reason}`,
     );
     this.#restart = setTimeout(() => this.#start(), RESTART_PAUSE);
   }

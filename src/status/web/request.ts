@@ -1,6 +1,6 @@
 /**
- * The head of an HTTP request, as far as the status port needs it: RFC 9112, and no more of it than
- * GET and HEAD take.
+ * Parses the head of an HTTP request. Only the part of RFC 9112 that GET and HEAD need is
+ * implemented.
  *
  * @module
  */
@@ -29,22 +29,24 @@ const TOKEN = /^[!#$%&'*+.^`|~\w-]+$/;
 export function parseHead(text: string): RequestHead | Refusal {
   const [first = "", ...lines] = text.split(/\r?\n/);
   const match = /^([A-Z]{1,20}) (\/[\x21-\x7e]*) HTTP\/1\.([01])$/.exec(first);
-  if (match === null) return { status: 400, text: "this is no request of HTTP/1.1 for a path" };
+  if (match === null) {
+    return { status: 400, text: "malformed request line: expected METHOD /PATH HTTP/1.1" };
+  }
   const [, method = "", target = "", minor] = match;
   const hosts: string[] = [];
   for (const line of lines) {
     const colon = Math.max(0, line.indexOf(":"));
     const name = line.slice(0, colon);
     if (!TOKEN.test(name) || line.includes("\r")) {
-      return { status: 400, text: "a header of the request is malformed" };
+      return { status: 400, text: "malformed request header" };
     }
     if (name.toLowerCase() === "host") hosts.push(line.slice(colon + 1).trim());
   }
   if (hosts.length > 1 || (hosts.length === 0 && minor === "1")) {
-    return { status: 400, text: "a request of HTTP/1.1 has one header Host" };
+    return { status: 400, text: "the request must have exactly one Host header" };
   }
   const path = decoded(target.replace(/[?#].*$/, ""));
-  if (path === null) return { status: 400, text: "the path is malformed" };
+  if (path === null) return { status: 400, text: "malformed request path" };
   return { method, path, host: hosts[0] === undefined ? null : withoutPort(hosts[0]) };
 }
 

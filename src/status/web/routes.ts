@@ -1,14 +1,6 @@
 /**
- * The paths of the status port. All of them only say how things are:
- *
- * ```
- * /                        the page
- * /health                  is this node well?                     200 or 503, with a line that says why
- * /health/groups/NAME      does this node run the group now?      the same
- * /health/volumes[/NAME]   does every replica have every write?   the same
- * /metrics                 for Prometheus
- * /v1/status               the status document
- * ```
+ * The routes of the status port: the status page, the health checks, the metrics and the status
+ * document. All of them are read-only. They are described in docs/reference/api.md.
  *
  * @module
  */
@@ -57,8 +49,8 @@ export function answerTo(path: string, snapshot: Snapshot, status: StatusConfig)
   }
   return plain(
     404,
-    "there are /, /health, /health/groups/NAME, /health/volumes, /health/volumes/NAME, /metrics and " +
-      "/v1/status",
+    "unknown path. The available paths are /, /health, /health/groups/NAME, /health/volumes, " +
+      "/health/volumes/NAME, /metrics and /v1/status",
   );
 }
 
@@ -78,7 +70,7 @@ function json(value: unknown): Reply {
 
 function absent(what: string, name = "", all: readonly { readonly name: string }[]): Reply {
   const names = all.map((each) => each.name).join(", ") || "none";
-  return plain(404, `there is no ${what} ${name}; the configuration has ${names}`);
+  return plain(404, `unknown ${what} ${name} (configured: ${names})`);
 }
 
 /** Values of the configuration, passwords of services among them, stay on the machine. */
@@ -105,5 +97,5 @@ function keysOnly({ live, restart, refused, problem, ...rest }: ConfigStatus): C
 
 /** What is wrong at a place of a file may quote what stands there. */
 function placeOnly(text: string): string {
-  return text.replace(/(:\d+:\d+): .*$/s, "$1: see bascule check");
+  return text.replace(/(:\d+:\d+): .*$/s, `$1: run "bascule check" for details`);
 }

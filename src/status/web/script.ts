@@ -1,4 +1,4 @@
-/** The script of the page, as browsers run it. */
+/** The script that the status page runs in the browser. */
 export const SCRIPT = `
 "use strict";
 const INTERVAL = 2000, PATIENCE = 5000;
@@ -45,12 +45,12 @@ function judge() {
   if (!old) return;
   const others = [...document.querySelectorAll("main a")].map((link) => link.cloneNode(true));
   stale.replaceChildren(
-    "NO ANSWER for " + Math.round(silent / 1000) + " s: " +
-      (why || "the agent here, or the way to it, is gone") + ". What follows is old. ",
-    ...(others.length > 0 ? ["Ask "] : []),
+    "NO RESPONSE for " + Math.round(silent / 1000) + " s: " +
+      (why || "the agent is down or unreachable") + ". The status below is out of date. ",
+    ...(others.length > 0 ? ["Try "] : []),
     ...others.flatMap((link, index) => index === 0 ? [link] : [" or ", link]),
   );
-  document.title = "NO ANSWER";
+  document.title = "NO RESPONSE";
 }
 
 setInterval(refresh, INTERVAL);

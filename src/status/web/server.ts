@@ -1,6 +1,6 @@
 /**
- * A small HTTP server for strangers: every connection carries one request, has a bounded size and time,
- * and there are never more than a few of them.
+ * A small HTTP server for untrusted clients. Each connection carries one request and is limited in
+ * size and duration. The number of connections is limited too.
  *
  * @module
  */
@@ -173,7 +173,7 @@ async function readHead(connection: Deno.TcpConn): Promise<RequestHead | Refusal
     const end = /\r?\n\r?\n/.exec(text);
     if (end !== null) return parseHead(text.slice(0, end.index));
   }
-  return { status: 431, text: `a request has at most ${MAX_HEAD} bytes` };
+  return { status: 431, text: `the request exceeds the limit of ${MAX_HEAD} bytes` };
 }
 
 function encode({ status, type, body, headers, reason }: Reply, headOnly: boolean): Uint8Array {

@@ -1,4 +1,4 @@
-/** The style of the page: for a phone first, light or dark as the device is. */
+/** The style sheet of the status page. It is designed for phones and follows the device's theme. */
 export const STYLE = `
 :root {
   --back: #f4f4f2; --card: #fff; --text: #1a1a1a; --quiet: #5d5d5d; --line: #dcdcd8;

@@ -1,6 +1,6 @@
 /**
- * Elements of a page as plain data: text for a browser without JavaScript, JSON for the script of the
- * page. Either way a text stays a text, whatever it holds.
+ * Represents page elements as plain data, which is rendered as HTML or sent as JSON to the page's
+ * script. In both forms, text is never interpreted as markup.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What the page shows, as elements: the worst first, then who runs what, volumes, nodes, decisions.
+ * The content of the status page: the warnings, then the groups, volumes, nodes and recent events.
  *
  * @module
  */
@@ -8,7 +8,8 @@ import type { WalkProgress } from "../../volume/types.ts";
 import { count, formatBytes, formatDuration, formatFacts } from "../amounts.ts";
 import type { JournalEntry } from "../journal_entries.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import { type Warning, warningsOf } from "../warnings.ts";
+import type { Warning } from "../warning.ts";
+import { warningsOf } from "../warnings.ts";
 import type { Snapshot } from "./messages.ts";
 import { type Element, element, type Tree } from "./tree.ts";
 
@@ -39,14 +40,14 @@ export function viewOf({ document, events }: Snapshot, port: number | null, now:
         ),
       ),
     ]),
-    section(`Last decisions on ${document.node}`, [decisions(events, now)]),
+    section(`Recent events on ${document.node}`, [decisions(events, now)]),
   );
 }
 
 /** For the tab of the browser. */
 export function titleOf({ document }: Snapshot): string {
   const troubles = warningsOf(document).filter(({ level }) => level !== "note").length;
-  return troubles === 0 ? `${document.cluster}: well` : `(${troubles}) ${document.cluster}`;
+  return troubles === 0 ? `${document.cluster}: healthy` : `(${troubles}) ${document.cluster}`;
 }
 
 function header({ cluster, node, quorum }: StatusDocument, now: number): Element {
@@ -58,7 +59,8 @@ function header({ cluster, node, quorum }: StatusDocument, now: number): Element
     element(
       "p",
       {},
-      `seen from ${node}, ${have ? "" : "without a quorum, "}${votes} of ${expected} votes, at `,
+      `Reported by ${node}: ${have ? "quorum" : "no quorum"}, ${votes} of ${expected} votes, ` +
+        "at ",
       time(new Date(now)),
     ),
   );
@@ -71,7 +73,9 @@ function verdict(warnings: readonly Warning[]): Element {
     : troubles.length > 0
     ? "warning"
     : "good";
-  const title = worst === "good" ? "All is well" : `${count(troubles.length, "thing")} to look at`;
+  const title = worst === "good"
+    ? "The cluster is healthy"
+    : `${count(troubles.length, "problem")} found`;
   const lines = warnings.map(({ level, text }): Element => element("li", { class: level }, text));
   const list: Tree[] = lines.length === 0 ? [] : [element("ul", {}, ...lines)];
   return element("section", { class: `verdict ${worst}` }, element("h2", {}, title), ...list);
@@ -105,7 +109,7 @@ function groupCard(group: GroupStatus, here: string): Element {
     return element("li", bad ? { class: "error" } : {}, shown);
   });
   const others = candidates.filter(({ node }) => node !== owner).map(({ node, against }) =>
-    against === null ? `${node} could take it` : `${node}: ${against}`
+    against === null ? `${node} can take over` : `${node}: ${against}`
   );
   return card(
     [name, " ", badge(state, tone), ...where],
@@ -133,7 +137,7 @@ function volumeCard(volume: VolumeStatus, here: string): Element {
       "li",
       {},
       `${replica.node} `,
-      badge(whole ? "has every write" : "lacks writes", whole ? "good" : "warning"),
+      badge(whole ? "in sync" : "out of sync", whole ? "good" : "warning"),
       element("span", { class: "quiet" }, ` ${is}${disk}${missing}`),
     );
   });
@@ -143,7 +147,7 @@ function volumeCard(volume: VolumeStatus, here: string): Element {
       : []),
     ...(verify ? walk(`verify with ${node}`, verify) : []),
   ]);
-  const head: Tree[] = [name, ...(frozen ? [" ", badge("frozen: clients wait", "error")] : [])];
+  const head: Tree[] = [name, ...(frozen ? [" ", badge("I/O frozen", "error")] : [])];
   if (size !== undefined) head.push(element("span", { class: "quiet" }, ` ${formatBytes(size)}`));
   return card(head, element("ul", { class: "rows" }, ...rows), ...walks);
 }
@@ -171,11 +175,12 @@ function nodeRow(node: NodeStatus, here: string, port: number | null): Element {
     state !== "offline"
       ? `${up.length} of ${count(links.length, "link")} up`
       : heardAgo == null
-      ? "never heard"
-      : `last heard ${formatDuration(heardAgo)} ago`,
-    ...(state === "offline" || targets.length === 0
-      ? []
-      : [`${targets.filter((answers) => answers).length} of ${targets.length} ping targets`]),
+      ? "no heartbeat received"
+      : `last heartbeat ${formatDuration(heardAgo)} ago`,
+    ...(state === "offline" || targets.length === 0 ? [] : [
+      `${targets.filter((answers) => answers).length} of ${targets.length} ping targets ` +
+      "reachable",
+    ]),
   ];
   // The page of another node sees the cluster for itself.
   const host = /^udp:\/\/(.+):\d+$/.exec(up[0]?.address ?? "")?.[1];

@@ -1,4 +1,4 @@
-/** The Worker of the status port: see `port.ts`. */
+/** The Worker that serves the status port. See `port.ts`. */
 
 import type { FromStatusPort, PortSettings, Snapshot, ToStatusPort } from "./messages.ts";
 import { isOwnName, type RequestHead } from "./request.ts";
@@ -76,11 +76,12 @@ class Port {
         answer: (request) => this.#answer(request),
         refused: (from) => this.#refused(from, status.listen),
       });
-      const text = `the status page is served at ${status.listen}`;
+      const text = `The status port is listening on ${status.listen}`;
       this.#post({ type: "note", level: "info", rule: "status-port", text });
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      const text = `the status page cannot be served at ${status.listen}: ${why}; trying again`;
+      const text = `The status port cannot listen on ${status.listen}: ${why}. Retrying every ` +
+        `${RETRY / 1000} s`;
       if (first) this.#post({ type: "note", level: "warning", rule: "status-port", text });
       this.#retry = setTimeout(() => this.#listen(settings, false), RETRY);
     }
@@ -89,15 +90,18 @@ class Port {
   async #answer({ method, path, host }: RequestHead): Promise<Reply> {
     const { status, nodes } = this.#settings!;
     if (!isOwnName(host, nodes, status.names)) {
-      return plain(421, `${host} is no name of this cluster: add it to names in [status]`);
+      return plain(
+        421,
+        `the host name ${host} is not allowed. Add it to status.names in the configuration file`,
+      );
     }
     if (method !== "GET" && method !== "HEAD") {
-      const reply = plain(405, "nothing can be changed here: GET and HEAD alone are answered");
+      const reply = plain(405, "the status port is read-only and accepts only GET and HEAD");
       return { ...reply, headers: { allow: "GET, HEAD" } };
     }
     const snapshot = await this.#current();
     if (snapshot === null) {
-      return plain(503, `the agent runs, but has not answered for ${PATIENCE / 1000} s`);
+      return plain(503, `the agent is running but has not responded for ${PATIENCE / 1000} s`);
     }
     const known = this.#replies.get(path);
     if (known !== undefined) return known;
@@ -126,7 +130,9 @@ class Port {
   #refused(from: string, address: string): void {
     if (performance.now() - this.#notedAt < NOTE_PAUSE) return;
     this.#notedAt = performance.now();
-    const text = `${from} may not ask ${address}: it is in no network of allow in [status]`;
+    const text =
+      `The status port ${address} refused a connection from ${from}, which is not in a network ` +
+      "listed in status.allow";
     this.#post({ type: "note", level: "warning", rule: "status-refused", text });
   }
 }
