@@ -111,10 +111,10 @@ withApi(
 
 withApi("unknown paths and methods are refused", async ({ dir }) => {
   await assert.rejects(request(dir, "GET", "/v2/status"), /unknown path \/v2\/status/);
-  await assert.rejects(request(dir, "POST", "/v1/status", {}), /takes GET, not POST/);
+  await assert.rejects(request(dir, "POST", "/v1/status", {}), /requires GET, not POST/);
 });
 
-withDirectory("without an agent the error names the socket and the mend", async (dir) => {
+withDirectory("without an agent the error names the socket and the fix", async (dir) => {
   await assert.rejects(request(dir, "GET", "/v1/status"), (error) => {
     assert.ok(error instanceof AgentUnreachable);
     assert.equal(

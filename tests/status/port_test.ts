@@ -117,7 +117,10 @@ portTest("each question has its code and a line that says why", async ({ get }) 
     await answers("/health/groups/mail"),
     "503 mail is stopped: no candidate is online\n",
   );
-  assert.match(await answers("/health/groups/x"), /^404 there is no group x; .* has web, mail\n$/);
+  assert.match(
+    await answers("/health/groups/x"),
+    /^404 unknown group x \(configured: web, mail\)\n$/,
+  );
   assert.equal(
     await answers("/health/volumes"),
     "503 data is degraded: the replica on node2 is out of sync\n",
