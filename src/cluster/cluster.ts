@@ -108,7 +108,6 @@ export function createCluster(init: ClusterInit): ClusterState {
     speaks,
     timing: { keepalive, warntime, deadtime, initdead, shrinkAfter, lease: 0.8 * deadtime },
     startedAt: now,
-    hasListened: false,
     listenedFor: 0,
     now,
     random,

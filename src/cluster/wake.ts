@@ -6,7 +6,7 @@ import { ownerLostAt } from "./groups/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/lifecycle.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import { refusalEnds } from "./register/windows.ts";
-import { silenceEnds } from "./register/listening.ts";
+import { hasListened, silenceEnds } from "./register/listening.ts";
 import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
@@ -18,7 +18,7 @@ export function wakeAt(state: ClusterState): number {
   const due = (time: number) => {
     if (time > state.now && time < at) at = time;
   };
-  if (!state.hasListened) due(silenceEnds(state));
+  if (!hasListened(state)) due(silenceEnds(state));
   for (const peer of state.membership.peers.values()) {
     if (peer.lastHeard === null || !isAlive(peer)) continue;
     due(peer.lastHeard + timing.warntime);

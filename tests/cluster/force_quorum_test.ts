@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
-import { leaveAlone, settled } from "./promoted_world.ts";
+import { leaveAlone, members, settled } from "./promoted_world.ts";
 import { World } from "./world.ts";
 
 const FORCE = { type: "forceQuorum" } as const;
@@ -166,4 +166,23 @@ Deno.test("a promotion and a forced quorum that wait together begin one era", ()
   assert.match(ask(world, "b", FORCE)!, /has a quorum/);
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
   assert.equal(world.node("b").notes.filter(({ rule }) => rule === "era").length, 1);
+});
+
+Deno.test("a forced quorum does not continue a sole replica that a promotion has superseded", () => {
+  const world = settled();
+  for (const cut of ["a>b#0", "b>a#0"]) world.cuts.add(cut);
+  world.until("a is the only member", () => members(world, "a") === 1, 14 * DEADTIME);
+  world.run(DEADTIME);
+  world.cut("a", ["b", "w"]);
+  world.run(3 * DEADTIME);
+  assert.equal(ask(world, "b", { type: "promote", group: "web" }), null);
+  // a learns of the later epoch, but its own heartbeats reach no voter.
+  world.cuts.delete("b>a");
+  world.until("a freezes", () => !world.serving().includes("a"), 5 * DEADTIME);
+  lose(world, "b", "w");
+  assert.equal(ask(world, "a", FORCE), null);
+  world.run(5 * DEADTIME);
+  assert.deepEqual(world.serving(), []);
+  assert.equal(ask(world, "a", { type: "promote", group: "web" }), null);
+  assert.equal(world.owner(), "a");
 });

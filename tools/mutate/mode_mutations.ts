@@ -42,9 +42,9 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ALONE,
       before:
-        `  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened;`,
+        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state);`,
       after:
-        `  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
+        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state) || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
     }],
   },
   {

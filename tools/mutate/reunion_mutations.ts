@@ -29,7 +29,7 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     after: "if (true) return [];",
   },
   "volumes-give-way-one-by-one": {
-    file: "src/cluster/groups/after_reunion.ts",
+    file: "src/cluster/groups/replica_orders.ts",
     before: "const isUnwritten = reports.every(",
     after: "const isUnwritten = reports.some(",
   },

@@ -1,8 +1,8 @@
 /** Quorum mode `survivor`: the steps that bring both replicas in sync after a reunion has chosen a record. */
 import type { GroupRecord } from "../protocol/messages.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
-import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
+import type { ClusterState } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { isSole } from "./lease.ts";
 
@@ -24,25 +24,4 @@ export function needsLaterEpoch(state: ClusterState, group: Group): boolean {
 /** Whether a running group can change its epoch without a stop: all of it runs, and is meant to. */
 export function canMoveOn(group: Group, record: GroupRecord): boolean {
   return group.part === null && !record.stopped && group.decision.action !== "release";
-}
-
-/**
- * Allows the own replicas to be overwritten if the record excludes them and none of them has writes of its
- * own. The volumes of a group belong together, so a write to one protects all of them.
- */
-export function giveWay(state: ClusterState, group: Group): void {
-  if (state.config.cluster.quorum !== "survivor" || isServing(group)) return;
-  const record = knownGroup(state, group);
-  if (record === null || state.now - group.gaveWayAt < state.timing.keepalive) return;
-  const reports = group.volumes.map(({ name }) => state.replicas.get(name));
-  const isUnwritten = reports.every((report) =>
-    report?.role === "Secondary" && report.disk !== "Diskless" && !report.wroteAlone
-  );
-  if (!isUnwritten) return;
-  for (const [index, { name }] of group.volumes.entries()) {
-    const { replicaId, givesWay } = reports[index]!;
-    if (givesWay || record.volumes[name]?.upToDate.includes(replicaId) !== false) continue;
-    group.gaveWayAt = state.now;
-    emit(state, { type: "giveWay", volume: name });
-  }
 }

@@ -220,7 +220,7 @@ export function updateLease(state: ClusterState, group: Group): void {
   } else if (group.frozenSince === null) {
     group.frozenSince = state.now;
     if (group.phase === "taken") return;
-    const why = group.overtakenIn === group.epoch
+    const why = isSuperseded(state, group)
       ? `Another node serves ${name} in a later epoch`
       : `No majority of voters granted the lease of ${name} in time`;
     const text = `${why}: addresses go, I/O freezes`;

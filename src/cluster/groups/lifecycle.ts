@@ -13,16 +13,15 @@ import { abandonGathering, goOn, isFree, needsRead, startChange } from "../regis
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
 import type { Change, Outcome, Register } from "../state/register_state.ts";
-import { canMoveOn, giveWay, needsLaterEpoch } from "./after_reunion.ts";
+import { canMoveOn, needsLaterEpoch } from "./after_reunion.ts";
 import { watchNodes } from "./calm.ts";
 import { mustGiveWay } from "./conflicts.ts";
-import { disownCopies } from "./disown_copies.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
 import { clearFailure, markFailed } from "./failures.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, clearVotes, holdsLease, isSole, updateLease } from "./lease.ts";
 import { holdFailure } from "./maintenance.ts";
-import { recallTake } from "./recall_take.ts";
+import { orderReplicas } from "./replica_orders.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
 import { reviewLeft, sweepLeft } from "./adoption.ts";
 import {
@@ -41,11 +40,9 @@ import { startUnderMark } from "./under_mark.ts";
 
 /** Brings a group forward as far as what is known allows. */
 export function driveGroup(state: ClusterState, group: Group): void {
-  recallTake(state, group);
-  disownCopies(state, group);
   reviewLeft(state, group);
   followRecord(state, group);
-  giveWay(state, group);
+  orderReplicas(state, group);
   retryWithEarlier(state, group);
   clearFailure(state, group);
   warmUpAhead(state, group);
@@ -165,7 +162,8 @@ function gatherForRelease(state: ClusterState, group: Group, register: Register)
 function nextChange(state: ClusterState, group: Group, decision: Decision): Change | null {
   const record = knownGroup(state, group);
   const { phase } = group;
-  if (group.outdated && phase !== "idle" && record === null && decision.action === "take") {
+  const isSuperseded = phase !== "idle" && group.supersededIn === group.epoch;
+  if (isSuperseded && record === null && decision.action === "take") {
     // A life of a past era, which nobody else may end: the first one of this era begins after it.
     endByForce(state, group);
     return null;
@@ -237,7 +235,6 @@ function beginLife(state: ClusterState, group: Group, record: GroupRecord): void
   group.underMark = false;
   group.part = partOf(state, group, record);
   group.forced = false;
-  group.outdated = false;
   group.requests.length = 0;
   group.phase = "taken";
   state.urgent = true;

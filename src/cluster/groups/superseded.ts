@@ -17,11 +17,11 @@ export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: He
     const epoch = Math.max(asks[name] ?? 0, grants[name]?.epoch ?? 0);
     if (!isServing(group) || epoch <= group.epoch) continue;
     const own = knownGroup(state, group)?.version ?? 0;
-    if ((known[group.register]?.version ?? 0) > own) group.overtakenIn = group.epoch;
+    if ((known[group.register]?.version ?? 0) > own) group.supersededIn = group.epoch;
   }
 }
 
 /** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
 export function isSuperseded(state: ClusterState, group: Group): boolean {
-  return group.outdated || isPast(state) || group.overtakenIn === group.epoch;
+  return group.supersededIn === group.epoch || isPast(state);
 }

@@ -104,7 +104,7 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
   };
   for (const each of records) {
     accept(each.group.register, { value: each.value });
-    if (sameRun(each.value.owner, self)) each.group.outdated = false;
+    if (sameRun(each.value.owner, self)) each.group.supersededIn = 0;
   }
   accept("cluster", { value });
   const text = `An operator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
@@ -121,7 +121,8 @@ function openingRecord(
   if (group === promotion?.group) return promotedRecord(state, group, promotion.lineage);
   const known = knownGroup(state, group);
   const isServedAlone = isServing(group) && isSole(state, group) && !group.underMark &&
-    known?.epoch === group.epoch && sameRun(known.owner, state.self);
+    group.supersededIn !== group.epoch && known?.epoch === group.epoch &&
+    sameRun(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.
   if (isServedAlone) return known;
   const accepted = state.acceptor.accepted.get(group.register)?.proposal.value as

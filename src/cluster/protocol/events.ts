@@ -145,7 +145,7 @@ export type ClusterEffect =
   | ({ readonly type: "mint" } & Mint)
   /** The disk of this replica is a copy of another node's, `node`; empty: nothing tells which is. */
   | { readonly type: "disown"; readonly volume: string; readonly node: string }
-  /** The own replica has no writes of its own and may be overwritten, see `groups/after_reunion.ts`. */
+  /** The own replica has no writes of its own and may be overwritten, see `groups/replica_orders.ts`. */
   | { readonly type: "giveWay"; readonly volume: string }
   /** The group's known-chosen record, for its volumes (upToDate, epoch, generation). */
   | { readonly type: "record"; readonly group: string; readonly record: GroupRecord }

@@ -3,6 +3,7 @@ import type { ClusterRecord, RegisterName, Voter } from "../protocol/messages.ts
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isVoting, type Peer } from "../state/peer_state.ts";
 import type { Electorate } from "../state/register_state.ts";
+import { hasListened } from "./listening.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone, lostItsState, otherVoter } from "./pair_quorum.ts";
 import { majorityIn } from "./quorum.ts";
@@ -61,7 +62,7 @@ export function saidVoterId(state: ClusterState, node: string): string | null {
 
 /** Whether enough of the voters are heard for an operation to have a chance. */
 export function canReach(state: ClusterState, { voters, needed }: Electorate): boolean {
-  if (needed === 1 && !state.hasListened) return false;
+  if (needed === 1 && !hasListened(state)) return false;
   let heard = 0;
   for (const { node, voterId } of voters) if (saidVoterId(state, node) === voterId) heard++;
   return heard >= needed;

@@ -67,7 +67,7 @@ export function forgetEra(state: ClusterState): void {
     group.votes.clear();
     group.keeps.clear();
     group.earlyVotes.clear();
-    group.outdated = group.phase !== "idle";
+    group.supersededIn = group.epoch;
   }
   state.pair.joint = false;
   state.pair.togetherSince = null;

@@ -10,6 +10,11 @@ const SILENCE = 1.25;
 /** Steps come every keepalive at least. After a longer gap frames may wait unread, and it counts for little. */
 const STALL = { from: 1.1, counts: 0.25 };
 
+/** Whether the own vote may be a quorum: no peer has reported that its log is an old one. */
+export function hasListened({ listenedFor, timing }: ClusterState): boolean {
+  return listenedFor >= timing.deadtime;
+}
+
 /** When a run that hears nobody has listened for long enough. */
 export function silenceEnds({ now, listenedFor, timing }: ClusterState): number {
   return now + SILENCE * timing.keepalive - listenedFor;
@@ -21,14 +26,14 @@ export function silenceEnds({ now, listenedFor, timing }: ClusterState): number 
  * @param gap milliseconds since the step before
  */
 export function listen(state: ClusterState, gap: number): void {
-  if (state.hasListened) return;
+  if (hasListened(state)) return;
   const { keepalive, deadtime } = state.timing;
   // Before the first step the links may not have been open.
   if (state.seq > 0) {
     state.listenedFor += gap > STALL.from * keepalive ? STALL.counts * keepalive : Math.max(0, gap);
   }
-  state.hasListened = state.listenedFor >= deadtime ||
-    [...state.membership.peers.values()].every((peer) => hasHadItsSay(state, peer));
+  const peers = [...state.membership.peers.values()];
+  if (peers.every((peer) => hasHadItsSay(state, peer))) state.listenedFor = deadtime;
 }
 
 /** A peer takes a new run's frames only when the old one has fallen silent, and judges it a round trip later. */

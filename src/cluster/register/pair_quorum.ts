@@ -19,6 +19,7 @@ import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { isContested } from "./claims.ts";
+import { hasListened } from "./listening.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 
 /** So many times deadtime a peer that is back may take to copy the records and to grant. */
@@ -75,7 +76,7 @@ export function decidesAlone(state: ClusterState): boolean {
   const record = acceptedCluster(acceptor);
   const peer = record && isListed(state) ? otherVoter(state, record) : null;
   if (record === null || peer === null) return false;
-  if (quorum === "fencing") return record.solo === state.self.node && state.hasListened;
+  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state);
   if (isAlive(peer) && !lostItsState(state, record, peer) && !staysDeaf(state, peer)) return false;
   // After an own pause the peer gets the time to be heard that it gets after a start.
   if (state.now < acceptor.restartedUntil) return false;

@@ -5,7 +5,7 @@
 import type { ClusterRecord, GroupRecord, Voter } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
-import type { Electorate } from "../state/register_state.ts";
+import type { Attempt, Electorate } from "../state/register_state.ts";
 import { isPast, ownEra } from "./era.ts";
 import { decidesAlone } from "./pair_quorum.ts";
 import { strangeState } from "./strange_state.ts";
@@ -28,6 +28,12 @@ export function voteOf(
   voterId: string,
 ): Voter | undefined {
   return voters.find((voter) => voter.node === node && voter.voterId === voterId);
+}
+
+/** Whether a majority of these voters has accepted what the attempt proposes. */
+export function isAcceptedBy({ acceptors }: Attempt, voters: readonly Voter[]): boolean {
+  const votes = voters.filter(({ node, voterId }) => voteOf(acceptors, node, voterId));
+  return votes.length >= majorityOf(voters.length);
 }
 
 /**

@@ -25,7 +25,7 @@ export function recipients(
  * Whom the record names `solo` decides alone as soon as it accepts that. By then this voter, whose vote it
  * goes without, must not be able to forget it: so the own vote comes first, and is durable.
  */
-export function waitsForOwnVote(
+function waitsForOwnVote(
   { self: { node } }: ClusterState,
   { accepted, electorate: { voters } }: Attempt,
   value: Proposal["value"],

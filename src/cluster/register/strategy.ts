@@ -2,16 +2,15 @@
  * What quorums of this cluster do beyond the textbook: votes that are lent, two nodes that meet again,
  * voters that take another's place, eras.
  */
-import type { Proposal } from "../protocol/messages.ts";
-import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
+import type { ClusterState } from "../state/cluster_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
 import { hasEnoughAnswers } from "./blank_voters.ts";
-import { isOfOthers, majorityOf, voteOf } from "./quorum.ts";
-import { changesVoters, recipients, waitsForOwnVote } from "./recipients.ts";
+import { isAcceptedBy, isOfOthers, voteOf } from "./quorum.ts";
+import { changesVoters, recipients } from "./recipients.ts";
 import type { Shown, Strategy } from "./register.ts";
 import { countedPromises } from "./retry.ts";
 import { awaitsClaims, reunite } from "./reunion.ts";
-import { countFormer, newestOf, votersAfter } from "./voter_swap.ts";
+import { formerVoters, newestOf, votersAfter } from "./voter_swap.ts";
 
 /** For the operation that is under way in a register. */
 export function strategyFor(state: ClusterState, register: Register): Strategy {
@@ -63,15 +62,14 @@ function count(
   from: string,
   voterId: string,
 ): ReturnType<Strategy["accepted"]> {
-  const { value }: Proposal = attempt.proposal!;
+  const proposal = attempt.proposal!;
   const { voters, needed } = attempt.electorate;
-  const waited = waitsForOwnVote(state, attempt, value);
+  const asked = () => [...recipients(state, attempt, proposal)].join();
+  const askedBefore = asked();
+  attempt.acceptors.push({ node: from, voterId });
   if (voteOf(voters, from, voterId)) attempt.accepted.add(from);
-  if (isClusterRecord(value) && voteOf(value.voters, from, voterId)) attempt.acceptedNew.add(from);
-  const former = countFormer(attempt, from, voterId);
-  if (former === "waits") return { more: false, chosen: false };
-  const more = former === "enough" || waited && !waitsForOwnVote(state, attempt, value);
-  const isNewEnough = !changesVoters(attempt, value) ||
-    attempt.acceptedNew.size >= majorityOf(value.voters.length);
-  return { more, chosen: attempt.accepted.size >= needed && isNewEnough };
+  const { value } = proposal;
+  const chosen = attempt.accepted.size >= needed && formerVoters(attempt) === null &&
+    (!changesVoters(attempt, value) || isAcceptedBy(attempt, value.voters));
+  return { more: asked() !== askedBefore, chosen };
 }

@@ -16,31 +16,19 @@ import { compareBallots } from "../protocol/ballot.ts";
 import type { ClusterRecord, Proposal, Voter } from "../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt, Electorate, Found, Register } from "../state/register_state.ts";
-import { majorityIn, majorityOf, voteOf } from "./quorum.ts";
+import { isAcceptedBy, majorityIn } from "./quorum.ts";
 
 /** The voters before whose majority still has to accept what the attempt proposes; null: none has to. */
 export function formerVoters(attempt: Attempt): readonly Voter[] | null {
   const value = attempt.proposal?.value;
   if (value === undefined || !isClusterRecord(value) || value.former === undefined) return null;
   const { former, version } = value;
-  if (attempt.acceptedFormer.size >= majorityOf(former.length)) return null;
+  if (isAcceptedBy(attempt, former)) return null;
   for (const [node, found] of attempt.promises) {
     const proves = !former.some((voter) => voter.node === node);
     if (proves && found?.proposal.value.version === version) return null;
   }
   return former;
-}
-
-/** Counts an ACCEPTED: `enough` once the voters before have settled it, `null` where they need not. */
-export function countFormer(
-  attempt: Attempt,
-  from: string,
-  voterId: string,
-): "waits" | "enough" | null {
-  const former = formerVoters(attempt);
-  if (former === null) return null;
-  if (voteOf(former, from, voterId)) attempt.acceptedFormer.add(from);
-  return formerVoters(attempt) === null ? "enough" : "waits";
 }
 
 /** The newest record that promises showed: the highest ballot's, but a swap's only if it is the last. */

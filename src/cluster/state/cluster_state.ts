@@ -75,9 +75,7 @@ export interface ClusterState {
   readonly speaks: ProtocolRange;
   readonly timing: Timing;
   readonly startedAt: number;
-  /** The own vote may be a quorum: nobody has said that its log is an old one. */
-  hasListened: boolean;
-  /** Milliseconds, until then. */
+  /** Milliseconds spent listening for peers after the start, see `register/listening.ts`. */
   listenedFor: number;
   /** Time of the last step. */
   now: number;

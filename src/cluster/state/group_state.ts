@@ -79,10 +79,8 @@ export interface Group {
   readAt: number;
   /** After an own pause: nothing is served before a quorum read. */
   awaitingRead: boolean;
-  /** The era in which this life began is over: not even a `sole` mark is worth anything. */
-  outdated: boolean;
-  /** The own epoch in which another node was heard to serve a later one; 0: none. */
-  overtakenIn: number;
+  /** The own epoch that a later epoch or era has ended, even under a `sole` mark; 0: none. */
+  supersededIn: number;
   /** By voter: sending time of the newest own frame that it granted in this epoch. */
   readonly votes: Map<string, number>;
   /** By voter: until when its votes last that state their window. */
@@ -121,10 +119,8 @@ export interface Group {
   /** Newest version given in a `record` effect. */
   emittedVersion: number;
   decision: Decision;
-  /** When the replicas were last told of a take that an earlier run proposed. */
-  recalledAt: number;
-  /** When an own replica was told last that it is a copy. */
-  disownedAt: number;
+  /** When an own replica last got an order, see `groups/replica_orders.ts`. */
+  orderedAt: number;
   /** Cleanups that the known record counts, and its version when the last one was seen there. */
   cleanups: number;
   cleanedIn: number;
@@ -134,8 +130,6 @@ export interface Group {
   waiting: { readonly on: string; readonly since: number } | null;
   /** The last epoch in which the group ran with a lease; 0: none. */
   servedIn: number;
-  /** When an own replica was last told that it may be overwritten. */
-  gaveWayAt: number;
   /** Of the last note about a split brain, so that each is said once. */
   notedParted: string;
 }
@@ -166,8 +160,7 @@ export function createGroup(
     frozenSince: null,
     readAt: 0,
     awaitingRead: false,
-    outdated: false,
-    overtakenIn: 0,
+    supersededIn: 0,
     votes: new Map(),
     keeps: new Map(),
     earlyVotes: new Map(),
@@ -193,14 +186,12 @@ export function createGroup(
       action: "wait",
       why: { rule: "unread", text: "The group's record has not been read yet", known: {} },
     },
-    recalledAt: -Infinity,
-    disownedAt: -Infinity,
+    orderedAt: -Infinity,
     cleanups: 0,
     cleanedIn: 0,
     warmedUpAt: -Infinity,
     waiting: null,
     servedIn: 0,
-    gaveWayAt: -Infinity,
     notedParted: "",
   };
 }

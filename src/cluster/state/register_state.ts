@@ -67,10 +67,8 @@ export interface Attempt {
   /** Longest wait that a refusing voter named, milliseconds; null: none did. */
   refusedFor: number | null;
   readonly accepted: Set<string>;
-  /** Ids that accepted but are voters only in the proposed value. */
-  readonly acceptedNew: Set<string>;
-  /** Ids that accepted among the voters before a swap. */
-  readonly acceptedFormer: Set<string>;
+  /** Every voter that accepted, including those that only the proposed value lists. */
+  readonly acceptors: Voter[];
   proposal: Proposal | null;
   /** The proposal is the change itself, not the completion of another's value. */
   own: boolean;
@@ -97,8 +95,7 @@ export function createAttempt(
     refused: new Map(),
     refusedFor: null,
     accepted: new Set(),
-    acceptedNew: new Set(),
-    acceptedFormer: new Set(),
+    acceptors: [],
     proposal: null,
     own: false,
     minting: new Set(),
