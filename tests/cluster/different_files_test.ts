@@ -4,11 +4,10 @@
  * and once it is rolled back.
  */
 import assert from "node:assert/strict";
-import type { Config, GroupConfig } from "../../src/config/types.ts";
-import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { DEADTIME, makeConfig } from "./configs.ts";
+import { assertRuns, EDITS, holders, renamed, rollOut, watched, withJob } from "./file_edits.ts";
 import {
   CHECKED,
-  edited,
   execute,
   MODES,
   reason,
@@ -18,72 +17,6 @@ import {
   stopAgent,
   submit,
 } from "./operator.ts";
-import type { World } from "./world.ts";
-
-/** Group web runs on a, and group app on b. The resource `process:job` belongs to one of them. */
-function withJob(group: string | null, shape: Shape = {}): Config {
-  const config = makeConfig({ ...shape, groups: ["app"] });
-  const job = { ...config.groups[1]!.resources[0]!, id: "process:job" };
-  return edited(config, `job in ${group}`, ({ name, resources }) => ({
-    prefer: [name === "web" ? "a" : "b"],
-    resources: name === group ? [...resources, job] : resources,
-  }));
-}
-
-const notVolume = ({ resources }: GroupConfig) => resources.filter(({ kind }) => kind !== "volume");
-const renamed = (config: Config) => edited(config, "renamed", () => ({ name: "www" }));
-const withoutVolume = (config: Config): Config => ({
-  ...edited(config, "no volume", (group) => ({ resources: notVolume(group) })),
-  volumes: [],
-});
-
-const EDITS: Readonly<Record<string, (shape: Shape) => readonly [Config, Config]>> = {
-  "a volume is removed": (shape) => [makeConfig(shape), withoutVolume(makeConfig(shape))],
-  "a group is renamed": (shape) => [makeConfig(shape), renamed(makeConfig(shape))],
-  "a group without volumes is renamed": (shape) => {
-    const config = makeConfig({ ...shape, volume: false });
-    return [config, renamed(config)];
-  },
-  "a service moves to another group": (shape) => [withJob("web", shape), withJob("app", shape)],
-};
-
-/** The nodes on which a resource answers, in whichever group. */
-function holders(world: World, id: string): string[] {
-  return [...world.nodes.values()].filter(({ agent }) =>
-    [...agent?.groups ?? []].some(([name, { services }]) => {
-      const resources = notVolume(agent!.state.groups.get(name)!.config);
-      return services[resources.findIndex((resource) => resource.id === id)]?.answers;
-    })
-  ).map(({ name }) => name);
-}
-
-/** A cluster that fails the test as soon as a resource runs twice. */
-function watched(config: Config, options = {}): World {
-  const world = started(config, options);
-  // The world's checker of writes follows the first file only.
-  world.client.stop();
-  world.watch = () => {
-    for (const id of ["process:web", "process:app", "process:job"]) {
-      const nodes = holders(world, id);
-      if (nodes.length > 1) assert.fail(`${id} runs on ${nodes.join(" and ")}\n${world.story()}`);
-    }
-  };
-  world.run(DEADTIME / 2);
-  assert.deepEqual(holders(world, "process:web"), ["a"]);
-  return world;
-}
-
-function rollOut(world: World, config: Config, nodes: readonly string[]): void {
-  for (const node of nodes) {
-    world.copy(config, [node], false);
-    restartAgent(world, node, 1.5 * DEADTIME);
-  }
-}
-
-function assertRuns(world: World, { groups }: Config, when: string): void {
-  const runs = runsAndStays(world, groups.map(({ name }) => name), 20 * DEADTIME);
-  assert.ok(runs, `a group is down ${when}\n${world.story()}`);
-}
 
 const CUTS: readonly (readonly [string, ...string[]])[] = [["a"], ["a", "b"], ["a", "b", "w"]];
 const RESTARTED = [["b"], ["w", "b"], ["a"], ["w", "a"]];
@@ -202,33 +135,6 @@ Deno.test("survivors that ran one service in two groups end one of them when the
   assert.equal(holders(world, "process:web").length, 1);
 });
 
-/** Stops all agents together, and starts these with another file. */
-function restartAll(world: World, config: Config, nodes: readonly string[]): void {
-  for (const node of world.nodes.keys()) world.event(node, { type: "shutdown" });
-  world.run(8 * DEADTIME);
-  world.copy(config, [...world.nodes.keys()]);
-  for (const node of nodes) world.start(node);
-}
-
-for (const returning of [["a", "b", "w"], ["b", "w"]]) {
-  Deno.test(`a replica that missed the life of a renamed group is not served by ${returning}`, () => {
-    // Breaks when the rollback trusts the in-sync set in the record of the old name.
-    const config = makeConfig();
-    const world = watched(config);
-    world.mayLose();
-    restartAll(world, renamed(config), ["a", "b", "w"]);
-    const register = world.node("a").state!.registers.get("group:www")!;
-    world.watch = () => {
-      if (register.attempt?.change && world.node("b").agent) world.crash("b");
-    };
-    world.until("www runs", () => world.owner("www") === "a", 20 * DEADTIME);
-    world.watch = () => assert.notEqual(world.owner(), "b");
-    restartAll(world, config, returning);
-    world.run(15 * DEADTIME);
-    assert.equal(world.owner(), returning.includes("a") ? "a" : null);
-  });
-}
-
 Deno.test("a partition leaves one node of a pair running, however their files differ", () => {
   const config = withJob(null, { ...MODES.fencing, volume: false });
   const [web] = config.groups;
@@ -252,27 +158,4 @@ Deno.test("maintenance does not end while the owner of a since renamed group is 
     execute(world, "b", { type: "maintenance", on: false }) ?? "",
     /a is unreachable and may still be running web/,
   );
-});
-
-Deno.test("two servers that take their groups at the same moment never start one resource twice", () => {
-  // Breaks when an accepted take counts as a lease before the voters' reservations are heard.
-  for (let seed = 1; seed <= 6; seed++) {
-    const world = watched(withJob("web", { volume: false }), { seed });
-    for (const group of ["web", "app"]) execute(world, "w", { type: "stop", group });
-    rollOut(world, withJob("app", { volume: false }), ["b"]);
-    submit(world, "a", { type: "start", group: "web" });
-    submit(world, "b", { type: "start", group: "app" });
-    world.run(DEADTIME);
-    assertRuns(world, world.config, `with seed ${seed}`);
-  }
-});
-
-Deno.test("a group runs again whose volume was used and then dropped under another name", () => {
-  const config = makeConfig();
-  const world = watched(config);
-  const dropped = { ...withoutVolume(renamed(config)), hash: "dropped" };
-  for (const next of [renamed(config), dropped, config]) {
-    rollOut(world, next, ["w", "b", "a"]);
-    assertRuns(world, next, `with the file ${next.hash}`);
-  }
 });

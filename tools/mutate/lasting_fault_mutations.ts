@@ -5,6 +5,7 @@ import type { Mutation, Patch } from "./mutation.ts";
 const CUTS = "tests/cluster/one_way_cuts_test.ts";
 const POINTS = "tests/cluster/failure_points_test.ts";
 const FILES = "tests/cluster/different_files_test.ts";
+const HISTORIES = "tests/cluster/file_histories_test.ts";
 
 const FENCE = "src/cluster/voters/fence_time.ts";
 const SOLO = "src/cluster/voters/solo.ts";
@@ -72,7 +73,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "an-overtaken-volume-is-kept",
-    FILES,
+    HISTORIES,
     VOLUMES,
     "return ownerLives(input, record)",
     "return true",
@@ -100,14 +101,14 @@ const ROWS: readonly Row[] = [
   ],
   [
     "a-take-grants-among-other-files",
-    FILES,
+    HISTORIES,
     "src/cluster/groups/lifecycle.ts",
     "  if (filesDiffer(state)) return;\n",
     "",
   ],
   [
     "a-sole-reservation-ends",
-    FILES,
+    HISTORIES,
     RESERVATIONS,
     " || mayServeAlone(state, reservation, record)",
     "",
@@ -128,7 +129,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "another-record-is-ignored",
-    FILES,
+    HISTORIES,
     VOLUMES,
     "use.volume === volume && use.epoch > record.epoch",
     "use.volume === volume && use.epoch < 0",

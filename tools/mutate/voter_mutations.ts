@@ -18,7 +18,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 421,
     name: "empty-register-waits-for-a-dead-voter",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/register/acceptor.ts",
       before: " && !isFilled(state);",
@@ -29,7 +29,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 422,
     name: "empty-register-waits-for-a-replaced-voter",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/register/blank_voters.ts",
       before: " || isGone(state, voter)",
@@ -40,7 +40,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 423,
     name: "blank-answers-need-every-voter",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/register/blank_voters.ts",
       before: "answers >= answersNeeded(voters.length)",
@@ -73,7 +73,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 426,
     name: "longer-list-is-not-tried",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/register/electorate.ts",
       before: "!canReach(state, votersOf(state, known, hasLentVote(state)))",
@@ -84,7 +84,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 427,
     name: "new-voter-refuses-a-chosen-take",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/register/strategy.ts",
       before: "asCopy(state, register, newest)",
@@ -95,7 +95,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 428,
     name: "new-voter-never-gets-its-record",
     seeds: 1,
-    test: "tests/cluster/voter_change_test.ts",
+    test: "tests/cluster/voter_histories_test.ts",
     patches: [{
       file: "src/cluster/voters/voters.ts",
       before: "register.failures > 0) repeatOwnList",

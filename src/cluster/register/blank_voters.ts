@@ -49,7 +49,8 @@ export function holders(state: ClusterState, voters: readonly Voter[]): number {
   return voters.filter((voter) => isHolder(state, voter)).length;
 }
 
-function isHolder(state: ClusterState, { node, voterId }: Voter): boolean {
+/** Whether a voter is heard and holds every register that has a record. */
+export function isHolder(state: ClusterState, { node, voterId }: Voter): boolean {
   if (node !== state.self.node) {
     const peer = state.membership.peers.get(node);
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.voterId === voterId &&

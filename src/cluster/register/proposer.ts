@@ -158,14 +158,14 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
   const wanted = attempt.phase === "accept" ? "ACCEPT" : "PREPARE";
   if (message.phase !== wanted || attempt.phase === "mint") return;
   if (attempt.phase === "prepare" ? attempt.promises.has(from) : attempt.accepted.has(from)) return;
-  if (!attempt.electorate.voters.some((voter) => voter.node === from)) {
-    // A voter that the value adds knows that it is chosen: it answers only its own voters.
-    const value = attempt.proposal?.value;
-    const added = value !== undefined && changesVoters(attempt, value) &&
-      value.voters.some(({ node }) => node === from);
-    if (added && message.why === "votersVersion") fail(state, register, attempt, message.why);
-    return;
+  // A voter of the new list that knows it to be chosen answers only under that list.
+  const value = attempt.proposal?.value;
+  const isOfNewList = value !== undefined && changesVoters(attempt, value) &&
+    value.voters.some(({ node }) => node === from);
+  if (isOfNewList && message.why === "votersVersion") {
+    return fail(state, register, attempt, message.why);
   }
+  if (!attempt.electorate.voters.some((voter) => voter.node === from)) return;
   if (attempt.phase === "prepare" && message.why === "noState") {
     attempt.blank.add(from);
     return evaluatePromises(state, register, attempt);

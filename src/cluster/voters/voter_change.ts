@@ -6,7 +6,7 @@
  */
 import type { ClusterRecord, Voter } from "../protocol/messages.ts";
 import { unfitFor } from "../protocol/versions.ts";
-import { answersNeeded, holders } from "../register/blank_voters.ts";
+import { answersNeeded, isHolder } from "../register/blank_voters.ts";
 import { saidVoterId } from "../register/electorate.ts";
 import { needsRead } from "../register/proposer.ts";
 import { majorityOf, voteOf } from "../register/quorum.ts";
@@ -98,11 +98,23 @@ function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): V
 
 /** Whether the voters that are heard can read every register after the step, while the new one is blank. */
 function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Step): boolean {
+  const isHeard = ({ node, voterId }: Voter) => saidVoterId(state, node) === voterId;
   const stay = voters.filter((voter) => voter !== step.goes);
+  const filled = stay.filter((voter) => isHeard(voter) && hasRegisters(state, voter)).length;
+  // The working voter is what lets the cluster survive a failure until the blank one is filled.
+  if (step.goes && isHeard(step.goes) && filled < stay.filter(isHeard).length) return false;
   const blank = step.comes === undefined ? 0 : 1;
   const size = stay.length + blank;
-  const filled = holders(state, stay);
   return filled >= majorityOf(size) || filled + blank >= answersNeeded(size);
+}
+
+/**
+ * A new voter does not hear the voter that it replaces. It may therefore be unable to find out that a
+ * register is empty, and it is enough that it holds as many registers as the leader does.
+ */
+function hasRegisters(state: ClusterState, voter: Voter): boolean {
+  const holds = state.membership.peers.get(voter.node)?.heartbeat?.holds;
+  return isHolder(state, voter) || holds === state.acceptor.accepted.size - 1;
 }
 
 /**
