@@ -1,5 +1,5 @@
 /**
- * Reads the configuration from disk. Everything else about it is pure; see `parse.ts`.
+ * Reads the configuration file from disk. Parsing and validation are pure; see `parse.ts`.
  *
  * @module
  */
@@ -46,7 +46,8 @@ function readText(path: string, problems: Problems): string | undefined {
   try {
     const bytes = readAtMost(path, MAX_BYTES);
     if (bytes === undefined) {
-      const text = `the file has more than ${MAX_BYTES} bytes; is this a bascule configuration?`;
+      const text =
+        `the file has more than ${MAX_BYTES} bytes; is this a bascule configuration file?`;
       problems.error(WHOLE_FILE, text);
       return undefined;
     }
@@ -76,11 +77,11 @@ function readAtMost(path: string, most: number): Uint8Array | undefined {
 
 function whyUnreadable(error: unknown): string {
   if (error instanceof Deno.errors.NotFound) {
-    return "no such file; name the right one with --config";
+    return "no such file; specify the configuration file with --config";
   }
   if (error instanceof Deno.errors.PermissionDenied) {
-    return "permission denied; make the file readable or become root";
+    return "permission denied; make the file readable or run the command as root";
   }
   if (error instanceof TypeError) return "the file is not UTF-8 text; save it as UTF-8";
-  return `cannot be read, ${error instanceof Error ? error.message : String(error)}`;
+  return `cannot be read: ${error instanceof Error ? error.message : String(error)}`;
 }

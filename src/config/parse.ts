@@ -1,12 +1,12 @@
 /**
- * The configuration: one TOML file, identical on every node.
+ * Parses the configuration file, which is written in TOML and is identical on every node.
  *
- * {@link parseConfig} turns its text into a checked {@link Config} or into a list of everything
- * that is wrong with it. It goes in layers: `toml.ts` gives every value its line and column,
- * `schema.ts` reads fields and collects problems, and one file for each section (`cluster.ts`,
- * `nodes.ts`, `volumes.ts`, `groups.ts`, `resources.ts`) knows what makes sense there and against
- * the sections before it. All of that is pure; `load.ts` reads the file and `key_file.ts` the
- * cluster's key.
+ * {@link parseConfig} turns the text into a validated {@link Config}, or into a list of all its
+ * problems. It works in layers. `syntax/toml.ts` gives every value its line and column, and
+ * `syntax/schema.ts` reads typed fields and collects problems. The files in `sections/` and
+ * `groups/` each validate one table, both in itself and against the tables read before it. All of
+ * this code is pure. `load.ts` reads the configuration file from disk, and `secrets/key_file.ts`
+ * reads the cluster key.
  *
  * @module
  */
@@ -81,8 +81,8 @@ export function parseConfig(
     if (groupsTable !== undefined && room > HEARTBEAT_ROOM) {
       problems.error(
         groupsTable.at,
-        `a heartbeat has no room for ${groups.length} groups and ${volumes.volumes.length} volumes ` +
-          "with these names; make them fewer or shorter, or split the cluster",
+        `${groups.length} groups and ${volumes.volumes.length} volumes with these names do not ` +
+          "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
       );
     }
     const statusTable = reader.optional("status", table)?.value;

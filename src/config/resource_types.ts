@@ -1,4 +1,4 @@
-/** The resources of a group, as the checked configuration has them. */
+/** The types of a group's resources in a validated configuration. */
 
 /** One resource. `id` is unique within the cluster. */
 export type ResourceConfig =

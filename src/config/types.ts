@@ -1,6 +1,6 @@
 /**
- * The shape of a checked configuration. Everything here has been validated: names resolve, durations
- * are whole milliseconds, sizes are bytes, every reference points at something that exists.
+ * The types of a validated configuration. Durations are whole milliseconds, sizes are bytes, and
+ * every name refers to a node, volume or group that exists.
  *
  * @module
  */

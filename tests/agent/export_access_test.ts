@@ -32,10 +32,10 @@ Deno.test("an owner or a group that the machine does not know is named", async (
 Deno.test("modes that are wrong, open to all, or not a socket's own are named", () => {
   const said = (keys: string, address?: string) => problemsOf(exported(keys, address)).join();
   assert.match(said("mode = 660"), /write mode = "0660"/);
-  assert.match(said('mode = "666"'), /warning: every user/);
-  assert.match(said('mode = "0660"', "tcp://127.0.0.1:10809"), /those of a unix socket/);
+  assert.match(said('mode = "666"'), /warning: any local user/);
+  assert.match(said('mode = "0660"', "tcp://127.0.0.1:10809"), /apply only to a Unix socket/);
   assert.match(
     said('mode = "0660"', "unix:/run/bascule/logs.sock"),
-    /owner, group and mode differ/,
+    /has a different owner, group or mode/,
   );
 });

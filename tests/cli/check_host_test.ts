@@ -36,6 +36,6 @@ withDirectory(
     Deno.chmodSync(dir, 0o777);
     const [code, , err] = await check(dir, SAMPLE);
     assert.equal(code, 2);
-    assert.match(err, /everybody on this machine may change the agent's sockets/);
+    assert.match(err, /any local user can change the agent's sockets/);
   },
 );

@@ -77,7 +77,8 @@ test("check of a key file that others can read exits 2", async (directory) => {
   await Deno.chmod(`${directory}/key`, 0o644);
   const { code, out, err } = await bascule("check", "-c", file);
   assert.deepEqual([code, out], [2, ""]);
-  assert.equal(err, `${directory}/key: has mode 0644, so others can use the key; chmod 600 it\n`);
+  const why = 'so other users have access to the key; change the mode with "chmod 600"';
+  assert.equal(err, `${directory}/key: has mode 0644, ${why}\n`);
 });
 
 test("check looks at the certificates of exports, once each", async (directory) => {
@@ -93,13 +94,13 @@ test("check looks at the certificates of exports, once each", async (directory) 
   assert.equal(
     absent.err,
     ["cert", "key"].map((name) =>
-      `warning: ${directory}/${name}.pem does not exist here; nodes that serve the volume need it\n`
+      `warning: ${directory}/${name}.pem does not exist; every node that can serve the volume needs this file\n`
     ).join("") + NO_NODE,
   );
   await Deno.writeTextFile(`${directory}/cert.pem`, "no certificate\n");
   const bad = await bascule("check", "-c", file);
   assert.deepEqual([bad.code, bad.out], [2, ""]);
-  assert.match(bad.err, /cert\.pem holds no certificate in PEM; write the server's into it$/m);
+  assert.match(bad.err, /cert\.pem contains no certificate in PEM format; put the server cert/);
 });
 
 test("without OpenSSL a node that would need it is told by check, and not started", async (directory) => {
@@ -184,7 +185,7 @@ test("a report keeps what mistakes, processes and mounts would tell", async (dir
     return out;
   };
   const out = await report(`{ kind = "process", name = "x", command = "/bin/x -p hunter2" }`);
-  assert.match(out, /:\d+:\d+: groups\.web\.resources\[2\]\.command: a command is an array/);
+  assert.match(out, /:\d+:\d+: groups\.web\.resources\[2\]\.command: a command must be an array/);
   const share = `path = "/mnt", device = "/dev/sdz", options = "user=x,password=hunter2,ro"`;
   assert.match(await report(`{ kind = "mount", ${share} }`), /"user=x,password=…,ro"/);
 });
@@ -311,7 +312,7 @@ test("check shows every problem with file, line and column, and exits 2", async 
 test("check of a file that is absent, too long or not text exits 2", async (directory) => {
   const absent = await bascule("check", "-c", `${directory}/absent`);
   assert.equal(absent.code, 2);
-  assert.match(absent.err, /^\S+\/absent: no such file; name the right one with --config\n/);
+  assert.match(absent.err, /^\S+\/absent: no such file; specify the .* with --config\n/);
   await Deno.writeFile(`${directory}/binary`, new Uint8Array([0xff, 0xfe, 0x00]));
   const binary = await bascule("check", "-c", `${directory}/binary`);
   assert.equal(binary.code, 2);

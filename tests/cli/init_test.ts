@@ -39,7 +39,7 @@ Deno.test("answers become a configuration, in each quorum mode", () => {
 
 Deno.test("a mistake names its option", () => {
   const cases: [Partial<Answers>, RegExp][] = [
-    [{ cluster: 'x"\n[y]' }, /cannot be a name.*--cluster$/],
+    [{ cluster: 'x"\n[y]' }, /is not a valid name.*--cluster$/],
     [{ witnessNode: "w" }, /NAME=ADDRESS.*--witness-node$/],
     [{ witnessNode: "b=192.0.2.9" }, /named twice/],
     [{ witnessNode: "w=192.0.2.9/24" }, /no IP address/],

@@ -209,5 +209,5 @@ withApi("commands reach an agent whose configuration file is broken just now", a
   await Deno.writeTextFile(file, `[cluster]\nname = web\n[paths]\nruntime = "${dir}/none"\n`);
   const [code, , err] = await bascule("status", "-c", file);
   assert.equal(code, 2);
-  assert.match(err, /text needs quotes/);
+  assert.match(err, /a string needs quotes/);
 });

@@ -28,11 +28,12 @@ bad("duration that is too long", [['"1s"', '"600h"']], [
 ]);
 
 bad("keepalive of zero", [['"200ms"', '"0ms"']], [
-  "4:13: cluster.keepalive: 0ms is too short; the shortest is 10ms",
+  "4:13: cluster.keepalive: 0ms is too short; the minimum is 10ms",
 ]);
 
 bad("deadtime below twice the keepalive", [['"1s"', '"300ms"']], [
-  '5:12: cluster.deadtime: 300ms is shorter than twice the keepalive, or one lost packet is a death; write at least "400ms"',
+  "5:12: cluster.deadtime: 300ms is shorter than twice the keepalive, so one lost heartbeat " +
+  'could cause a failover; write at least "400ms"',
 ]);
 
 bad("warntime outside keepalive and deadtime", [[
@@ -59,24 +60,39 @@ const FENCES: readonly Edit[] = [
 ];
 
 bad("survivor mode is named with its risk", [['"majority"', '"survivor"'], NO_WITNESS], [
-  '6:10: cluster.quorum: warning: a cut between the two nodes makes both serve: addresses are doubled, the data part, and the writes of one side are lost in the end; "fencing", or "majority" with a witness, does not',
+  '6:10: cluster.quorum: warning: with quorum = "survivor", a network partition causes split ' +
+  "brain: both nodes become active with the same virtual IP addresses, their data diverges, " +
+  'and the writes of one node are eventually lost; to prevent this, use "fencing", or ' +
+  '"majority" with a witness',
 ]);
 
 bad("booting alone is named with its risk", [
   ['"majority"', '"survivor"\nboot_alone = true'],
   NO_WITNESS,
 ], [
-  '6:10: cluster.quorum: warning: a cut between the two nodes makes both serve: addresses are doubled, the data part, and the writes of one side are lost in the end; "fencing", or "majority" with a witness, does not',
-  "7:14: cluster.boot_alone: warning: a node that boots while the other is down serves what it has, which may lack everything that the other wrote alone",
+  '6:10: cluster.quorum: warning: with quorum = "survivor", a network partition causes split ' +
+  "brain: both nodes become active with the same virtual IP addresses, their data diverges, " +
+  'and the writes of one node are eventually lost; to prevent this, use "fencing", or ' +
+  '"majority" with a witness',
+  "7:14: cluster.boot_alone: warning: with boot_alone = true, a node that boots while the " +
+  "other node is down serves its own copy of the data, which may be missing everything that " +
+  "the other node wrote in the meantime",
 ]);
 
 bad("fencing without a fence command", [['"majority"', '"fencing"'], NO_WITNESS], [
-  '8:8: nodes.a.fence: this key is missing, and with quorum = "fencing" the other node must be able to switch a off; add fence = { command = ["/usr/local/sbin/power", "off"] }, a command that exits with 0 only when the machine is certainly off or was reset by power',
-  '10:8: nodes.b.fence: this key is missing, and with quorum = "fencing" the other node must be able to switch b off; add fence = { command = ["/usr/local/sbin/power", "off"] }, a command that exits with 0 only when the machine is certainly off or was reset by power',
+  '8:8: nodes.a.fence: this key is missing, and with quorum = "fencing" the other node must be ' +
+  'able to fence a; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a ' +
+  "command that exits with status 0 only when a is confirmed to be powered off or " +
+  "power-cycled",
+  '10:8: nodes.b.fence: this key is missing, and with quorum = "fencing" the other node must ' +
+  'be able to fence b; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a ' +
+  "command that exits with status 0 only when b is confirmed to be powered off or " +
+  "power-cycled",
 ]);
 
 bad("fencing with a witness", [['"majority"', '"fencing"'], ...FENCES], [
-  '8:2: nodes: quorum = "fencing" is for exactly two nodes that hold data, and w is a witness; write quorum = "majority", which is safer, or remove all but two nodes',
+  '8:2: nodes: quorum = "fencing" requires exactly two data nodes, but w is a witness; write ' +
+  'quorum = "majority", which is safer, or remove all but two nodes',
 ]);
 
 bad("a fence command that is no absolute path, and an empty list of methods", [
@@ -85,17 +101,18 @@ bad("a fence command that is no absolute path, and an empty list of methods", [
   ["[nodes.a]", '[nodes.a]\nfence = { command = ["ipmitool", "off"] }'],
   ["[nodes.b]", "[nodes.b]\nfence = []"],
 ], [
-  '9:21: nodes.a.fence.command: "ipmitool" is not absolute; start it with /, so that it is the same program wherever the agent was started',
-  "12:9: nodes.b.fence: the array is empty; name at least 1 of the methods",
+  '9:21: nodes.a.fence.command: "ipmitool" is not an absolute path; start it with /, so that ' +
+  "the command does not depend on the agent's PATH or working directory",
+  "12:9: nodes.b.fence: the array of methods is empty; list at least 1",
 ]);
 
 bad("keys of another mode have no effect", [
   ['"majority"', '"majority"\nfence_delay = "1s"\nboot_alone = false'],
   FENCES[0]!,
 ], [
-  '7:15: cluster.fence_delay: warning: it has no effect with quorum = "majority"; remove it',
-  '8:14: cluster.boot_alone: warning: it has no effect with quorum = "majority"; remove it',
-  '11:9: nodes.a.fence: warning: nobody is fenced with quorum = "majority"; remove it',
+  '7:15: cluster.fence_delay: warning: this key has no effect with quorum = "majority"; remove it',
+  '8:14: cluster.boot_alone: warning: this key has no effect with quorum = "majority"; remove it',
+  '11:9: nodes.a.fence: warning: this key has no effect with quorum = "majority"; remove it',
 ]);
 
 Deno.test("configuration: fencing takes one method or several, in their order", () => {
@@ -126,19 +143,20 @@ Deno.test("configuration: a majority has up to 16 voters, any of them witnesses"
 });
 
 bad("quorum that is no mode", [['"majority"', '"most"']], [
-  '6:10: cluster.quorum: "most" is not known here; write "majority" or "fencing" or "survivor"',
+  '6:10: cluster.quorum: "most" is not a valid value; write "majority" or "fencing" or "survivor"',
 ]);
 
 bad("cluster name", [['"web"', '"we b"']], [
-  '2:8: cluster.name: "we b" cannot be a name; use at most 64 letters, digits, dots, hyphens and underscores, a letter or digit first',
+  '2:8: cluster.name: "we b" is not a valid name; use at most 64 letters, digits, dots, ' +
+  "hyphens and underscores, starting with a letter or digit",
 ]);
 
 bad("relative key file", [['"/etc/bascule/key"', '"key"']], [
-  '3:12: cluster.key_file: "key" is not absolute; start it with /',
+  '3:12: cluster.key_file: "key" is not an absolute path; start it with /',
 ]);
 
 bad("path with dots", [['"/etc/bascule/key"', '"/etc/../key"']], [
-  '3:12: cluster.key_file: "/etc/../key" holds ".."; write it out',
+  '3:12: cluster.key_file: "/etc/../key" contains ".."; write the path without it',
 ]);
 
 bad("unknown key with a near one", [["key_file", "keyfile"]], [
@@ -147,19 +165,24 @@ bad("unknown key with a near one", [["key_file", "keyfile"]], [
 ]);
 
 bad("unknown key with none near", [["quorum =", "colour = 1\nquorum ="]], [
-  "6:1: cluster.colour: unknown key; the keys here are name, key_file, keepalive, deadtime, warntime, initdead, shrink_after, ping, ping_interval, ping_settle, realtime, alert, watchdog, quorum, fence_delay, boot_alone",
+  "6:1: cluster.colour: unknown key; the valid keys are name, key_file, keepalive, deadtime, " +
+  "warntime, initdead, shrink_after, ping, ping_interval, ping_settle, realtime, alert, " +
+  "watchdog, quorum, fence_delay, boot_alone",
 ]);
 
 bad("unknown table", [["[groups.web]", "[group.web]"]], [
-  '16:10: volumes.data: warning: no group has this volume, so it is never served; add "volume:data" to a group',
-  '22:10: volumes.logs: warning: no group has this volume, so it is never served; add "volume:logs" to a group',
+  "16:10: volumes.data: warning: no group contains this volume, so it is never served; add " +
+  '"volume:data" to a group',
+  "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
+  '"volume:logs" to a group',
   '28:2: group: unknown key; did you mean "groups"?',
 ]);
 
 bad("wrong types", [["witness = true", 'witness = "yes"'], ['"web"', "7"], ['"1s"', "true"]], [
   "2:8: cluster.name: this is an integer; write a string in quotes",
   '5:12: cluster.deadtime: this is a boolean; write a string such as "200ms"',
-  "12:8: nodes.w: warning: with one link only a cut cable looks like a dead node; add a link on a second network",
+  "12:8: nodes.w: warning: with only one link, a cable failure cannot be distinguished from a " +
+  "node failure; add a link on a second network",
   "13:11: nodes.w.witness: this is a string; write true or false",
 ]);
 
@@ -167,17 +190,19 @@ bad("ping targets that are none", [[
   'quorum = "majority"',
   'ping = ["router", "0.0.0.0", "192.0.2.254", "192.0.2.254"]\nquorum = "majority"',
 ]], [
-  '6:9: cluster.ping[0]: "router" is not an IP address; names are not looked up, write the address of a router or a switch',
-  "6:19: cluster.ping[1]: 0.0.0.0 is the unspecified address; write the address of one machine",
-  "6:45: cluster.ping[3]: 192.0.2.254 is already named in cluster.ping[2]",
+  '6:9: cluster.ping[0]: "router" is not an IP address, and host names are not resolved; write ' +
+  "the IP address of a router or a switch",
+  "6:19: cluster.ping[1]: 0.0.0.0 is the unspecified address; write the address of a single host",
+  "6:45: cluster.ping[3]: 192.0.2.254 is already listed in cluster.ping[2]",
 ]);
 
 bad("pings too often, moves too soon", [[
   'quorum = "majority"',
   'ping_interval = "10ms"\nping_settle = "2s"\nquorum = "majority"',
 ]], [
-  "6:17: cluster.ping_interval: 10ms is too short; the shortest is 200ms",
-  '7:15: cluster.ping_settle: 2s is shorter than three pings, or one lost packet moves a group; write at least "3s"',
+  "6:17: cluster.ping_interval: 10ms is too short; the minimum is 200ms",
+  "7:15: cluster.ping_settle: 2s is shorter than three ping intervals, so one lost packet " +
+  'could move a group; write at least "3s"',
 ]);
 
 Deno.test("configuration: groups ask the cluster's ping targets or their own", () => {

@@ -37,14 +37,14 @@ Deno.test("of a command line only the program is told, and of secrets only that 
   const { live: [second] } = diffConfigs(before!, after!, "a");
   assert.match(
     second!,
-    /^cluster\.alert differs in what is not shown: \{"command":\["\/bin\/tell","…"\]/,
+    /^cluster\.alert differs in a hidden value: \{"command":\["\/bin\/tell","…"\]/,
   );
 });
 
 Deno.test("another witness is taken over live; a node's own links need its restart", () => {
   const swapped = differences([["[nodes.w]", "[nodes.v]"]]);
   assert.deepEqual(swapped, {
-    live: ["nodes.w is taken out", "nodes.v is new"],
+    live: ["nodes.w is removed", "nodes.v is new"],
     restart: [],
     refused: [],
   });
@@ -55,7 +55,7 @@ Deno.test("another witness is taken over live; a node's own links need its resta
 
 Deno.test("a node that is not named any more is told so", () => {
   const { restart } = differences([["[nodes.w]", "[nodes.v]"]], "w");
-  assert.deepEqual(restart, ["nodes.w: it is this node, and it is not named any more"]);
+  assert.deepEqual(restart, ["nodes.w: w is no longer listed in the configuration"]);
 });
 
 Deno.test("resources behind the volumes change live; a volume, and what is before it, by a restart", () => {
@@ -65,7 +65,7 @@ Deno.test("resources behind the volumes change live; a volume, and what is befor
   ]);
   assert.deepEqual(restart, ['volumes.data.protocol was "C", becomes "B"']);
   assert.deepEqual(live, [
-    "groups.web.resources differ: ip:192.0.2.3/24 is taken out; ip:192.0.2.4/24 is new",
+    "groups.web.resources differ: ip:192.0.2.3/24 is removed; ip:192.0.2.4/24 is new",
   ]);
   const { keeps, stops, starts } = groups![0]!;
   assert.deepEqual([keeps[0], stops, starts], ["volume:data", ["ip:192.0.2.3/24"], [
@@ -82,8 +82,8 @@ Deno.test("of a changed resource the keys are told, and no password", () => {
     );
   const after = share('options = "password=hunter2", restarts = 7');
   assert.deepEqual(diffConfigs(share('options = "ro", restarts = 1'), after, "a").live, [
-    "groups.web.resources differ: mount:/mnt.restarts was 1, becomes 7; " +
-    'mount:/mnt.options differs in what is not shown: "…"',
+    "groups.web.resources differ: mount:/mnt.restarts was 1, becomes 7; mount:/mnt.options " +
+    'differs in a hidden value: "…"',
   ]);
 });
 
@@ -98,7 +98,7 @@ Deno.test("a new group and its ties come live, and go by a restart", () => {
     "groups.db is new",
   ], []]);
   const back = diffConfigs(configOf(edited(more)), configOf(edited()), "a");
-  assert.deepEqual(back.restart, ["groups.db is taken out"]);
+  assert.deepEqual(back.restart, ["groups.db is removed"]);
 });
 
 Deno.test("the status port is opened, moved and closed by the running agents", () => {
@@ -140,9 +140,15 @@ Deno.test("what would let two owners be, or misunderstand each other, is refused
   // What follows from the deadtime by default changes with it.
   assert.ok(restart.every((line) => /warntime|initdead|shrink_after|timeout/.test(line)));
   assert.equal(refused.length, 3);
-  assert.match(refused[0]!, /cluster\.name .*stop every agent, copy the file/);
-  assert.match(refused[1]!, /cluster\.deadtime was "1s", becomes "3s": leases of two lengths/);
-  assert.match(refused[2]!, /volumes\.data\.size .*only grows/);
+  assert.match(
+    refused[0]!,
+    /cluster\.name .*stop the agents on all nodes, copy the configuration file/,
+  );
+  assert.match(
+    refused[1]!,
+    /cluster\.deadtime was "1s", becomes "3s": while nodes use different lease durations/,
+  );
+  assert.match(refused[2]!, /volumes\.data\.size .*cannot shrink/);
 });
 
 Deno.test("a pair's nodes do not change while it runs", () => {
@@ -155,7 +161,7 @@ Deno.test("a pair's nodes do not change while it runs", () => {
   assert.equal(refused.length, 2);
   assert.match(
     refused[0]!,
-    /nodes\.b is taken out: a pair .*give the new machine the old one's name/,
+    /nodes\.b is removed: .*two-node cluster .*give the new machine the old node's name/,
   );
 });
 
@@ -209,6 +215,6 @@ Deno.test("a service goes into no running group by the push that takes its own a
     `[groups.x]\nresources = ["lsb:x"]\n[groups.y]\nresources = ["lsb:y"]`,
   );
   const refused = (text: string) => diffConfigs(running, withGroups(text), "a").refused.join();
-  assert.match(refused(`[groups.x]\nresources = ["lsb:x", "lsb:y"]`), /^lsb:y goes from groups.y/);
+  assert.match(refused(`[groups.x]\nresources = ["lsb:x", "lsb:y"]`), /^lsb:y moves from groups.y/);
   assert.equal(refused(`[groups.z]\nresources = ["lsb:x", "lsb:y"]`), "");
 });

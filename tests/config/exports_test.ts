@@ -22,8 +22,9 @@ Deno.test("configuration: an export on loopback needs neither TLS nor a list", (
 bad("an export that every user of the machine can reach", [
   ['size = "512MiB"', 'size = "512MiB"\nexport = "tcp://127.0.0.1:10809"'],
 ], [
-  "24:10: volumes.logs.export: warning: every user of the machine can read and write the volume at " +
-  "tcp://127.0.0.1:10809; a unix socket has a file mode, and tls asks clients who they are",
+  "24:10: volumes.logs.export: warning: any local user can read and write the volume at " +
+  "tcp://127.0.0.1:10809; to restrict access, use a Unix socket, or tls with client " +
+  "authentication",
 ]);
 
 Deno.test("configuration: an export over TCP with TLS and a list of networks", () => {
@@ -62,35 +63,44 @@ bad("a shared socket on unequal terms", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "unix:/run/bascule/data.sock", connections = 3 }',
 ]], [
-  "24:10: volumes.logs.export: socket /run/bascule/data.sock is shared with volumes.data (line 16), whose tls, allow and connections differ; write the same for both",
+  "24:10: volumes.logs.export: socket /run/bascule/data.sock is shared with volumes.data (line " +
+  "16), which has different settings for tls, allow or connections; use the same settings " +
+  "for both",
 ]);
 
 bad("an export that is neither a unix socket nor TCP", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp:0.0.0.0:10809"`,
 ]], [
-  '24:10: volumes.logs.export: "tcp:0.0.0.0:10809" is neither a unix socket nor TCP; write unix:/run/bascule/NAME.sock or tcp://ADDRESS:10809',
+  '24:10: volumes.logs.export: "tcp:0.0.0.0:10809" is neither a Unix socket nor a TCP address; ' +
+  "write unix:/run/bascule/NAME.sock or tcp://ADDRESS:10809",
 ]);
 
 bad("an export over TCP by name", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp://localhost:10809"`,
 ]], [
-  '24:10: volumes.logs.export: "localhost" is not an IP address, and names are not looked up; write the address itself',
+  '24:10: volumes.logs.export: "localhost" is not an IP address, and host names are not ' +
+  "resolved; write the IP address",
 ]);
 
 bad("an export that others can reach without a word on TLS", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp://192.0.2.3:10809"`,
 ]], [
-  '24:10: volumes.logs.export: tcp://192.0.2.3:10809 can be reached from other machines and says nothing of TLS; write export = { address = "tcp://192.0.2.3:10809", tls = { certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, or tls = "none" for a network that only trusted machines are on',
+  "24:10: volumes.logs.export: tcp://192.0.2.3:10809 is reachable from other machines, but tls " +
+  'is not set; write export = { address = "tcp://192.0.2.3:10809", tls = { certificate = ' +
+  '"/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, ' +
+  'or tls = "none" if every machine on the network is trusted',
 ]);
 
 bad("an export that everybody may write to", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = { address = "tcp://0.0.0.0:10809", tls = "none" }`,
 ]], [
-  '24:10: volumes.logs.export: whoever reaches tcp://0.0.0.0:10809 could read and write the volume; write export = { address = "tcp://0.0.0.0:10809", allow = ["192.0.2.0/24"], … } with the networks of its clients',
+  "24:10: volumes.logs.export: any host that can reach tcp://0.0.0.0:10809 could read and " +
+  'write the volume; list the client networks: export = { address = "tcp://0.0.0.0:10809", ' +
+  'allow = ["192.0.2.0/24"], … }',
 ]);
 
 Deno.test("configuration: client certificates, or pre-shared keys", () => {
@@ -109,9 +119,10 @@ bad("client certificates by another name, without those of the server", [[
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = { clients = "/ca.pem", ca = "c", key = "k.pem" } }',
 ]], [
   '24:53: volumes.logs.export.tls.certificate: this key is missing; add certificate = "/etc/bascule/nbd.pem"',
-  "24:55: volumes.logs.export.tls.clients: the certificates of clients are verified against an authority; write ca and its file",
-  '24:81: volumes.logs.export.tls.ca: "c" is not absolute; start it with /',
-  '24:92: volumes.logs.export.tls.key: "k.pem" is not absolute; start it with /',
+  "24:55: volumes.logs.export.tls.clients: client certificates are verified against a " +
+  "certificate authority; specify its file with ca",
+  '24:81: volumes.logs.export.tls.ca: "c" is not an absolute path; start it with /',
+  '24:92: volumes.logs.export.tls.key: "k.pem" is not an absolute path; start it with /',
 ]);
 
 bad("an authority that cannot be read, alone", [[
@@ -123,24 +134,30 @@ bad("pre-shared keys and certificates", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = { psk = "k", certificate = "/c" } }',
 ]], [
-  '24:61: volumes.logs.export.tls.psk: "k" is not absolute; start it with /',
-  "24:66: volumes.logs.export.tls.certificate: with psk both sides prove themselves by a key, without certificates; remove certificate, or psk",
+  '24:61: volumes.logs.export.tls.psk: "k" is not an absolute path; start it with /',
+  "24:66: volumes.logs.export.tls.certificate: psk authenticates both sides with a pre-shared " +
+  "key, without certificates; remove either certificate or psk",
 ]);
 
 bad("tls that is switched on", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = true }',
 ]], [
-  '24:53: volumes.logs.export.tls: write tls = { certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" for a network that only trusted machines are on',
+  '24:53: volumes.logs.export.tls: write tls = { certificate = "/etc/bascule/nbd.pem", key = ' +
+  '"/etc/bascule/nbd-key.pem" }, tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" if ' +
+  "every machine on the network is trusted",
 ]);
 
 bad("mistakes in the table of an export", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "unix:/run/x.sock", tls = "none", allow = ["10.0.0.1/8"], connections = 0, alow = [] }',
 ]], [
-  "24:48: volumes.logs.export.tls: a unix socket takes no tls, its file mode says who may connect; remove the key",
-  "24:64: volumes.logs.export.allow: a unix socket takes no allow, its file mode says who may connect; remove the key",
-  '24:65: volumes.logs.export.allow[0]: "10.0.0.1/8" names a host in the network; write 10.0.0.0/8',
+  "24:48: volumes.logs.export.tls: tls does not apply to a Unix socket, where the file mode " +
+  "controls access; remove the key",
+  "24:64: volumes.logs.export.allow: allow does not apply to a Unix socket, where the file " +
+  "mode controls access; remove the key",
+  '24:65: volumes.logs.export.allow[0]: "10.0.0.1/8" is a host address, not a network; write ' +
+  "10.0.0.0/8",
   "24:94: volumes.logs.export.connections: 0 is not between 1 and 1024",
   '24:97: volumes.logs.export.alow: unknown key; did you mean "allow"?',
 ]);
@@ -149,13 +166,14 @@ bad("an export on an address of a link", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://192.0.2.1:6941", tls = "none", allow = ["192.0.2.0/24"] }',
 ]], [
-  "24:10: volumes.logs.export: address 192.0.2.1:6941 is already used by volumes.data.replicas.a.address (line 19); each needs its own",
+  "24:10: volumes.logs.export: address 192.0.2.1:6941 is already used by " +
+  "volumes.data.replicas.a.address (line 19); it can be used only once",
 ]);
 
 bad("a freeze limit shorter than a failover", [[
   'size = "512MiB"',
   'size = "512MiB"\nfreeze_limit = "1s"',
-]], ["24:16: volumes.logs.freeze_limit: 1s is too short; the shortest is 2s"]);
+]], ["24:16: volumes.logs.freeze_limit: 1s is too short; the minimum is 2s"]);
 
 Deno.test("networks hold the addresses of their family that agree in the prefix", () => {
   const holds = (network: string, ip: string) => {

@@ -24,18 +24,18 @@ Deno.test("ties that cannot be kept are refused once, at the name that does it",
   const together = 'together_with = ["web"]';
   const cases: [string[], RegExp][] = [
     [['after = ["wbe"]'], /g0\.after.*there is no group .*the groups are web, g0/],
-    [['never_with = ["g0"]'], /g0 is this group itself/],
-    [['after = ["web", "web"]'], /web is named twice/],
+    [['never_with = ["g0"]'], /g0 cannot refer to itself/],
+    [['after = ["web", "web"]'], /web is listed twice/],
     [
       ['after = ["g1"]', 'after = ["g2"]', 'after = ["g0"]'],
-      /g2\.after.*g2 after g0 after g1 after g2 is a circle/,
+      /g2\.after.*g2 after g0 after g1 after g2 is a cycle/,
     ],
-    [[together, `${together}\nnever_with = ["g0"]`], /g1\.never_with.*parts g0 and g1/],
+    [[together, `${together}\nnever_with = ["g0"]`], /g1\.never_with.*separates g0 and g1/],
     [
       ['never_with = ["web"]', 'never_with = ["web", "g0"]'],
-      /could never all run \(web on a or b;/,
+      /could never all run at the same time \(web on a or b;/,
     ],
-    [Array(8).fill(together), /g7.*tie 9 groups/],
+    [Array(8).fill(together), /g7.*link 9 groups/],
   ];
   for (const [lines, said] of cases) {
     const { problems } = parseConfig(withGroups(lines), "bascule.toml");

@@ -4,25 +4,29 @@ import { bad, configOf, edited, problemsOf, SAMPLE } from "./sample.ts";
 // Mistakes in `[groups]`, and what the user reads about each.
 
 bad("volume in no group is a warning", [[`  "volume:logs",\n`, ""]], [
-  '22:10: volumes.logs: warning: no group has this volume, so it is never served; add "volume:logs" to a group',
+  "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
+  '"volume:logs" to a group',
 ]);
 
 bad("volume in two groups", [[
   "[groups.web]",
   `[groups.other]\nresources = ["volume:logs"]\n[groups.web]`,
 ]], [
-  "34:3: groups.web.resources[1]: volume logs is already used by groups.other.resources[0] (line 29); each needs its own",
+  "34:3: groups.web.resources[1]: volume logs is already used by groups.other.resources[0] " +
+  "(line 29); it can be used only once",
 ]);
 
 bad("volumes without a common node", [[
   `b = { disk = "/dev/sdb", address = "192.0.2.2:6941" }\n`,
   "",
 ], [`a = { disk = "/dev/sdc", address = "192.0.2.1:6942" }\n`, ""]], [
-  "28:13: groups.web.resources: no node has a replica of all of data, logs; give them one in common or split the group",
+  "28:13: groups.web.resources: no node has a replica of all of data, logs; put replicas of " +
+  "these volumes on the same node, or split the group",
 ]);
 
 bad("unknown volume", [["volume:logs", "volume:log"]], [
-  '22:10: volumes.logs: warning: no group has this volume, so it is never served; add "volume:logs" to a group',
+  "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
+  '"volume:logs" to a group',
   '32:3: groups.web.resources[1]: there is no volume "log"; did you mean "logs"?',
 ]);
 
@@ -31,26 +35,29 @@ bad("prefer names an unknown node", [['["a"]', '["node1"]']], [
 ]);
 
 bad("prefer names a witness", [['["a"]', '["w"]']], [
-  "29:11: groups.web.prefer[0]: w is a witness and cannot run a group; name a node that has data",
+  "29:11: groups.web.prefer[0]: w is a witness and cannot run a group; specify a data node",
 ]);
 
 bad("prefer names a node twice", [['["a"]', '["a", "b", "a"]']], [
-  "29:21: groups.web.prefer[2]: a is already named in groups.web.prefer[0]; remove one",
+  "29:21: groups.web.prefer[2]: a is already listed in groups.web.prefer[0]; remove one",
 ]);
 
 bad("prefer names a node without a replica", [[
   `b = { disk = "/dev/sdb", address = "192.0.2.2:6941" }\n`,
   "",
 ], ['["a"]', '["b"]']], [
-  "28:11: groups.web.prefer[0]: b has no replica of the group's volumes; the nodes that can run it are a",
+  "28:11: groups.web.prefer[0]: b does not have a replica of every volume of the group; the " +
+  "nodes that can run the group are a",
 ]);
 
 bad("failback of another time", [["resources = [", `failback = "tonight"\nresources = [`]], [
-  '30:12: groups.web.failback: "tonight" is not known here; write "never", "now" or a duration such as "10m"',
+  '30:12: groups.web.failback: "tonight" is not a valid value; write "never", "now" or a ' +
+  'duration such as "10m"',
 ]);
 
 bad("failures forgotten at once", [["resources = [", `failure_timeout = "0s"\nresources = [`]], [
-  '30:19: groups.web.failure_timeout: "0s" is not known here; write "never" or a duration such as "10m"',
+  '30:19: groups.web.failure_timeout: "0s" is not a valid value; write "never" or a duration ' +
+  'such as "10m"',
 ]);
 
 Deno.test("configuration: a group goes back after a calm time and forgets failures", () => {
@@ -66,9 +73,11 @@ bad(
   "group without resources",
   [[`  "volume:data",\n  "volume:logs",\n  "ip:192.0.2.3/24",\n`, ""]],
   [
-    '16:10: volumes.data: warning: no group has this volume, so it is never served; add "volume:data" to a group',
-    '22:10: volumes.logs: warning: no group has this volume, so it is never served; add "volume:logs" to a group',
-    "30:13: groups.web.resources: the array is empty; name at least 1 of the resources",
+    "16:10: volumes.data: warning: no group contains this volume, so it is never served; add " +
+    '"volume:data" to a group',
+    "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
+    '"volume:logs" to a group',
+    "30:13: groups.web.resources: the array of resources is empty; list at least 1",
   ],
 );
 
@@ -78,5 +87,8 @@ Deno.test("more groups than a heartbeat has room for are refused before an agent
     (_, i) => `[groups.g${i}]\nresources = ["ip:192.0.2.${i + 20}/24"]`,
   );
   const [problem] = problemsOf(`${SAMPLE}\n${groups.join("\n")}\n`);
-  assert.match(problem ?? "", /a heartbeat has no room for 201 groups and 2 volumes/);
+  assert.match(
+    problem ?? "",
+    /201 groups and 2 volumes with these names do not fit into a heartbeat/,
+  );
 });

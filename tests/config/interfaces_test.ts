@@ -18,5 +18,5 @@ Deno.test("an interface that is missing, or of no node, is named", () => {
   assert.match(said(""), /link-local.*interface = "eth0"/);
   assert.match(said(', interface = { a = "ens3" }'), /has no interface on b/);
   assert.match(said(', interface = { a = "ens3", c = "eth0" }'), /interface\.c: /);
-  assert.match(said(', interface = { a = "ens3", b = "eth 0" }'), /cannot be an interface/);
+  assert.match(said(', interface = { a = "ens3", b = "eth 0" }'), /is not a valid interface name/);
 });

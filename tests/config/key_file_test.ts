@@ -38,15 +38,16 @@ Deno.test("key file: the first key seals, every key opens", () => {
 Deno.test("key file: every bad line is named, and no key material", () => {
   const text = `1 ${A}\nx ${A}\n1 ${B}\n2 ${A.slice(2)}\n4294967296 ${A}\n3 ${A}f\n`;
   assert.deepEqual(messages(text), [
-    "2: not a key; write a number, a space and an even number of hex digits",
-    "3: key id 1 is used twice; give every key its own",
-    "4: the key has 31 bytes and needs 32; make one with bascule config key",
+    "2: this line is not a valid key; write a key id, a space and an even number of hex digits",
+    "3: key id 1 is used twice; give every key a different id",
+    '4: the key has 31 bytes, but at least 32 are required; create a key with "bascule config ' +
+    'key"',
     "5: key id 4294967296 is not between 0 and 4294967295",
-    "6: not a key; write a number, a space and an even number of hex digits",
+    "6: this line is not a valid key; write a key id, a space and an even number of hex digits",
   ]);
   assert.ok(!messages(text).join().includes("a1a1"));
   assert.deepEqual(messages("# nothing\n"), [
-    "0: holds no key; make one with bascule config key",
+    '0: contains no key; create a key file with "bascule config key"',
   ]);
 });
 
@@ -78,7 +79,9 @@ Deno.test(
       const check = checkKeyFile(file);
       assert.equal(check.state, "bad", mode.toString(8));
       assert.throws(() => loadKeys(file), {
-        message: `${file}: has mode 0${mode.toString(8)}, so others can use the key; chmod 600 it`,
+        message: `${file}: has mode 0${
+          mode.toString(8)
+        }, so other users have access to the key; change the mode with "chmod 600"`,
       });
     }
     for (const mode of [0o600, 0o400]) {
@@ -92,7 +95,7 @@ Deno.test(
   "key file: absent files, directories and pipes",
   directory((path) => {
     assert.deepEqual(checkKeyFile(`${path}/none`), { state: "absent" });
-    assert.throws(() => loadKeys(`${path}/none`), /does not exist; make one with bascule config/);
+    assert.throws(() => loadKeys(`${path}/none`), /does not exist; .* "bascule config key /);
     assert.equal(checkKeyFile(path).state, "bad");
     const made = new Deno.Command("mkfifo", { args: ["-m", "600", `${path}/pipe`] }).outputSync();
     assert.ok(made.success);

@@ -42,7 +42,8 @@ bad("mount of the device of a later volume", [
   ...DEVICES,
   ['"volume:logs"', '{ kind = "mount", path = "/srv", device = "/dev/nbd1" }, "volume:logs"'],
 ], [
-  '34:45: groups.web.resources[1].device: /dev/nbd1 is that of volume logs, which does not come before this mount in its group; put "volume:logs" before it',
+  "34:45: groups.web.resources[1].device: /dev/nbd1 is the device of volume logs, which does " +
+  'not come before this mount in its group; put "volume:logs" before it',
 ]);
 
 Deno.test("configuration: a mounted volume has a device, whatever the runtime directory", () => {
@@ -63,11 +64,14 @@ bad("mounts of no volume, and of two things", [[
   '{ kind = "mount", path = "/b", volume = "data", device = "/dev/sdd" }',
 ]], [
   '33:43: groups.web.resources[2].volume: there is no volume "date"; did you mean "data"?',
-  "34:58: groups.web.resources[3].device: a mount is of a volume or of a device; leave one of them out",
+  "34:58: groups.web.resources[3].device: a mount takes either volume or device, not both; " +
+  "remove one of them",
 ]);
 
 bad("mount before its volume", [['"volume:data",\n', '"mount:/srv", "volume:data",\n']], [
-  '31:3: groups.web.resources[0]: no volume comes before this mount in its group; put "volume:NAME" before it, or say which device: { kind = "mount", path = "/srv", device = "/dev/…" }',
+  "31:3: groups.web.resources[0]: no volume comes before this mount in its group; put " +
+  '"volume:NAME" before it, or specify a device: { kind = "mount", path = "/srv", device = ' +
+  '"/dev/…" }',
 ]);
 
 bad("mounts on paths that are none", [[
@@ -76,10 +80,11 @@ bad("mounts on paths that are none", [[
     `{ kind = "mount", path = "${path}", device = "/dev/sdd" }`
   ).join(", "),
 ]], [
-  '33:28: groups.web.resources[2].path: "srv" is not absolute; start it with /',
-  "33:83: groups.web.resources[3].path: nothing can be mounted on /; name a directory, as in mount:/srv",
-  '33:136: groups.web.resources[4].path: "/srv/../etc" holds ".."; write it out',
-  '33:199: groups.web.resources[5].path: "" is not absolute; start it with /',
+  '33:28: groups.web.resources[2].path: "srv" is not an absolute path; start it with /',
+  "33:83: groups.web.resources[3].path: / cannot be used as a mount point; specify a " +
+  "directory, as in mount:/srv",
+  '33:136: groups.web.resources[4].path: "/srv/../etc" contains ".."; write the path without it',
+  '33:199: groups.web.resources[5].path: "" is not an absolute path; start it with /',
 ]);
 
 bad("one mount point twice", [[
@@ -87,7 +92,8 @@ bad("one mount point twice", [[
   `{ kind = "mount", path = "/srv", device = "/dev/sdd" }, ` +
   `{ kind = "mount", path = "/srv/", device = "/dev/sde" }`,
 ]], [
-  "33:84: groups.web.resources[3].path: mount point /srv is already used by groups.web.resources[2].path (line 33); each needs its own",
+  "33:84: groups.web.resources[3].path: mount point /srv is already used by " +
+  "groups.web.resources[2].path (line 33); it can be used only once",
 ]);
 
 const mountOf = (path: string, device: string) =>
@@ -101,26 +107,31 @@ Deno.test("configuration: a mount within another one comes after it", () => {
 bad("mount over one that came before", [
   [IP, `${mountOf("/srv/a/b", "sdd")}, ${mountOf("/srv", "sde")}`],
 ], [
-  "33:88: groups.web.resources[3].path: /srv and the mount of groups.web.resources[2].path (line 33) could hide each other; put both into one group, /srv first",
+  "33:88: groups.web.resources[3].path: /srv and the mount of groups.web.resources[2].path " +
+  "(line 33) could hide each other; put both in one group, with /srv first",
 ]);
 
 bad("mounts in each other, in two groups", [
   [IP, mountOf("/srv", "sdd")],
   ["[groups.web]", `[groups.first]\nresources = [${mountOf("/srv/a", "sde")}]\n[groups.web]`],
 ], [
-  "35:28: groups.web.resources[2].path: /srv and the mount of groups.first.resources[0].path (line 29) could hide each other; put both into one group, /srv first",
+  "35:28: groups.web.resources[2].path: /srv and the mount of groups.first.resources[0].path " +
+  "(line 29) could hide each other; put both in one group, with /srv first",
 ]);
 
 bad("one file system twice", [[IP, `${mountOf("/a", "sdd")}, ${mountOf("/b", "sdd")}`]], [
-  "33:97: groups.web.resources[3].device: the file system of /dev/sdd is already used by groups.web.resources[2].device (line 33); each needs its own",
+  "33:97: groups.web.resources[3].device: the file system of /dev/sdd is already used by " +
+  "groups.web.resources[2].device (line 33); it can be used only once",
 ]);
 
 bad("mount options with spaces, and a type that is none", [[
   IP,
   `{ kind = "mount", path = "/srv", device = "/dev/sdd", options = "-o noatime, nodev", type = "" }`,
 ]], [
-  '33:67: groups.web.resources[2].options: "-o noatime, nodev" is no list of options with commas and no spaces; write "noatime,nodev"',
-  '33:95: groups.web.resources[2].type: "" is no file system; write "ext4" or "xfs"',
+  '33:67: groups.web.resources[2].options: "-o noatime, nodev" is not a comma-separated list ' +
+  'of options without spaces; write "noatime,nodev"',
+  '33:95: groups.web.resources[2].type: "" is not a valid file system type; write for example ' +
+  '"ext4" or "xfs"',
 ]);
 
 Deno.test("configuration: a mount over the agent's own files is warned of", () => {
@@ -132,5 +143,7 @@ bad("mount of a device that a volume may take", [
   ['size = "20GiB"', 'size = "20GiB"\ndevice = "auto"'],
   [IP, '{ kind = "mount", path = "/srv", device = "/dev/nbd0" }'],
 ], [
-  '34:45: groups.web.resources[2].device: warning: volume data takes whichever device is free, and /dev/nbd0 may be another\'s; if that volume is meant, write volume = "data" in place of device',
+  "34:45: groups.web.resources[2].device: warning: volume data uses any free NBD device, so " +
+  '/dev/nbd0 may belong to something else; to mount that volume, write volume = "data" ' +
+  "instead of device",
 ]);

@@ -7,19 +7,21 @@ bad("two nodes and no witness", [[
   `[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n`,
   "",
 ]], [
-  "8:2: nodes: a majority needs at least 3 voters, and there are 2 nodes; add one with witness = true on a third machine",
+  '8:2: nodes: quorum = "majority" requires at least 3 voters, but there are only 2 nodes; add ' +
+  "a third node with witness = true",
 ]);
 
 bad("witnesses only", [["[nodes.a]", "[nodes.a]\nwitness = true"], [
   "[nodes.b]",
   "[nodes.b]\nwitness = true",
 ]], [
-  "8:2: nodes: every node is a witness, so none can run a group; remove a witness = true",
-  "21:1: volumes.data.replicas.a: a is a witness and cannot hold a replica; name a node that has data",
-  "22:1: volumes.data.replicas.b: b is a witness and cannot hold a replica; name a node that has data",
-  "27:1: volumes.logs.replicas.a: a is a witness and cannot hold a replica; name a node that has data",
-  "28:1: volumes.logs.replicas.b: b is a witness and cannot hold a replica; name a node that has data",
-  "31:11: groups.web.prefer[0]: a is a witness and cannot run a group; name a node that has data",
+  "8:2: nodes: every node is a witness, so no node can run a group; remove witness = true from " +
+  "the data nodes",
+  "21:1: volumes.data.replicas.a: a is a witness and cannot hold a replica; specify a data node",
+  "22:1: volumes.data.replicas.b: b is a witness and cannot hold a replica; specify a data node",
+  "27:1: volumes.logs.replicas.a: a is a witness and cannot hold a replica; specify a data node",
+  "28:1: volumes.logs.replicas.b: b is a witness and cannot hold a replica; specify a data node",
+  "31:11: groups.web.prefer[0]: a is a witness and cannot run a group; specify a data node",
 ]);
 
 bad("a host name with dots and without quotes", [["[nodes.w]", "[nodes.w.example.net]"]], [
@@ -41,37 +43,42 @@ bad("a pair for fencing whose cluster has no name", [
 ], ['1:2: cluster.name: this key is missing; add name = "web"']);
 
 bad("node name that is no host name", [["[nodes.w]", '[nodes."-w"]']], [
-  '12:8: nodes.-w: "-w" is not a host name; use letters, digits and hyphens, at most 63 between two dots',
+  '12:8: nodes.-w: "-w" is not a valid host name; use letters, digits and hyphens, with at ' +
+  "most 63 characters between dots",
 ]);
 
 bad("node names that differ in case only", [["[nodes.w]", "[nodes.A]"]], [
-  "12:8: nodes.A: host name a is already used by nodes.a (line 8); each needs its own",
+  "12:8: nodes.A: host name a is already used by nodes.a (line 8); it can be used only once",
 ]);
 
 bad("node without links", [['["udp://192.0.2.9:6940"]', "[]"]], [
-  "14:9: nodes.w.links: the array is empty; name at least 1 of the links",
+  "14:9: nodes.w.links: the array of links is empty; list at least 1",
 ]);
 
 bad("node that is no table", [[
   `[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n`,
   `[nodes]\nw = "192.0.2.9"\n`,
-]], ["13:5: nodes.w: a node is a table; write [nodes.w] and its links below"]);
+]], ["13:5: nodes.w: a node must be a table; write [nodes.w] with its links below it"]);
 
 const SECOND = [`"udp://198.51.100.1:6940"`, `"udp://198.51.100.2:6940"`] as const;
 
 bad("serial line that has an address at its other end", [[SECOND[0], '"serial:/dev/ttyS0"']], [
-  "11:34: nodes.b.links[1]: this is an address and nodes.a.links[1] is a serial line; links of the same number belong together, so write serial lines behind the addresses that all nodes have",
+  "11:34: nodes.b.links[1]: this is a UDP link, but nodes.a.links[1] is a serial link; links " +
+  "at the same position are connected to each other, so list serial links after the UDP " +
+  "links that all nodes have",
 ]);
 
 bad("serial line without another end", [[SECOND[0], `${SECOND[0]}, "serial:/dev/ttyS0"`]], [
-  "9:61: nodes.a.links[2]: no other node has the other end of this cable; give the node there a serial link of the same number",
+  "9:61: nodes.a.links[2]: no other node has the other end of this serial cable; add a serial " +
+  "link at the same position in that node's links",
 ]);
 
 bad("serial line with two speeds", [
   [SECOND[0], '"serial:/dev/ttyS0"'],
   [SECOND[1], '"serial:/dev/ttyS1,57600"'],
 ], [
-  "11:34: nodes.b.links[1]: 57600 bits a second here and 115200 at nodes.a.links[1]; both ends need the same speed",
+  "11:34: nodes.b.links[1]: this link runs at 57600 bit/s, but nodes.a.links[1] runs at 115200 " +
+  "bit/s; both ends must use the same speed",
 ]);
 
 bad("serial line between three", [
@@ -79,15 +86,18 @@ bad("serial line between three", [
   [SECOND[1], '"serial:/dev/ttyS0"'],
   ['"udp://192.0.2.9:6940"', '"udp://192.0.2.9:6940", "serial:/dev/ttyS0"'],
 ], [
-  "14:34: nodes.w.links[1]: a serial cable joins two nodes, and nodes.a.links[1] has its other end on another one already; remove this link",
+  "14:34: nodes.w.links[1]: a serial cable connects only two nodes, and nodes.a.links[1] is " +
+  "already connected to another node; remove this link",
 ]);
 
 bad("serial line of an odd speed", [[SECOND[0], '"serial:/dev/ttyS0,1200"'], [
   SECOND[1],
   '"serial:ttyS0"',
 ]], [
-  "9:34: nodes.a.links[1]: 1200 is no speed of a serial line; write one of 9600, 19200, 38400, 57600, 115200, 230400, 460800, 921600",
-  '11:34: nodes.b.links[1]: "serial:ttyS0" names no serial line; write serial:/dev/ttyS0, or serial:/dev/ttyS0,57600 for another speed',
+  "9:34: nodes.a.links[1]: 1200 is not a supported serial speed; write one of 9600, 19200, " +
+  "38400, 57600, 115200, 230400, 460800, 921600",
+  '11:34: nodes.b.links[1]: "serial:ttyS0" is not a valid serial link; write ' +
+  "serial:/dev/ttyS0, or serial:/dev/ttyS0,57600 for a different speed",
 ]);
 
 Deno.test("a serial line that is too slow for the deadtime is named", () => {
@@ -96,7 +106,7 @@ Deno.test("a serial line that is too slow for the deadtime is named", () => {
       SECOND[1],
       `"serial:/dev/ttyS0,${speed}"`,
     ])).some((problem) =>
-      problem.includes(`at ${speed} bits a second, so the serial line may not`)
+      problem.includes(`at ${speed} bit/s, so the serial link alone may be too slow`)
     );
   assert.equal(warned("9600"), true);
   assert.equal(warned("115200"), false);
@@ -117,7 +127,8 @@ bad("link of another scheme", [['"udp://198.51.100.1:6940"', '"tcp://198.51.100.
 ]);
 
 bad("link to a name", [["udp://198.51.100.1:6940", "udp://node1:6940"]], [
-  '9:34: nodes.a.links[1]: "node1" is not an IP address, and names are not looked up; write the address itself',
+  '9:34: nodes.a.links[1]: "node1" is not an IP address, and host names are not resolved; ' +
+  "write the IP address",
 ]);
 
 bad("link without a port", [["udp://198.51.100.1:6940", "udp://198.51.100.1"]], [
@@ -144,23 +155,30 @@ bad("links of one number in two families", [[
   "udp://198.51.100.2:6940",
   "udp://[2001:db8::2]:6940",
 ]], [
-  "11:34: nodes.b.links[1]: this is IPv6 and nodes.a.links[1] is IPv4; links of the same number must be on one network",
+  "11:34: nodes.b.links[1]: this is IPv6, but nodes.a.links[1] is IPv4; links at the same " +
+  "position must be on the same network",
 ]);
 
 bad("one address for two nodes", [["udp://198.51.100.2:6940", "udp://192.0.2.1:6940"]], [
-  "11:34: nodes.b.links[1]: address 192.0.2.1:6940 is already used by nodes.a.links[0] (line 9); each needs its own",
+  "11:34: nodes.b.links[1]: address 192.0.2.1:6940 is already used by nodes.a.links[0] (line " +
+  "9); it can be used only once",
 ]);
 
 bad("one address twice on a node", [["udp://198.51.100.2:6940", "udp://192.0.2.2:6940"]], [
-  "11:34: nodes.b.links[1]: address 192.0.2.2:6940 is already used by nodes.b.links[0] (line 11); each needs its own",
+  "11:34: nodes.b.links[1]: address 192.0.2.2:6940 is already used by nodes.b.links[0] (line " +
+  "11); it can be used only once",
 ]);
 
 bad(
   "one host twice on a node is a warning",
   [["udp://198.51.100.2:6940", "udp://192.0.2.2:6950"]],
-  ["11:34: nodes.b.links[1]: warning: nodes.b.links[0] has the same host, so both fail together; use an address on a second network"],
+  [
+    "11:34: nodes.b.links[1]: warning: nodes.b.links[0] has the same IP address, so both links " +
+    "would fail together; use an address on a second network",
+  ],
 );
 
 bad("one link on a data node is a warning", [[', "udp://198.51.100.2:6940"', ""]], [
-  "10:8: nodes.b: warning: with one link only a cut cable looks like a dead node; add a link on a second network",
+  "10:8: nodes.b: warning: with only one link, a cable failure cannot be distinguished from a " +
+  "node failure; add a link on a second network",
 ]);

@@ -32,21 +32,23 @@ Deno.test("pre-shared keys: every line that is wrong is named, and no key is sho
     `#626f62:${KEY}`,
     `${"é".repeat(65)}:${KEY}`,
   ];
-  const notAKey = "not a key; write NAME:HEX, or make the line with psktool";
+  const notAKey = "this line is not a valid key; write NAME:HEX, or generate the line with psktool";
   assert.deepEqual(problemsOf(lines.join("\n")), [
     `psk:1:1: ${notAKey}`,
     `psk:2:1: ${notAKey}`,
     `psk:3:1: ${notAKey}`,
-    "psk:4:1: the key of short has 15 bytes, not 16 to 64; make one with psktool",
-    "psk:5:1: the key of long has 65 bytes, not 16 to 64; make one with psktool",
-    "psk:7:1: bob has a key already; give every client one",
-    "psk:8:1: a name in hex is not supported; give the client a name of plain text",
-    "psk:9:1: a name has more than 128 bytes; choose a shorter one",
+    "psk:4:1: the key of short has 15 bytes, but 16 to 64 are required; generate a key with " +
+    "psktool",
+    "psk:5:1: the key of long has 65 bytes, but 16 to 64 are required; generate a key with " +
+    "psktool",
+    "psk:7:1: bob already has a key; keep only one key for each client",
+    "psk:8:1: hex-encoded names are not supported; give the client a plain-text name",
+    "psk:9:1: the client name has more than 128 bytes; choose a shorter name",
   ]);
 });
 
 Deno.test("pre-shared keys: a file without any lets nobody in, and says so", () => {
   assert.deepEqual(problemsOf("# none\n"), [
-    "psk: holds no key; make one with psktool -u NAME -p FILE",
+    'psk: contains no key; create one with "psktool -u NAME -p FILE"',
   ]);
 });

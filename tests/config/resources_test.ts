@@ -3,11 +3,14 @@ import { bad } from "./sample.ts";
 // Mistakes in resources, and what the user reads about each.
 
 bad("resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
-  '33:3: groups.web.resources[2]: "volum" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; did you mean "volume"?',
+  '33:3: groups.web.resources[2]: "volum" is not a resource kind; the kinds are volume, mount, ' +
+  'ip, process, command, systemd, lsb, heartbeat, ocf, container; did you mean "volume"?',
 ]);
 
 bad("resource that is an address only", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
-  '33:3: groups.web.resources[2]: "192.0.2.3/24" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write "ip:192.0.2.3/24"',
+  '33:3: groups.web.resources[2]: "192.0.2.3/24" is not a resource kind; the kinds are volume, ' +
+  "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write " +
+  '"ip:192.0.2.3/24"',
 ]);
 
 bad("resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
@@ -22,8 +25,10 @@ bad("process and command in the one-line form", [[
   '"ip:192.0.2.3/24"',
   '"process:web", "command:web"',
 ]], [
-  '33:3: groups.web.resources[2]: a process needs the table form; write { kind = "process", name = "web", command = ["/usr/bin/web"] }',
-  '33:18: groups.web.resources[3]: a command needs the table form; write { kind = "command", name = "web", start = ["/usr/bin/web", "start"], stop = […] }',
+  "33:3: groups.web.resources[2]: a process resource requires the table form; write { kind = " +
+  '"process", name = "web", command = ["/usr/bin/web"] }',
+  "33:18: groups.web.resources[3]: a command resource requires the table form; write { kind = " +
+  '"command", name = "web", start = ["/usr/bin/web", "start"], stop = […] }',
 ]);
 
 bad("process without name and command", [['"ip:192.0.2.3/24"', '{ kind = "process" }']], [
@@ -40,31 +45,35 @@ bad("one name twice", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = ["x"] }, { kind = "command", name = "x", start = ["x"], stop = ["x"] }',
 ]], [
-  "33:81: groups.web.resources[3].name: resource name x is already used by groups.web.resources[2].name (line 33); each needs its own",
+  "33:81: groups.web.resources[3].name: resource name x is already used by " +
+  "groups.web.resources[2].name (line 33); it can be used only once",
 ]);
 
 bad("command as one string", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = "/usr/bin/x -p 80" }',
 ]], [
-  '33:45: groups.web.resources[2].command: a command is an array, no shell reads it; write ["/usr/bin/x", "-p", "80"]',
+  "33:45: groups.web.resources[2].command: a command must be an array, because it is not run " +
+  'by a shell; write ["/usr/bin/x", "-p", "80"]',
 ]);
 
 bad("monitor without a probe", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = ["x"], monitor_interval = "5s" }',
 ]], [
-  "33:71: groups.web.resources[2].monitor_interval: there is nothing to monitor with; add health = […]",
+  "33:71: groups.web.resources[2].monitor_interval: this resource has no health check to run; " +
+  "add health = […]",
 ]);
 
 bad("options that are wrong", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = [""], user = "a b", directory = "x", environment = { "a-b" = "c" }, restarts = -1 }',
 ]], [
-  "33:45: groups.web.resources[2].command: the program's name is empty; name one",
-  '33:58: groups.web.resources[2].user: "a b" is not a user; write a name or a number',
-  '33:77: groups.web.resources[2].directory: "x" is not absolute; start it with /',
-  '33:98: groups.web.resources[2].environment.a-b: "a-b" cannot be a variable; use letters, digits and underscores',
+  "33:45: groups.web.resources[2].command: the program name is empty; specify a program",
+  '33:58: groups.web.resources[2].user: "a b" is not a valid user; write a name or a number',
+  '33:77: groups.web.resources[2].directory: "x" is not an absolute path; start it with /',
+  '33:98: groups.web.resources[2].environment.a-b: "a-b" is not a valid variable name; use ' +
+  "letters, digits and underscores",
   "33:124: groups.web.resources[2].restarts: -1 is not between 0 and 1000",
 ]);
 
@@ -76,25 +85,32 @@ bad("signals that are none, or that end nothing", [[
 { kind = "process", name = "d", command = ["x"], stop_signal = ["INT"] },
 { kind = "process", name = "e", command = ["x"], stop_signal = "STOP" }`,
 ]], [
-  '33:66: groups.web.resources[2].stop_signal: "SIGITN" is no signal; write a name such as "INT", or a number of 1 to 31 or 34 to 64; did you mean "INT"?',
-  '34:64: groups.web.resources[3].stop_signal: 32 is no signal; write a name such as "INT", or a number of 1 to 31 or 34 to 64',
-  '35:64: groups.web.resources[4].stop_signal: 0 is no signal; write a name such as "INT", or a number of 1 to 31 or 34 to 64',
-  '36:64: groups.web.resources[5].stop_signal: this array is no signal; write a name such as "INT", or a number of 1 to 31 or 34 to 64',
-  '37:64: groups.web.resources[6].stop_signal: STOP halts a program and never ends it; write "TERM" or "INT"',
+  '33:66: groups.web.resources[2].stop_signal: "SIGITN" is not a valid signal; write a name ' +
+  'such as "INT", or a number from 1 to 31 or from 34 to 64; did you mean "INT"?',
+  "34:64: groups.web.resources[3].stop_signal: 32 is not a valid signal; write a name such as " +
+  '"INT", or a number from 1 to 31 or from 34 to 64',
+  "35:64: groups.web.resources[4].stop_signal: 0 is not a valid signal; write a name such as " +
+  '"INT", or a number from 1 to 31 or from 34 to 64',
+  "36:64: groups.web.resources[5].stop_signal: this array is not a valid signal; write a name " +
+  'such as "INT", or a number from 1 to 31 or from 34 to 64',
+  "37:64: groups.web.resources[6].stop_signal: STOP suspends a program and does not terminate " +
+  'it; write "TERM" or "INT"',
 ]);
 
 bad("monitor of a volume", [[
   '"volume:logs"',
   '{ kind = "volume", volume = "logs", monitor_interval = "5s" }',
 ]], [
-  "32:39: groups.web.resources[1].monitor_interval: unknown key; the keys here are kind, volume, start_timeout, stop_timeout, restarts, restart_window",
+  "32:39: groups.web.resources[1].monitor_interval: unknown key; the valid keys are kind, " +
+  "volume, start_timeout, stop_timeout, restarts, restart_window",
 ]);
 
 bad("interface name", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "ip", address = "192.0.2.3/24", interface = "much-too-long-name" }',
 ]], [
-  '33:56: groups.web.resources[2].interface: "much-too-long-name" cannot be an interface; see ip link',
+  '33:56: groups.web.resources[2].interface: "much-too-long-name" is not a valid interface ' +
+  'name; "ip link" lists the interfaces',
 ]);
 
 bad("address without a prefix", [["ip:192.0.2.3/24", "ip:192.0.2.3"]], [
@@ -106,28 +122,33 @@ bad("prefix of the wrong family", [["ip:192.0.2.3/24", "ip:192.0.2.3/33"]], [
 ]);
 
 bad("network address", [["ip:192.0.2.3/24", "ip:192.0.2.0/24"]], [
-  "33:3: groups.web.resources[2]: 192.0.2.0 is the network address of its /24; choose a host's address",
+  "33:3: groups.web.resources[2]: 192.0.2.0 is the network address of its /24; choose a host " +
+  "address",
 ]);
 
 bad("broadcast address", [["ip:192.0.2.3/24", "ip:192.0.2.255/24"]], [
-  "33:3: groups.web.resources[2]: 192.0.2.255 is the broadcast address of its /24; choose a host's address",
+  "33:3: groups.web.resources[2]: 192.0.2.255 is the broadcast address of its /24; choose a " +
+  "host address",
 ]);
 
 bad("multicast address", [["ip:192.0.2.3/24", "ip:224.0.0.1/24"]], [
-  "33:3: groups.web.resources[2]: 224.0.0.1 is a multicast address; choose a host's address",
+  "33:3: groups.web.resources[2]: 224.0.0.1 is a multicast address; choose a host address",
 ]);
 
 bad("subnet-router anycast address", [["ip:192.0.2.3/24", "ip:2001:db8::/64"]], [
-  "33:3: groups.web.resources[2]: 2001:db8:: is the subnet-router anycast address of its /64; choose a host's address",
+  "33:3: groups.web.resources[2]: 2001:db8:: is the subnet-router anycast address of its /64; " +
+  "choose a host address",
 ]);
 
 bad("address that is a node's own", [["ip:192.0.2.3/24", "ip:192.0.2.1/24"]], [
-  "33:3: groups.web.resources[2]: 192.0.2.1 is a node's own address, nodes.a.links[0] (line 9); an address that moves must be another one",
+  "33:3: groups.web.resources[2]: 192.0.2.1 is a node's own address, used by nodes.a.links[0] " +
+  "(line 9); choose a different address for the virtual IP",
 ]);
 
 bad("one address in two groups", [[
   "[groups.web]",
   `[groups.other]\nresources = ["ip:192.0.2.3/25"]\n[groups.web]`,
 ]], [
-  "35:3: groups.web.resources[2]: floating address 192.0.2.3 is already used by groups.other.resources[0] (line 29); each needs its own",
+  "35:3: groups.web.resources[2]: virtual IP address 192.0.2.3 is already used by " +
+  "groups.other.resources[0] (line 29); it can be used only once",
 ]);

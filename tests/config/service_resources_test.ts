@@ -81,72 +81,73 @@ good(
 );
 
 refused('"systemd:a/b"', [
-  '3: groups.web.resources[2]: "a/b" cannot be a unit of systemd; write a name such as "nginx.service"',
+  '3: groups.web.resources[2]: "a/b" cannot be the name of a systemd unit; write a name such as "nginx.service"',
 ]);
 refused('"systemd"', [
-  '3: groups.web.resources[2]: "" cannot be a unit of systemd; write a name such as "nginx.service"',
+  '3: groups.web.resources[2]: "" cannot be the name of a systemd unit; write a name such as "nginx.service"',
 ]);
 refused('"systemd:foo@"', [
-  '3: groups.web.resources[2]: "foo@" cannot be started, it is a template; write an instance, "foo@1.service"',
+  '3: groups.web.resources[2]: "foo@" cannot be started because it is a template; write an instance such as "foo@1.service"',
 ]);
 refused('"systemd:web.slice"', [
-  '3: groups.web.resources[2]: "web.slice" cannot be started; write one of type service, socket, target, mount, automount, swap, path, timer',
+  '3: groups.web.resources[2]: "web.slice" cannot be started; write a unit of type service, socket, target, mount, automount, swap, path, timer',
 ]);
 refused('{ kind = "systemd", name = "nginx" }', [
   '3: groups.web.resources[2].unit: this key is missing; add unit = "nginx.service"',
-  "23: groups.web.resources[2].name: unknown key; the keys here are kind, unit, monitor_interval, monitor_timeout, start_timeout, stop_timeout, restarts, restart_window",
+  "23: groups.web.resources[2].name: unknown key; the valid keys are kind, unit, monitor_interval, monitor_timeout, start_timeout, stop_timeout, restarts, restart_window",
 ]);
 refused('"lsb:/etc/init.d/nginx"', [
-  '3: groups.web.resources[2]: "/etc/init.d/nginx" cannot be the name of a script in /etc/init.d/; write its name, or { kind = "lsb", script = "/opt/web/init" } for one elsewhere',
+  '3: groups.web.resources[2]: "/etc/init.d/nginx" cannot be the name of a script in /etc/init.d/; write the script\'s name, or { kind = "lsb", script = "/opt/web/init" } for a script in another directory',
 ]);
 refused('"heartbeat:a/b::c"', [
-  '3: groups.web.resources[2]: "a/b" cannot be a script of Heartbeat; write its name, "IPaddr", and where it is by directory = "/opt/ha"',
+  '3: groups.web.resources[2]: "a/b" cannot be the name of a Heartbeat script; write only the file name, such as "IPaddr", and specify its location with directory = "/opt/ha"',
 ]);
 refused('{ kind = "heartbeat", script = "Delay", args = "1" }', [
   "50: groups.web.resources[2].args: this is a string; write an array of arguments",
 ]);
 refused('"ocf:Dummy"', [
-  '3: groups.web.resources[2]: "Dummy" is no agent; write PROVIDER:AGENT, such as "heartbeat:Dummy"',
+  '3: groups.web.resources[2]: "Dummy" is not a valid resource agent; write PROVIDER:AGENT, such as "heartbeat:Dummy"',
 ]);
 refused('"ocf:heartbeat:Dummy state=/run/x"', [
-  '3: groups.web.resources[2]: "heartbeat:Dummy state=/run/x" is no agent; parameters need the table form, { kind = "ocf", agent = "heartbeat:Dummy", parameters = { … } }',
+  '3: groups.web.resources[2]: "heartbeat:Dummy state=/run/x" is not a valid resource agent; parameters require the table form: { kind = "ocf", agent = "heartbeat:Dummy", parameters = { … } }',
 ]);
 refused(
   '{ kind = "ocf", agent = "heartbeat:Dummy", parameters = { "a-b" = "c", CRM_meta_timeout = 1, l = [] } }',
   [
-    '69: groups.web.resources[2].parameters.a-b: "a-b" is no parameter of an agent; write one that its meta-data names',
-    '93: groups.web.resources[2].parameters.CRM_meta_timeout: "CRM_meta_timeout" is no parameter of an agent; write one that its meta-data names',
+    '69: groups.web.resources[2].parameters.a-b: "a-b" is not a valid parameter name; use a name from the resource agent\'s metadata',
+    '93: groups.web.resources[2].parameters.CRM_meta_timeout: "CRM_meta_timeout" is not a valid parameter name; use a name from the resource agent\'s metadata',
     "100: groups.web.resources[2].parameters.l: this is an array; write a string in quotes",
   ],
 );
 refused('{ kind = "ocf", name = "x/y", agent = "heartbeat:Dummy", check_level = 30 }', [
-  '26: groups.web.resources[2].name: "x/y" cannot be a name; use at most 64 letters, digits, dots, hyphens and underscores, a letter or digit first',
+  '26: groups.web.resources[2].name: "x/y" is not a valid name; use at most 64 letters, digits, dots, hyphens and underscores, starting with a letter or digit',
   "74: groups.web.resources[2].check_level: 30 is not between 0 and 20",
 ]);
 
 // As they stand in haresources.
 refused('"Filesystem::/dev/sdb1::/srv::ext4", "apache2"', [
-  '3: groups.web.resources[2]: "Filesystem" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; a file system is a mount: write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
-  '40: groups.web.resources[3]: "apache2" is no kind of resource; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write "systemd:apache2" for a service',
+  '3: groups.web.resources[2]: "Filesystem" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; to mount a file system, write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
+  '40: groups.web.resources[3]: "apache2" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container; write "systemd:apache2" for a service',
 ]);
 
 // systemd makes a unit of each init script, and Heartbeat runs init scripts, too.
 refused('"systemd:nginx", "lsb:nginx", "heartbeat:nginx"', [
-  "20: groups.web.resources[3]: service nginx is already used by groups.web.resources[2] (line 33); each needs its own",
-  "33: groups.web.resources[4]: service nginx is already used by groups.web.resources[2] (line 33); each needs its own",
+  "20: groups.web.resources[3]: service nginx is already used by groups.web.resources[2] (line 33); it can be used only once",
+  "33: groups.web.resources[4]: service nginx is already used by groups.web.resources[2] (line 33); it can be used only once",
 ]);
 
 bad("one unit in two groups", [
   ["[groups.web]", `[groups.other]\nresources = ["systemd:nginx"]\n[groups.web]`],
   ['"ip:192.0.2.3/24"', '{ kind = "systemd", unit = "nginx.service" }'],
 ], [
-  "35:30: groups.web.resources[2].unit: service nginx is already used by groups.other.resources[0] (line 29); each needs its own",
+  "35:30: groups.web.resources[2].unit: service nginx is already used by " +
+  "groups.other.resources[0] (line 29); it can be used only once",
 ]);
 
 // Nobody takes the address of a script away when the lease is lost.
 for (const written of ["heartbeat:192.0.2.7/24/eth0", "heartbeat:IPaddr::192.0.2.7"]) {
   refused(`"${written}"`, [
-    '3: groups.web.resources[2]: warning: an address of IPaddr stays when its node loses touch with the others, so that two nodes may have it for a while; "ip:ADDRESS/PREFIX" goes in time',
+    '3: groups.web.resources[2]: warning: IPaddr does not remove its address when the node loses contact with the cluster, so two nodes may have the address for a while; use "ip:ADDRESS/PREFIX", which is removed before another node takes over',
   ]);
 }
 
@@ -161,11 +162,14 @@ good('{ kind = "container", name = "web", engine = "docker" }', {
 const problemsWith = (written: string) => problemsOf(edited(['"ip:192.0.2.3/24"', written])).join();
 
 Deno.test("configuration: an image is no container, and an engine is one of two or a path", () => {
-  assert.match(problemsWith('"container:nginx:1.27"'), /not the name of a container; make one/);
-  assert.match(problemsWith('"container:--all"'), /not the name of a container/);
+  assert.match(
+    problemsWith('"container:nginx:1.27"'),
+    /not a valid container name; create the container/,
+  );
+  assert.match(problemsWith('"container:--all"'), /not a valid container name/);
   assert.match(
     problemsWith('{ kind = "container", name = "a", engine = "lxc" }'),
-    /"lxc" is no engine; write/,
+    /"lxc" is not a container engine; write/,
   );
 });
 

@@ -21,28 +21,35 @@ names = ["Example.org"]
 });
 
 bad("whoever may read the status is named", withStatus(`listen = "0.0.0.0:6940"`), [
-  '29:10: status.listen: whoever reaches 0.0.0.0:6940 could read what the cluster does; add allow = ["192.0.2.0/24"] with the networks of those who may',
+  "29:10: status.listen: any host that can reach 0.0.0.0:6940 could read the cluster status; " +
+  'list the client networks: allow = ["192.0.2.0/24"]',
 ]);
 
 bad(
   "the address of one node would be wrong on the others",
   withStatus(`listen = "192.0.2.1:6940"`, `allow = ["192.0.2.0/24"]`),
   [
-    '29:10: status.listen: only one node has 192.0.2.1:6940, and the file is the same on every node; write "0.0.0.0:6940" for all addresses of each, or "127.0.0.1:6940" for programs on the same machine',
+    "29:10: status.listen: 192.0.2.1:6940 can exist on only one node, but all nodes use the " +
+    'same configuration file; write "0.0.0.0:6940" to listen on all addresses of each node, ' +
+    'or "127.0.0.1:6940" for local clients only',
   ],
 );
 
 bad(
   "the status takes no port of a volume",
   withStatus(`listen = "0.0.0.0:6942"`, `allow = ["192.0.2.0/24"]`),
-  ["29:10: status.listen: port 6942 is that of volumes.logs.replicas; choose another one"],
+  [
+    "29:10: status.listen: port 6942 is already used by volumes.logs.replicas; choose a " +
+    "different port",
+  ],
 );
 
 bad(
   "names of the status are host names",
   withStatus(`listen = "127.0.0.1:6940"`, `names = ["example.org:6940"]`, `port = 6940`),
   [
-    '30:10: status.names[0]: "example.org:6940" is not a host name; write for example "example.org", without port',
-    "31:1: status.port: unknown key; the keys here are listen, allow, names",
+    '30:10: status.names[0]: "example.org:6940" is not a valid host name; write for example ' +
+    '"example.org", without a port',
+    "31:1: status.port: unknown key; the valid keys are listen, allow, names",
   ],
 );

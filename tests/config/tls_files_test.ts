@@ -54,7 +54,7 @@ toolTest(
       assert.equal(soon?.severity, "warning");
       assert.match(soon.text, /server-cert\.pem expires on \d{4}-\d\d-\d\d; renew it/);
       const [late] = checkTlsFiles(tls, from(3));
-      assert.match(late!.text, /expired on .*, clients refuse it; renew it/);
+      assert.match(late!.text, /expired on .*, so clients reject it; renew it/);
     }),
 );
 
@@ -66,17 +66,20 @@ toolTest(
       const { tls: other } = await makeCertificates(`${directory}/other`);
       assert.deepEqual(checkTlsFiles({ ...tls, key: other.key }, NOW), [{
         severity: "error",
-        text: `${other.key} is not the key of ${tls.certificate}; put the two together that belong`,
+        text:
+          `${other.key} does not match the certificate ${tls.certificate}; install a matching key and certificate`,
       }]);
       Deno.chmodSync(tls.key, 0o640);
       assert.deepEqual(checkTlsFiles(tls, NOW), [{
         severity: "error",
-        text: `${tls.key} can be read by others (mode 640); chmod 600 ${tls.key}`,
+        text: `${tls.key} is accessible to other users (mode 640); run "chmod 600 ${tls.key}"`,
       }]);
       Deno.chmodSync(tls.key, 0o600);
       const found = checkTlsFiles({ certificate: tls.key, key: tls.certificate }, NOW);
-      assert.ok(found.some(({ text }) => text.includes("holds no certificate in PEM")));
-      assert.ok(found.some(({ text }) => text.includes("holds no private key in PEM")));
+      assert.ok(found.some(({ text }) => text.includes("contains no certificate in PEM")));
+      assert.ok(
+        found.some(({ text }) => text.includes("contains no unencrypted private key in PEM")),
+      );
     }),
 );
 
@@ -86,10 +89,11 @@ toolTest(["openssl"], "the authority of clients", () =>
     assert.deepEqual(checkTlsFiles({ ...tls, ca }, NOW), []);
     const late = checkTlsFiles({ ...tls, ca }, from(3)).map(({ text }) => text);
     assert.equal(late.length, 2);
-    assert.match(late[1]!, /ca-cert\.pem expired on .*, no client is let in; renew it/);
+    assert.match(late[1]!, /ca-cert\.pem expired on .*, so all clients are rejected; renew it/);
     assert.deepEqual(checkTlsFiles({ ...tls, ca: tls.key }, NOW), [{
       severity: "error",
-      text: `${tls.key} holds no certificate in PEM; write that of the clients' authority into it`,
+      text:
+        `${tls.key} contains no certificate in PEM format; put the certificate of the clients' CA in this file`,
     }]);
   }));
 
@@ -100,10 +104,14 @@ Deno.test("a file of pre-shared keys: its mode, and its lines", () => {
     Deno.writeTextFileSync(psk, `alice:${"ab".repeat(16)}\nbob\n`, { mode: 0o600 });
     Deno.chmodSync(psk, 0o604);
     assert.deepEqual(checkTlsFiles({ psk }, NOW), [
-      { severity: "error", text: `${psk} can be read by others (mode 604); chmod 600 ${psk}` },
       {
         severity: "error",
-        text: `${psk}:2:1: not a key; write NAME:HEX, or make the line with psktool`,
+        text: `${psk} is accessible to other users (mode 604); run "chmod 600 ${psk}"`,
+      },
+      {
+        severity: "error",
+        text:
+          `${psk}:2:1: this line is not a valid key; write NAME:HEX, or generate the line with psktool`,
       },
     ]);
   } finally {
@@ -117,7 +125,7 @@ Deno.test("files that are not here are a warning: the configuration is checked a
     checkTlsFiles(tls, NOW).map(({ severity, text }) => [severity, text]),
     ["cert", "key"].map((name) => [
       "warning",
-      `/nowhere/${name}.pem does not exist here; nodes that serve the volume need it`,
+      `/nowhere/${name}.pem does not exist; every node that can serve the volume needs this file`,
     ]),
   );
 });

@@ -59,7 +59,7 @@ bad("comma missing in an inline table", [['a = { disk = "/dev/sdb",', 'a = { dis
 ]);
 
 bad("text without quotes", [['"1s"', "one second"]], [
-  '5:12: text needs quotes; write deadtime = "one second"',
+  '5:12: a string needs quotes; write deadtime = "one second"',
 ]);
 
 bad("text that is not TOML", [["[cluster]", "cluster {"]], [
@@ -67,27 +67,28 @@ bad("text that is not TOML", [["[cluster]", "cluster {"]], [
 ]);
 
 bad("a duration without quotes", [['"1s"', "1s  # as in ha.cf"]], [
-  '5:12: text needs quotes; write deadtime = "1s"',
+  '5:12: a string needs quotes; write deadtime = "1s"',
 ]);
 
 bad("a colon, as in YAML", [['name = "web"', 'name: "web"']], [
-  '2:5: a key is followed by =; write name = "web"',
+  '2:5: a key must be followed by =; write name = "web"',
 ]);
 
 bad("quotes of a word processor", [['"web"', "\u201cweb\u201d"]], [
-  '2:8: \u201c is no quote for TOML; type plain ones: "\u2026"',
+  '2:8: \u201c is not a valid quotation mark in TOML; use straight quotes: "\u2026"',
 ]);
 
 bad("a space that is none", [['name = "web"', 'name =\u00a0"web"']], [
-  "2:7: a no-break space, as documents have them, stands here; type a plain space",
+  "2:7: this is a no-break space or another special space character; replace it with a plain " +
+  "space",
 ]);
 
 bad("a truth of another format", [["witness = true", "witness = yes"]], [
-  "13:11: yes is no value of TOML; write witness = true",
+  "13:11: yes is not a valid TOML value; write witness = true",
 ]);
 
 bad("text without quotes in a list", [['["udp://192.0.2.9:6940"]', "[udp://192.0.2.9:6940]"]], [
-  "14:10: not TOML from here on; text needs quotes, a comment needs #",
+  "14:10: invalid TOML at this position; strings need quotes, and comments start with #",
 ]);
 
 Deno.test("a file is the same whatever its line ends are, and however its tables are laid out", () => {
@@ -103,9 +104,9 @@ Deno.test("a file is the same whatever its line ends are, and however its tables
 });
 
 bad("value on the next line", [[' "1s"', '\n  "1s"']], [
-  "5:11: a value begins on the line of its equals sign; join this line and the next",
+  "5:11: a value must begin on the same line as its equals sign; join this line and the next",
 ]);
 
 bad("fence of Markdown", [["[cluster]", "```toml\n[cluster]"]], [
-  "1:1: ``` is Markdown, copied along; remove this line",
+  "1:1: ``` is Markdown, not TOML; remove this line",
 ]);

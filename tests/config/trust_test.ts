@@ -14,7 +14,7 @@ Deno.test("what others may change is told, and what everybody may change is refu
     Deno.chmodSync(file, 0o666);
     assert.deepEqual(look(file), [{
       severity: "error",
-      text: `${file}: everybody on this machine may change the configuration; chmod o-w ${file}`,
+      text: `${file}: any local user can change the configuration; run "chmod o-w ${file}"`,
     }]);
     // As in /tmp, where nobody can remove what is another's.
     Deno.chmodSync(directory, 0o1777);
@@ -27,7 +27,7 @@ Deno.test("what others may change is told, and what everybody may change is refu
     Deno.chownSync(file, 1234, 1234);
     const [found] = look(file, 0);
     assert.equal(found?.severity, "warning");
-    assert.match(found.text, /user 1234 owns the configuration and may change it, .*chown 0 /);
+    assert.match(found.text, /user 1234 owns the configuration and could use that .*chown 0 /);
     assert.deepEqual(look(file, 1234), []);
   } finally {
     Deno.removeSync(directory, { recursive: true });

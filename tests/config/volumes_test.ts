@@ -12,7 +12,7 @@ bad("size in a misspelled unit", [['"512MiB"', '"512mib"']], [
 ]);
 
 bad("size of zero", [['"512MiB"', '"0MiB"']], [
-  "23:8: volumes.logs.size: a volume of size 0 holds nothing; give it a size",
+  "23:8: volumes.logs.size: the size of a volume cannot be 0; specify a larger size",
 ]);
 
 bad("size that is too large", [['"512MiB"', '"9000TiB"']], [
@@ -20,7 +20,8 @@ bad("size that is too large", [['"512MiB"', '"9000TiB"']], [
 ]);
 
 bad("size above what the metadata can number", [['"512MiB"', '"17TiB"']], [
-  "23:8: volumes.logs.size: a volume has at most 16TiB; split it into several volumes",
+  "23:8: volumes.logs.size: the maximum size of a volume is 16TiB; split the data into several " +
+  "volumes",
 ]);
 
 bad("size without a unit", [['"512MiB"', "512"]], [
@@ -28,16 +29,16 @@ bad("size without a unit", [['"512MiB"', "512"]], [
 ]);
 
 bad("size in bytes", [['size = "512MiB"', 'size = "536870912"']], [
-  '23:8: volumes.logs.size: "536870912" has no unit; of 536870912 bytes write "512MiB"',
+  '23:8: volumes.logs.size: "536870912" has no unit; for 536870912 bytes, write "512MiB"',
 ]);
 
 bad("words that are not on the list", [[
   'size = "512MiB"',
   `size = "512MiB"\nprotocol = "D"\nio = "fast"\nafter_power_loss = "maybe"\nal_extents = "some"\nsole_boot = 1`,
 ]], [
-  '24:12: volumes.logs.protocol: "D" is not known here; write "A" or "B" or "C"',
-  '25:6: volumes.logs.io: "fast" is not known here; write "buffered" or "direct"',
-  '26:20: volumes.logs.after_power_loss: "maybe" is not known here; write "wait" or "go"',
+  '24:12: volumes.logs.protocol: "D" is not a valid value; write "A" or "B" or "C"',
+  '25:6: volumes.logs.io: "fast" is not a valid value; write "buffered" or "direct"',
+  '26:20: volumes.logs.after_power_loss: "maybe" is not a valid value; write "wait" or "go"',
   '27:14: volumes.logs.al_extents: "some" is not "auto" or a number from 67 to 65534',
   "28:13: volumes.logs.sole_boot: this is an integer; write true or false",
 ]);
@@ -49,13 +50,15 @@ bad("activity log out of range", [['size = "512MiB"', `size = "512MiB"\nal_exten
 bad("a disk's timeout that a busy disk would exceed", [[
   'size = "512MiB"',
   'size = "512MiB"\ndisk_timeout = "500ms"',
-]], ["24:16: volumes.logs.disk_timeout: 500ms is too short; the shortest is 2s"]);
+]], ["24:16: volumes.logs.disk_timeout: 500ms is too short; the minimum is 2s"]);
 
 bad("clients that lose patience before a hanging disk is given up", [[
   'size = "512MiB"',
   'size = "512MiB"\nfreeze_limit = "20s"',
 ]], [
-  "24:16: volumes.logs.freeze_limit: warning: a disk that hangs is given up only later (disk_timeout), and clients get errors until then; lower disk_timeout",
+  "24:16: volumes.logs.freeze_limit: warning: freeze_limit is not longer than disk_timeout, so " +
+  "if a disk hangs, clients get I/O errors before the disk is declared failed; lower " +
+  "disk_timeout or raise freeze_limit",
 ]);
 
 Deno.test("configuration: a disk that hangs may be waited for without end", () => {
@@ -74,40 +77,48 @@ bad("resync settings out of range", [[
 ]], [
   "24:28: volumes.logs.resync.floor_percent: 0 is not between 1 and 100",
   "24:48: volumes.logs.resync.latency_factor: 0 is not between 1 and 100",
-  '24:62: volumes.logs.resync.rate_max: 100KiB a second is too little, a resync would take days; the least is "1MiB"',
-  "24:80: volumes.logs.resync.stall: 1ms is too short; the shortest is 1s",
+  "24:62: volumes.logs.resync.rate_max: 100KiB per second is too slow, because a resync would " +
+  'take days; the minimum is "1MiB"',
+  "24:80: volumes.logs.resync.stall: 1ms is too short; the minimum is 1s",
   '24:87: volumes.logs.resync.rat_max: unknown key; did you mean "rate_max"?',
 ]);
 
 bad("export with a relative path", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "unix:logs.sock"`,
-]], ['24:10: volumes.logs.export: "logs.sock" is not absolute; start it with /']);
+]], ['24:10: volumes.logs.export: "logs.sock" is not an absolute path; start it with /']);
 
 bad("export with a path too long", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "unix:/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"`,
 ]], [
-  "24:10: volumes.logs.export: socket path /xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx has 108 bytes and the system allows 107; choose a shorter one",
+  "24:10: volumes.logs.export: socket path " +
+  "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx " +
+  "has 108 bytes, but the system allows only 107; choose a shorter path",
 ]);
 
 bad("default export with a path too long", [[
   "[cluster]",
   `[paths]\nruntime = "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"\n[cluster]`,
 ]], [
-  "18:10: volumes.data: socket path /xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx/data.sock has 109 bytes and the system allows 107; choose a shorter one",
-  "24:10: volumes.logs: socket path /xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx/logs.sock has 109 bytes and the system allows 107; choose a shorter one",
+  "18:10: volumes.data: socket path " +
+  "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx/data.sock " +
+  "has 109 bytes, but the system allows only 107; choose a shorter path",
+  "24:10: volumes.logs: socket path " +
+  "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx/logs.sock " +
+  "has 109 bytes, but the system allows only 107; choose a shorter path",
 ]);
 
 bad("kernel devices that are none, or are taken", [
   ['size = "20GiB"', 'size = "20GiB"\ndevice = "/dev/nbd0"'],
   ['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/nbd0"'],
 ], [
-  "25:10: volumes.logs.device: /dev/nbd0 is already used by volumes.data.device (line 18); each needs its own",
+  "25:10: volumes.logs.device: /dev/nbd0 is already used by volumes.data.device (line 18); it " +
+  "can be used only once",
 ]);
 
 bad("kernel device that is a disk", [['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/sdd"']], [
-  `24:10: volumes.logs.device: "/dev/sdd" is no device of the kernel's NBD client; write "auto" or "/dev/nbd0"`,
+  '24:10: volumes.logs.device: "/dev/sdd" is not a kernel NBD device; write "auto" or "/dev/nbd0"',
 ]);
 
 bad("volume without replicas", [[
@@ -119,8 +130,9 @@ bad("three replicas", [[
   `b = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\n`,
   `b = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\nw = { disk = "/dev/sdc", address = "192.0.2.9:6942" }\n`,
 ]], [
-  '24:15: volumes.logs.replicas: 3 replicas; a volume has 1 or 2, one line each: NODE = { disk = "/dev/sdb", address = "192.0.2.1:6941" }',
-  "27:1: volumes.logs.replicas.w: w is a witness and cannot hold a replica; name a node that has data",
+  "24:15: volumes.logs.replicas: 3 replicas are listed, but a volume must have 1 or 2; write " +
+  'one line for each: NODE = { disk = "/dev/sdb", address = "192.0.2.1:6941" }',
+  "27:1: volumes.logs.replicas.w: w is a witness and cannot hold a replica; specify a data node",
 ]);
 
 bad(
@@ -130,42 +142,48 @@ bad(
 );
 
 bad("disk that is not absolute", [['a = { disk = "/dev/sdc"', 'a = { disk = "sdc"']], [
-  '25:14: volumes.logs.replicas.a.disk: "sdc" is not absolute; start it with /',
+  '25:14: volumes.logs.replicas.a.disk: "sdc" is not an absolute path; start it with /',
 ]);
 
 bad("one disk for two volumes", [['a = { disk = "/dev/sdc"', 'a = { disk = "/dev//sdb"']], [
-  "25:14: volumes.logs.replicas.a.disk: disk /dev/sdb of a is already used by volumes.data.replicas.a.disk (line 19); each needs its own",
+  "25:14: volumes.logs.replicas.a.disk: disk /dev/sdb of a is already used by " +
+  "volumes.data.replicas.a.disk (line 19); it can be used only once",
 ]);
 
 bad("metadata on another volume's disk", [[
   'a = { disk = "/dev/sdc"',
   'a = { meta_disk = "/dev/sdb", disk = "/dev/sdc"',
 ]], [
-  "25:19: volumes.logs.replicas.a.meta_disk: disk /dev/sdb of a is already used by volumes.data.replicas.a.disk (line 19); each needs its own",
+  "25:19: volumes.logs.replicas.a.meta_disk: disk /dev/sdb of a is already used by " +
+  "volumes.data.replicas.a.disk (line 19); it can be used only once",
 ]);
 
 bad("one replication address twice", [["192.0.2.1:6942", "192.0.2.1:6941"]], [
-  "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6941 is already used by volumes.data.replicas.a.address (line 19); each needs its own",
+  "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6941 is already used by " +
+  "volumes.data.replicas.a.address (line 19); it can be used only once",
 ]);
 
 bad(
   "one replication address twice in a list",
   [['"192.0.2.1:6942"', '["192.0.2.1:6942", "192.0.2.2:6941"]']],
   [
-    "25:55: volumes.logs.replicas.a.address[1]: address 192.0.2.2:6941 is already used by volumes.data.replicas.b.address (line 20); each needs its own",
+    "25:55: volumes.logs.replicas.a.address[1]: address 192.0.2.2:6941 is already used by " +
+    "volumes.data.replicas.b.address (line 20); it can be used only once",
   ],
 );
 
 bad("an empty list of replication addresses", [['"192.0.2.1:6942"', "[]"]], [
-  "25:36: volumes.logs.replicas.a.address: the array is empty; name at least 1 of the addresses",
+  "25:36: volumes.logs.replicas.a.address: the array of addresses is empty; list at least 1",
 ]);
 
 bad("replication on a link's address", [["192.0.2.1:6942", "192.0.2.1:6940"]], [
-  "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6940 is already used by nodes.a.links[0] (line 9); each needs its own",
+  "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6940 is already used by " +
+  "nodes.a.links[0] (line 9); it can be used only once",
 ]);
 
 bad("replicas in two families", [["192.0.2.2:6942", "[2001:db8::2]:6942"]], [
-  "26:36: volumes.logs.replicas.b.address: this is IPv6 and volumes.logs.replicas.a.address is IPv4; both replicas must be on one network",
+  "26:36: volumes.logs.replicas.b.address: this is IPv6, but volumes.logs.replicas.a.address " +
+  "is IPv4; both replicas must be on the same network",
 ]);
 
 bad("replication address without a port", [["192.0.2.2:6942", "2001:db8::2"]], [

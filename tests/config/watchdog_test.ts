@@ -7,7 +7,7 @@ const cluster = (lines: string): Edit => ["[nodes.a]", `[cluster.watchdog]\n${li
 const PLAIN: Edit = ['deadtime = "1s"', 'deadtime = "6s"\nwatchdog = "/dev/watchdog0"'];
 
 bad("a watchdog that is none", [['deadtime = "1s"', 'deadtime = "1s"\nwatchdog = true']], [
-  '6:12: cluster.watchdog: write the path of a device, "/dev/watchdog0", or a table',
+  '6:12: cluster.watchdog: write a device path such as "/dev/watchdog0", or a table',
 ]);
 
 bad("a watchdog without its device", [cluster("required = true")], [
@@ -20,7 +20,8 @@ bad("a watchdog that counts no whole seconds", [
   ['deadtime = "1s"', 'deadtime = "10s"'],
   cluster(`${DEVICE}timeout = "2500ms"`),
 ], [
-  '10:11: cluster.watchdog.timeout: 2500ms is not whole seconds, which watchdogs count; write "3s"',
+  "10:11: cluster.watchdog.timeout: 2500ms is not a whole number of seconds, which a watchdog " +
+  'requires; write "3s"',
 ]);
 
 bad("a watchdog that would reset machines that are well", [
@@ -28,28 +29,34 @@ bad("a watchdog that would reset machines that are well", [
   ['deadtime = "1s"', 'deadtime = "10s"'],
   cluster(`${DEVICE}timeout = "2s"`),
 ], [
-  '10:11: cluster.watchdog.timeout: 2s is shorter than the keepalive, and would reset machines that are well; write at least "4s"',
+  "10:11: cluster.watchdog.timeout: 2s is shorter than the keepalive, so healthy nodes would " +
+  'be reset; write at least "4s"',
 ]);
 
 bad("a watchdog whose reset comes after the takeover", [[
   'deadtime = "1s"',
   'deadtime = "1s"\nwatchdog = "/dev/watchdog0"',
 ]], [
-  '6:12: cluster.watchdog: warning: a machine whose agent died is reset after 5s, up to 4200ms after another node has taken over, and its services may run twice for so long; a deadtime of "5200ms" lets the reset come first',
+  "6:12: cluster.watchdog: warning: a node whose agent has died is reset after 5s, up to " +
+  "4200ms after the failover, so its services may run on two nodes for that long; to reset " +
+  'the node before the failover, use a deadtime of "5200ms"',
 ]);
 
 bad("a watchdog that could be quicker", [
   ['deadtime = "1s"', 'deadtime = "4s"'],
   cluster(`${DEVICE}timeout = "10s"`),
 ], [
-  '10:11: cluster.watchdog.timeout: warning: a machine whose agent died is reset after 10s, up to 6200ms after another node has taken over, and its services may run twice for so long; a timeout of "3s" or a deadtime of "10200ms" lets the reset come first',
+  "10:11: cluster.watchdog.timeout: warning: a node whose agent has died is reset after 10s, " +
+  "up to 6200ms after the failover, so its services may run on two nodes for that long; to " +
+  'reset the node before the failover, use a timeout of "3s" or a deadtime of "10200ms"',
 ]);
 
 bad("a self-fence without a watchdog", [[
   "resources = [",
   'on_stop_failure = "self-fence"\nresources = [',
 ]], [
-  '30:19: groups.web.on_stop_failure: it needs a watchdog, which resets the machine; add watchdog = "/dev/watchdog0" to [cluster]',
+  "30:19: groups.web.on_stop_failure: self-fencing requires a watchdog to reset the node; add " +
+  'watchdog = "/dev/watchdog0" to [cluster]',
 ]);
 
 Deno.test("configuration: by itself a watchdog waits as long as it may, and lets an agent start again", () => {

@@ -196,7 +196,10 @@ toolTest(
         // A key that others could have read serves nobody.
         Deno.chmodSync(files.key, 0o644);
         assert.notEqual((await run("nbdinfo", [uri])).code, 0);
-        assert.match(await nextNotes(notes), /can be read by others \(mode 644\); chmod 600/);
+        assert.match(
+          await nextNotes(notes),
+          /is accessible to other users \(mode 644\); run "chmod 600/,
+        );
       });
     }),
 );

@@ -89,7 +89,7 @@ e2eTest(
       );
       spare.start();
       const told = await say(beta, "config", "push");
-      assert.match(told, /nodes\.witness is taken out\n +nodes\.spare is new/);
+      assert.match(told, /nodes\.witness is removed\n +nodes\.spare is new/);
       assert.match(told, /in force; voters: alpha, beta, spare\n$/);
       await cluster.until("alpha runs it", async () => {
         const { config, nodes = [] } = await alpha.status() ?? {};
@@ -116,7 +116,10 @@ e2eTest(
       cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, `deadtime = "${2 * DEADTIME}ms"`]);
       const refused = await alpha.bascule("config", "push");
       assert.equal(refused.code, 1);
-      assert.match(refused.stderr, /cluster\.deadtime .*two owners; stop every agent/);
+      assert.match(
+        refused.stderr,
+        /cluster\.deadtime .*active on two nodes; .*stop the agents on all nodes/,
+      );
 
       cluster.reconfigure(
         [`deadtime = "${2 * DEADTIME}ms"`, `deadtime = "${DEADTIME}ms"`],

@@ -150,7 +150,7 @@ e2eTest(
       const { alpha, beta, network } = cluster;
       await cluster.start();
       await joint(cluster, beta);
-      assert.match(alpha.log, /a cut between the two nodes makes both serve/);
+      assert.match(alpha.log, /a network partition causes split brain/);
       // At the cable: the address would be seen to be in use else.
       await network.plug("alpha", false);
       await cluster.waitForOwner(beta);

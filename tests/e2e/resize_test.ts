@@ -59,6 +59,6 @@ e2eTest(
       cluster.reconfigure(["128MiB", "64MiB"]);
       const shrinks = await beta.bascule("volume", "resize", "data");
       assert.equal(shrinks.code, 1);
-      assert.match(shrinks.stderr, /a volume only grows/);
+      assert.match(shrinks.stderr, /a volume cannot shrink/);
     }),
 );

@@ -152,7 +152,7 @@ e2eTest(
       cluster.reconfigure(moved);
       assert.match(
         (await alpha.bascule("config", "push")).stderr,
-        /process:app goes from groups.web/,
+        /process:app moves from groups.web/,
       );
       cluster.reconfigure([moved[1], moved[0]]);
       const mail = `[groups.mail]\nprefer = ["beta"]\nresources = [${

@@ -201,5 +201,5 @@ Deno.test("an edit is applied at once, waits for a restart or is refused, as dif
   });
   const refused = afterPush("web@n1=data,job1;app@n2=job2,ip2,ip1");
   assert.deepEqual(refused.active, before);
-  assert.match(refused.answer!, /^nothing is pushed: ip:192.0.2.101 goes from groups.web/);
+  assert.match(refused.answer!, /^nothing is pushed: ip:192.0.2.101 moves from groups.web/);
 });

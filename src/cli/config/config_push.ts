@@ -173,7 +173,7 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
 }
 
 /** Differences with which a running group cannot be adopted. */
-const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is taken out)/;
+const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is (removed|taken out))/;
 
 function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): string {
   if (quorum.mode !== "majority" || lines.some((line) => HANDOVER.test(line))) {

@@ -1,6 +1,9 @@
 /**
- * What differs between two configurations, and what it takes to go from one to the other: nothing,
- * a restart of the agent, or a stop of the whole cluster.
+ * Compares two configurations and classifies each difference: it takes effect immediately, it
+ * requires a restart of the agent, or it cannot be applied while the cluster is running.
+ *
+ * Other code matches the wording of the resulting lines: see `self_restart.ts`,
+ * `src/cli/config/config_push.ts` and `src/cli/inspect/report.ts`.
  *
  * @module
  */
@@ -16,7 +19,7 @@ export interface Differences {
   readonly live: readonly string[];
   /** Taken over by the agent's next start on this node. */
   readonly restart: readonly string[];
-  /** Not to be changed in a running cluster; each with the mend. */
+  /** Not to be changed in a running cluster; each with the fix. */
   readonly refused: readonly string[];
   /** Absent where no resources differ. */
   readonly groups?: readonly GroupChange[];
@@ -25,10 +28,12 @@ export interface Differences {
 /** How a change is taken over, or why it cannot be. */
 type Way = "live" | "restart" | { readonly refused: string };
 
-const WHOLE = "stop every agent, copy the file to every node, start them again";
+const WHOLE = "to make this change, stop the agents on all nodes, copy the configuration file to " +
+  "every node, and start the agents again";
 
-const PAIR = "give the new machine the old one's name, it is then admitted by itself, or " +
-  "stop both agents, copy the file, start them again";
+const PAIR = "to replace a node, give the new machine the old node's name, and it is admitted " +
+  "automatically; otherwise stop both agents, copy the configuration file to both nodes, and " +
+  "start the agents again";
 
 /** Keys of `[cluster]` that a running agent takes over; all others need more. */
 const CLUSTER: Readonly<Record<string, Way>> = {
@@ -56,11 +61,13 @@ const GROUP_LIVE = [
 ];
 
 const TWICE =
-  "it would start there before it has stopped here; take it out and push, then add it and push";
+  "the resource could start in the new group before it has stopped in the old one; remove it " +
+  'and run "bascule config push", then add it to the new group and push again';
 
 const SHRINKS =
-  "a volume only grows; correct the file. If it has not grown to that size yet, restart " +
-  "every agent with this file, one after the other, and push it then";
+  "a volume cannot shrink; correct the size in the configuration file. If the volume has not " +
+  "yet grown to the larger size, restart the agents one at a time with the new configuration " +
+  'file, then run "bascule config push"';
 
 /** What differs, as it concerns the agent of `node`. */
 export function diffConfigs(running: Config, next: Config, node: string): Differences {
@@ -71,8 +78,8 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   };
   each("cluster", running.cluster, next.cluster, (key, text) => {
     const why = key === "deadtime"
-      ? "leases of two lengths at a time would allow two owners"
-      : "nodes that disagree about it would not understand each other";
+      ? "while nodes use different lease durations, a group could be active on two nodes"
+      : "nodes with different values for this key cannot work together";
     add(CLUSTER[key] ?? { refused: `${why}; ${WHOLE}` }, text);
   });
   nodesDiffer(running, next, node, add);
@@ -87,7 +94,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   groupsDiffer(running, next, node, add);
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
   if (next.nodes.every(({ name }) => name !== node)) {
-    found.restart.push(`nodes.${node}: it is this node, and it is not named any more`);
+    found.restart.push(`nodes.${node}: ${node} is no longer listed in the configuration`);
   }
   const groups = next.groups.flatMap((group) => changeOf(running, group));
   return groups.length === 0 ? found : { ...found, groups };
@@ -169,7 +176,7 @@ function movesOut(
     { id },
   ) =>
     targets.filter((to) => has(next, to.name, id) && !has(running, to.name, id))
-      .map((to) => `${id} goes from groups.${name} to groups.${to.name}`)
+      .map((to) => `${id} moves from groups.${name} to groups.${to.name}`)
   );
 }
 
@@ -219,7 +226,9 @@ function nodesDiffer(
   const isPair = running.cluster.quorum !== "majority";
   named("nodes", running.nodes, next.nodes, (name, part, text) => {
     if (part === "" && isPair) {
-      return add({ refused: `a pair does not change while it runs; ${PAIR}` }, text);
+      return add({
+        refused: `the nodes of a two-node cluster cannot be changed while it is running; ${PAIR}`,
+      }, text);
     }
     add(part === "" || (part === "links" && name !== self) ? "live" : "restart", text);
   });
@@ -240,7 +249,7 @@ function named(
   const find = (list: typeof before, name: string) => list.find((each) => each.name === name);
   for (const old of before) {
     const now = find(after, old.name);
-    if (now === undefined) tell(old.name, "", `${section}.${old.name} is taken out`);
+    if (now === undefined) tell(old.name, "", `${section}.${old.name} is removed`);
     else {
       each(`${section}.${old.name}`, old, now, (key, text) => tell(old.name, key, text));
     }
@@ -264,7 +273,7 @@ function each(
     if (JSON.stringify(values[0]) === JSON.stringify(values[1])) continue;
     const [was, becomes] = values.map((value) => shown(key, value));
     const text = was === becomes
-      ? `${path}.${snake(key)} differs in what is not shown: ${was}`
+      ? `${path}.${snake(key)} differs in a hidden value: ${was}`
       : `${path}.${snake(key)} was ${was}, becomes ${becomes}`;
     tell(key, text);
   }

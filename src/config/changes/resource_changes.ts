@@ -1,4 +1,4 @@
-/** How much of a running group another list of resources leaves alone. */
+/** Determines which resources of a running group are affected when its resource list changes. */
 import type { ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
 

@@ -1,4 +1,4 @@
-/** Which pushed changes agents bring into force by themselves, with a restart in place. */
+/** Identifies the pushed changes that agents apply automatically by restarting in place. */
 
 /** Nodes understand each other whoever has them first, and no running group loses anything. */
 const HARMLESS = /^(volumes\.\S+\.export |(volumes|groups)\.\S+ is new)/;

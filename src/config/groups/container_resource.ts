@@ -1,5 +1,6 @@
 /**
- * Reads containers as resources, and warns of those that commands start.
+ * Reads resources of kind `container`, and warns about containers that are started by a `process`
+ * or `command` resource.
  *
  * @module
  */
@@ -35,9 +36,9 @@ export function containerResource(
   { claims, problems }: ResourceContext,
 ): ContainerResource | undefined {
   if (!/^[A-Za-z0-9][\w.-]{0,127}$/.test(name)) {
-    const mend =
-      `make one of an image on each node, podman create --name web IMAGE, and write "container:web"`;
-    problems.error(at, `${JSON.stringify(name)} is not the name of a container; ${mend}`);
+    const fix = 'create the container on each node ("podman create --name web IMAGE") and write ' +
+      '"container:web"';
+    problems.error(at, `${JSON.stringify(name)} is not a valid container name; ${fix}`);
     return undefined;
   }
   claims.claim(`container ${name}`, at, problems);
@@ -48,8 +49,8 @@ const engine: Reader<string> = (value, problems) => {
   const written = text(value, problems);
   if (written === undefined || written === "podman" || written === "docker") return written;
   if (written.startsWith("/")) return absolutePath(value, problems);
-  const mend = `write "podman", "docker", or the path of a program with their commands`;
-  return fail(value, `${JSON.stringify(written)} is no engine; ${mend}`, problems);
+  const fix = `write "podman", "docker", or the path of a compatible program`;
+  return fail(value, `${JSON.stringify(written)} is not a container engine; ${fix}`, problems);
 };
 
 /** Up to the end of that command, if a shell reads the line. */
@@ -63,9 +64,8 @@ export function warnOfEngine({ value, at }: Field<readonly string[]>, problems: 
   if (loose === undefined) return;
   problems.warning(
     at,
-    `${
-      loose[1]
-    } run starts a container outside the group's cgroup, where it may outlive the lease and ` +
-      `run on two nodes; write "container:NAME", or give --cgroup-parent "$BASCULE_CGROUP" in a shell`,
+    `${loose[1]} run starts a container outside the group's cgroup, so the container can ` +
+      'outlive the lease and run on two nodes at once; write "container:NAME", or run the ' +
+      'command in a shell and pass --cgroup-parent "$BASCULE_CGROUP"',
   );
 }

@@ -1,4 +1,7 @@
-/** Reads `after`, `together_with` and `never_with` of groups, and refuses what could never be kept. */
+/**
+ * Reads the ordering and colocation constraints of groups (`after`, `together_with` and
+ * `never_with`), and rejects constraints that can never be satisfied.
+ */
 import { MOST_PLACED, place } from "../ties/placement.ts";
 import { tiesOf } from "../ties/ties.ts";
 import type { Problems } from "../syntax/problem.ts";
@@ -62,9 +65,9 @@ function objection(
   groups: readonly GroupConfig[],
   { group, key, value }: WrittenTie,
 ): string | null {
-  if (value === group) return `${group} is this group itself; name another one`;
+  if (value === group) return `${group} cannot refer to itself; specify a different group`;
   const list = groups.find(({ name }) => name === group)![key]!;
-  if (list.indexOf(value) < list.length - 1) return `${value} is named twice; remove one`;
+  if (list.indexOf(value) < list.length - 1) return `${value} is listed twice; remove one`;
   return key === "after" ? circle(groups, group) : contradiction(groups, group);
 }
 
@@ -73,9 +76,8 @@ function circle(groups: readonly GroupConfig[], group: string): string | null {
   for (const [name, way] of ways) {
     for (const next of groups.find((each) => each.name === name)!.after ?? []) {
       if (next === group) {
-        return `${
-          [...way, next].join(" after ")
-        } is a circle, in which none could start first; remove one of these`;
+        return `${[...way, next].join(" after ")} is a cycle, so none of these groups could ` +
+          "start first; remove one of these constraints";
       }
       if (!ways.has(next)) ways.set(next, [...way, next]);
     }
@@ -86,19 +88,19 @@ function circle(groups: readonly GroupConfig[], group: string): string | null {
 function contradiction(groups: readonly GroupConfig[], group: string): string | null {
   const names = tiesOf(groups, group).placed;
   if (names.length > MOST_PLACED) {
-    return `together_with and never_with tie ${names.length} groups to each other, and ${MOST_PLACED} ` +
-      "is the most; make one group of those that always run together";
+    return `together_with and never_with link ${names.length} groups, but the maximum is ` +
+      `${MOST_PLACED}; merge groups that always run together`;
   }
   const claims = groups.filter(({ name }) => names.includes(name))
     .map(({ name, candidates }) => ({ name, nodes: candidates, ...tiesOf(groups, name) }));
   for (const { name, partners, rivals } of claims) {
     const both = rivals.find((rival) => partners.includes(rival));
     if (both === undefined) continue;
-    return `never_with parts ${name} and ${both}, and together_with joins ${
-      partners.join(", ")
-    }; remove one of these`;
+    return `never_with separates ${name} and ${both}, but together_with colocates ` +
+      `${partners.join(", ")}; remove one of these constraints`;
   }
   if (place(claims).size === claims.length) return null;
   const where = claims.map(({ name, nodes }) => `${name} on ${nodes.join(" or ")}`).join("; ");
-  return `with this the groups could never all run (${where}); remove it, or give them other nodes`;
+  return `with this constraint, the groups could never all run at the same time (${where}); ` +
+    "remove it, or let the groups run on other nodes";
 }

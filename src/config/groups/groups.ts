@@ -1,5 +1,5 @@
 /**
- * Reads `[groups.NAME]`: what runs together, in which order, and where.
+ * Reads `[groups.NAME]`: which resources run together, in which order, and on which nodes.
  *
  * @module
  */
@@ -66,7 +66,7 @@ function durationOr(
   if ("value" in parsed && parsed.value > 0) return parsed.value;
   problems.error(
     value.at,
-    `${JSON.stringify(written)} is not known here; write ${words} or a duration such as "10m"`,
+    `${JSON.stringify(written)} is not a valid value; write ${words} or a duration such as "10m"`,
   );
   return undefined;
 }
@@ -83,7 +83,7 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
     if (context.claims.owner(`volume ${name}`) === undefined) {
       context.problems.warning(
         at,
-        `no group has this volume, so it is never served; add "volume:${name}" to a group`,
+        `no group contains this volume, so it is never served; add "volume:${name}" to a group`,
       );
     }
   }
@@ -108,8 +108,8 @@ function readGroup(
     ties.push(...readTies(name, reader));
     const stopFailure = reader.optional("on_stop_failure", choice(["block", "self-fence"]));
     if (stopFailure?.value === "self-fence" && !context.hasWatchdog) {
-      const mend = 'add watchdog = "/dev/watchdog0" to [cluster]';
-      problems.error(stopFailure.at, `it needs a watchdog, which resets the machine; ${mend}`);
+      const fix = 'add watchdog = "/dev/watchdog0" to [cluster]';
+      problems.error(stopFailure.at, `self-fencing requires a watchdog to reset the node; ${fix}`);
     }
     const one = resource({
       volumes: context.volumes.declared,
@@ -156,8 +156,8 @@ function noCandidate(resources: Field<readonly ResourceConfig[]>, context: Group
   if (names.length === 0 || replicas.some((nodes) => nodes.length === 0)) return;
   context.problems.error(
     resources.at,
-    `no node has a replica of all of ${names.join(", ")}; ` +
-      "give them one in common or split the group",
+    `no node has a replica of all of ${names.join(", ")}; put replicas of these volumes on the ` +
+      "same node, or split the group",
   );
 }
 
@@ -171,13 +171,14 @@ function checkPrefer(
     if (!checkDataNode(value, at, "run a group", context.nodes, context.problems)) continue;
     const before = seen.get(value);
     if (before !== undefined) {
-      context.problems.error(at, `${value} is already named in ${before.key}; remove one`);
+      context.problems.error(at, `${value} is already listed in ${before.key}; remove one`);
     }
     seen.set(value, at);
     if (candidates !== undefined && candidates.length > 0 && !candidates.includes(value)) {
       context.problems.error(
         at,
-        `${value} has no replica of the group's volumes; the nodes that can run it are ` +
+        `${value} does not have a replica of every volume of the group; the nodes that can run ` +
+          "the group are " +
           candidates.join(", "),
       );
     }

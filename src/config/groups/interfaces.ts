@@ -1,4 +1,4 @@
-/** Reads the `interface` of an address: one name, or one for each node. */
+/** Reads the `interface` of a virtual IP address: either one name, or one name for each node. */
 import type { NodeSet } from "../sections/nodes.ts";
 import type { Problems } from "../syntax/problem.ts";
 import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
@@ -31,7 +31,7 @@ export function checkInterfaces(
       if (Object.hasOwn(resource.interface, node)) continue;
       problems.error(
         resources.at,
-        `${resource.id} has no interface on ${node}, which may run the group; add "${node}" = "eth0"`,
+        `${resource.id} has no interface on ${node}, which can run the group; add "${node}" = "eth0"`,
       );
     }
   }
@@ -42,5 +42,9 @@ const interfaceName: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined) return undefined;
   if (/^[^\s/:]{1,15}$/.test(name) && name !== "." && name !== "..") return name;
-  return fail(value, `${JSON.stringify(name)} cannot be an interface; see ip link`, problems);
+  return fail(
+    value,
+    `${JSON.stringify(name)} is not a valid interface name; "ip link" lists the interfaces`,
+    problems,
+  );
 };

@@ -1,5 +1,5 @@
 /**
- * Reads mounts: which file system, and where.
+ * Reads resources of kind `mount`: the file system to mount and its mount point.
  *
  * @module
  */
@@ -95,7 +95,9 @@ export function mountResource(
 function mountPoint({ value, at }: Field<string>, problems: Problems): string | undefined {
   const path = normalPath(value);
   const why = whyNotAbsolute(value) ??
-    (path === "/" ? "nothing can be mounted on /; name a directory, as in mount:/srv" : undefined);
+    (path === "/"
+      ? "/ cannot be used as a mount point; specify a directory, as in mount:/srv"
+      : undefined);
   if (why === undefined) return path;
   problems.error(at, why);
   return undefined;
@@ -116,7 +118,7 @@ function checkNesting({ value: path, at }: Field<string>, context: MountContext)
     problems.error(
       at,
       `${path} and the mount of ${other.key} (line ${other.line}) could hide each other; ` +
-        `put both into one group, ${outer} first`,
+        `put both in one group, with ${outer} first`,
     );
   }
   for (const outer of above) claims.note(`below ${outer}`, at);
@@ -143,7 +145,7 @@ export function hiddenFiles(
   const files = new Set([state, runtime, ...replicas.flatMap((it) => [it.disk, it.metaDisk])]);
   return mountsOf(groups).flatMap(({ id, path }) =>
     [...files].filter((file) => `${file}/`.startsWith(`${path}/`))
-      .map((file) => `${id} hides ${file}, which the agent needs; put that elsewhere`)
+      .map((file) => `${id} hides ${file}, which the agent needs; move it outside the mount point`)
   );
 }
 
@@ -163,7 +165,10 @@ function sourceOf(
 ): Source | undefined {
   const { volumes, problems, before } = context;
   if (device !== undefined && volume !== undefined) {
-    problems.error(device.at, "a mount is of a volume or of a device; leave one of them out");
+    problems.error(
+      device.at,
+      "a mount takes either volume or device, not both; remove one of them",
+    );
     return undefined;
   }
   if (device !== undefined) return givenDevice(device, context);
@@ -171,7 +176,7 @@ function sourceOf(
   if (name === undefined) {
     problems.error(
       mount.at,
-      `no volume comes before this mount in its group; put "volume:NAME" before it, or say which ` +
+      `no volume comes before this mount in its group; put "volume:NAME" before it, or specify a ` +
         `device: { kind = "mount", path = "/srv", device = "/dev/…" }`,
     );
     return undefined;
@@ -196,8 +201,8 @@ function givenDevice({ value, at }: Field<string>, context: MountContext): Sourc
     if (free !== undefined && /^\/dev\/nbd\d+$/.test(value)) {
       context.problems.warning(
         at,
-        `volume ${free} takes whichever device is free, and ${value} may be another's; ` +
-          `if that volume is meant, write volume = "${free}" in place of device`,
+        `volume ${free} uses any free NBD device, so ${value} may belong to something else; to ` +
+          `mount that volume, write volume = "${free}" instead of device`,
       );
     }
     return { device: value };
@@ -205,8 +210,8 @@ function givenDevice({ value, at }: Field<string>, context: MountContext): Sourc
   if (context.before.includes(owner)) return { device: value, volume: owner };
   context.problems.error(
     at,
-    `${value} is that of volume ${owner}, which does not come before this mount in its group; ` +
-      `put "volume:${owner}" before it`,
+    `${value} is the device of volume ${owner}, which does not come before this mount in its ` +
+      `group; put "volume:${owner}" before it`,
   );
   return undefined;
 }
@@ -214,7 +219,11 @@ function givenDevice({ value, at }: Field<string>, context: MountContext): Sourc
 const fileSystem: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined || /^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(name)) return name;
-  return fail(value, `${JSON.stringify(name)} is no file system; write "ext4" or "xfs"`, problems);
+  return fail(
+    value,
+    `${JSON.stringify(name)} is not a valid file system type; write for example "ext4" or "xfs"`,
+    problems,
+  );
 };
 
 const mountOptions: Reader<string> = (value, problems) => {
@@ -222,7 +231,11 @@ const mountOptions: Reader<string> = (value, problems) => {
   if (options === undefined) return undefined;
   const plain = options.replace(/^-o\s*/, "").split(/[\s,]+/).filter((one) => one !== "").join(",");
   if (options === plain && plain !== "") return options;
-  const mend = plain === "" ? "leave the key out" : `write ${JSON.stringify(plain)}`;
+  const fix = plain === "" ? "remove the key" : `write ${JSON.stringify(plain)}`;
   const found = JSON.stringify(options);
-  return fail(value, `${found} is no list of options with commas and no spaces; ${mend}`, problems);
+  return fail(
+    value,
+    `${found} is not a comma-separated list of options without spaces; ${fix}`,
+    problems,
+  );
 };

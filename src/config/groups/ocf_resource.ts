@@ -1,5 +1,5 @@
 /**
- * Reads agents of the Open Cluster Framework as resources.
+ * Reads resources of kind `ocf`, which are run by Open Cluster Framework (OCF) resource agents.
  *
  * @module
  */
@@ -68,10 +68,13 @@ function ocfResource(
   if (parts.length !== 2 || !parts.every(isPlainName)) {
     const example = isPlainName(agent.value) ? `heartbeat:${agent.value}` : "heartbeat:Dummy";
     const [named, ...more] = agent.value.split(/\s+/);
-    const mend = more.length > 0
-      ? `parameters need the table form, { kind = "ocf", agent = "${named}", parameters = { … } }`
+    const fix = more.length > 0
+      ? `parameters require the table form: { kind = "ocf", agent = "${named}", parameters = { … } }`
       : `write PROVIDER:AGENT, such as "${example}"`;
-    problems.error(agent.at, `${JSON.stringify(agent.value)} is no agent; ${mend}`);
+    problems.error(
+      agent.at,
+      `${JSON.stringify(agent.value)} is not a valid resource agent; ${fix}`,
+    );
     return undefined;
   }
   warnOfAddress(type, agent.at, context);
@@ -95,8 +98,9 @@ export function warnOfAddress(agent: string, at: Place, { problems }: ResourceCo
   if (!["IPaddr", "IPaddr2", "IPv6addr"].includes(agent)) return;
   problems.warning(
     at,
-    `an address of ${agent} stays when its node loses touch with the others, so that two nodes may ` +
-      `have it for a while; "ip:ADDRESS/PREFIX" goes in time`,
+    `${agent} does not remove its address when the node loses contact with the cluster, so two ` +
+      'nodes may have the address for a while; use "ip:ADDRESS/PREFIX", which is removed ' +
+      "before another node takes over",
   );
 }
 
@@ -111,7 +115,8 @@ const parameters: Reader<Readonly<Record<string, string>>> = (value, problems) =
     if (!/^[A-Za-z_][A-Za-z0-9_]*$/.test(name) || name.startsWith("CRM_meta_")) {
       fail(
         content,
-        `${JSON.stringify(name)} is no parameter of an agent; write one that its meta-data names`,
+        `${JSON.stringify(name)} is not a valid parameter name; use a name from the resource ` +
+          "agent's metadata",
         problems,
       );
     } else if (written !== undefined) result.push([name, written]);

@@ -1,4 +1,4 @@
-/** What the readers of resources share: what they are read from, and the times that every kind has. */
+/** The context that all resource readers share, and the default timeouts of all resource kinds. */
 import type { Claims } from "../values/claims.ts";
 import type { MountContext } from "./mounts.ts";
 import type { NodeSet } from "../sections/nodes.ts";

@@ -1,5 +1,5 @@
 /**
- * Reads the resources of a group, in the one-line form (`"ip:192.0.2.3/24"`) or as tables.
+ * Reads the resources of a group, either in the short form (`"ip:192.0.2.3/24"`) or as tables.
  *
  * @module
  */
@@ -97,7 +97,7 @@ function fromLine(
       );
   }
   function needsTable(at: TomlValue, form: string): undefined {
-    return fail(at, `a ${kind} needs the table form; write ${form}`, problems);
+    return fail(at, `a ${kind} resource requires the table form; write ${form}`, problems);
   }
 }
 
@@ -142,28 +142,28 @@ const READERS: Readonly<
   command: readCommand,
 };
 
-/** What stands for a line that was copied from Heartbeat's haresources, as a mend. */
+/** What stands for a line that was copied from Heartbeat's haresources, as a fix. */
 function haresource(line: string): string {
   if (/^[\d.]+\/\d+$/.test(line)) return `; write "ip:${line}"`;
   if (line.includes("::")) return `; write "heartbeat:${line}"`;
   return /^[\w.@-]+$/.test(line) ? `; write "systemd:${line}" for a service` : "";
 }
 
-/** `mend`: what to write if no kind is like the word. */
+/** `fix`: what to write if no kind is like the word. */
 function checkKind(
   word: string,
   at: Place,
   problems: Problems,
-  mend = "",
+  fix = "",
 ): Kind | undefined {
   const kind = KINDS.find((known) => known === word);
   if (kind !== undefined) return kind;
   const known = `the kinds are ${KINDS.join(", ")}`;
   const guess = /^(file_?system|fs)$/i.test(word)
-    ? `; a file system is a mount: write "mount:/srv" after its volume` +
-      (mend.includes("::") ? mend.replace("; write", ", or") : "")
-    : didYouMean(word, KINDS) || mend;
-  problems.error(at, `${JSON.stringify(word)} is no kind of resource; ${known}${guess}`);
+    ? '; to mount a file system, write "mount:/srv" after its volume' +
+      (fix.includes("::") ? fix.replace("; write", ", or") : "")
+    : didYouMean(word, KINDS) || fix;
+  problems.error(at, `${JSON.stringify(word)} is not a resource kind; ${known}${guess}`);
   return undefined;
 }
 
@@ -214,11 +214,11 @@ function ipResource(
   if (owner !== undefined) {
     problems.error(
       address.at,
-      `${ip.text} is a node's own address, ${owner.key} (line ${owner.line}); ` +
-        "an address that moves must be another one",
+      `${ip.text} is a node's own address, used by ${owner.key} (line ${owner.line}); choose a ` +
+        "different address for the virtual IP",
     );
   }
-  claims.claim(`floating address ${ip.text}`, address.at, problems);
+  claims.claim(`virtual IP address ${ip.text}`, address.at, problems);
   const id = `ip:${ip.text}/${prefix}`;
   return { kind: "ip", id, ...base, address: ip.text, prefix, family: ip.family, ...device };
 }
@@ -314,7 +314,10 @@ function readTimes(
   const timeout = monitored || probe ? reader.optional("monitor_timeout", duration()) : undefined;
   for (const field of [interval, timeout]) {
     if (!monitored && probe !== undefined && field !== undefined) {
-      context?.problems.error(field.at, `there is nothing to monitor with; add ${probe} = […]`);
+      context?.problems.error(
+        field.at,
+        `this resource has no health check to run; add ${probe} = […]`,
+      );
     }
   }
   return {

@@ -1,6 +1,7 @@
 /**
- * Reads the resources that are services of the system: a unit of systemd, an init script, a script of
- * Heartbeat. Agents of the Open Cluster Framework are read in `ocf_resource.ts`.
+ * Reads the resources that are system services: systemd units, LSB init scripts and Heartbeat
+ * scripts. OCF resource agents are read in `ocf_resource.ts`, and containers in
+ * `container_resource.ts`.
  *
  * @module
  */
@@ -51,8 +52,9 @@ export const SERVICES = {
   lsb: {
     line(words, at, times, context) {
       if (isPlainName(words)) return lsbResource(INIT_SCRIPTS + words, at, times, context);
-      const mend = `its name, or { kind = "lsb", script = "/opt/web/init" } for one elsewhere`;
-      return refuse(at, words, `the name of a script in ${INIT_SCRIPTS}`, mend, context);
+      const fix = `the script's name, or { kind = "lsb", script = "/opt/web/init" } for a script ` +
+        "in another directory";
+      return refuse(at, words, `the name of a script in ${INIT_SCRIPTS}`, fix, context);
     },
     table(reader, times, context) {
       const script = reader.required("script", absolutePath, `"/etc/init.d/nginx"`);
@@ -110,14 +112,26 @@ function systemdResource(
   const unit = unitName(value);
   const type = unit.slice(unit.lastIndexOf(".") + 1);
   if (!/^[A-Za-z0-9:_.\\@-]+\.[a-z]+$/.test(unit) || unit.length > 255 || /^[.@]/.test(unit)) {
-    return refuse(at, value, "a unit of systemd", `a name such as "nginx.service"`, context);
+    return refuse(
+      at,
+      value,
+      "the name of a systemd unit",
+      `a name such as "nginx.service"`,
+      context,
+    );
   }
   if (!UNIT_TYPES.includes(type)) {
-    return refuse(at, value, "started", `one of type ${UNIT_TYPES.join(", ")}`, context);
+    return refuse(at, value, "started", `a unit of type ${UNIT_TYPES.join(", ")}`, context);
   }
   if (unit.includes("@.")) {
     const example = unit.replace("@.", "@1.");
-    return refuse(at, value, "started, it is a template", `an instance, "${example}"`, context);
+    return refuse(
+      at,
+      value,
+      "started because it is a template",
+      `an instance such as "${example}"`,
+      context,
+    );
   }
   const stem = unit.replace(/\.service$/, "");
   const isService = stem !== unit;
@@ -150,8 +164,9 @@ function heartbeatResource(
   context: ResourceContext,
 ): HeartbeatResource | undefined {
   if (!isPlainName(script)) {
-    const mend = `its name, "IPaddr", and where it is by directory = "/opt/ha"`;
-    return refuse(at, script, "a script of Heartbeat", mend, context);
+    const fix =
+      'only the file name, such as "IPaddr", and specify its location with directory = "/opt/ha"';
+    return refuse(at, script, "the name of a Heartbeat script", fix, context);
   }
   warnOfAddress(script, at, context);
   const name = [script, ...args].join("::");
@@ -166,15 +181,15 @@ const word: Reader<string> = (value, problems) => {
   const read = text(value, problems);
   // deno-lint-ignore no-control-regex
   if (read === undefined || !/[\x00-\x1f\x7f]/.test(read)) return read;
-  return fail(value, "an argument holds a control character; remove it", problems);
+  return fail(value, "an argument contains a control character; remove it", problems);
 };
 
 function refuse(
   at: Place,
   written: string,
   what: string,
-  mend: string,
+  fix: string,
   { problems }: ResourceContext,
 ): undefined {
-  problems.error(at, `${JSON.stringify(written)} cannot be ${what}; write ${mend}`);
+  problems.error(at, `${JSON.stringify(written)} cannot be ${what}; write ${fix}`);
 }

@@ -1,7 +1,10 @@
 /**
- * The cluster's key file: text, one key a line, `ID HEX`, with `#` comments. The first key seals
- * what this node sends, as soon as the receiver holds it; every key opens what it receives. So a key
- * is changed without a pause: put the new one above the old on every node, later remove the old one.
+ * Reads and writes the cluster key file. It is a text file with one key per line, in the form `ID
+ * HEX`, and `#` comments.
+ *
+ * A node accepts incoming messages with any key in the file. It uses the first key for outgoing
+ * messages as soon as the recipient has that key too. Keys can therefore be rotated without an
+ * interruption: add the new key above the old one on every node, and remove the old key later.
  *
  * @module
  */
@@ -33,7 +36,7 @@ export const MAX_KEY_ID = 0xffff_ffff;
 const MAX_BYTES = 1 << 16;
 /** A file may have been saved anywhere. */
 const LINE_END = /\r\n?|\n/;
-const NOT_REGULAR = "is not a regular file; make one with bascule config key";
+const NOT_REGULAR = 'is not a regular file; create a key file with "bascule config key"';
 
 /** Reads the text of a key file. Errors never show key material. */
 export function parseKeys(
@@ -48,7 +51,10 @@ export function parseKeys(
     if (content === "") continue;
     const match = /^(\d{1,10})\s+((?:[0-9A-Fa-f]{2})+)$/.exec(content);
     if (match === null) {
-      problems.error(at, "not a key; write a number, a space and an even number of hex digits");
+      problems.error(
+        at,
+        "this line is not a valid key; write a key id, a space and an even number of hex digits",
+      );
       continue;
     }
     const [, idText = "", hex = ""] = match;
@@ -57,12 +63,12 @@ export function parseKeys(
     if (id > MAX_KEY_ID) {
       problems.error(at, `key id ${idText} is not between 0 and ${MAX_KEY_ID}`);
     } else if (keys.has(id)) {
-      problems.error(at, `key id ${id} is used twice; give every key its own`);
+      problems.error(at, `key id ${id} is used twice; give every key a different id`);
     } else if (bytes.length < KEY_BYTES) {
       problems.error(
         at,
-        `the key has ${bytes.length} bytes and needs ${KEY_BYTES}; ` +
-          "make one with bascule config key",
+        `the key has ${bytes.length} bytes, but at least ${KEY_BYTES} are required; create a ` +
+          'key with "bascule config key"',
       );
     } else {
       keys.set(id, bytes);
@@ -70,7 +76,7 @@ export function parseKeys(
     }
   }
   if (active === undefined && !problems.failed) {
-    problems.error(WHOLE_FILE, "holds no key; make one with bascule config key");
+    problems.error(WHOLE_FILE, 'contains no key; create a key file with "bascule config key"');
   }
   const list = problems.list();
   return active === undefined || problems.failed
@@ -90,7 +96,7 @@ export function checkKeyFile(path: string): KeyFileCheck {
     if (error instanceof Deno.errors.PermissionDenied) {
       return { state: "unchecked", why: "permission denied" };
     }
-    return bad(`cannot be opened, ${error instanceof Error ? error.message : String(error)}`);
+    return bad(`cannot be opened: ${error instanceof Error ? error.message : String(error)}`);
   }
   try {
     const why = whyUntrusted(file.statSync());
@@ -113,9 +119,12 @@ export function loadKeys(path: string): ClusterKeys {
     case "good":
       return check.keys;
     case "absent":
-      throw new Error(`${path}: does not exist; make one with bascule config key ${path}`);
+      throw new Error(
+        `${path}: does not exist; copy it from another node or, for a new cluster, ` +
+          `create it with "bascule config key ${path}"`,
+      );
     case "unchecked":
-      throw new Error(`${path}: ${check.why}; run as root or as the owner of the file`);
+      throw new Error(`${path}: ${check.why}; run the command as root or as the owner of the file`);
     case "bad":
       throw new Error(check.problems.map((problem) => formatProblem(path, problem)).join("\n"));
   }
@@ -195,13 +204,15 @@ function whyUntrusted(info: Deno.FileInfo): string | undefined {
   if (!info.isFile) return NOT_REGULAR;
   const mode = (info.mode ?? 0) & 0o7777;
   if ((mode & 0o077) !== 0) {
-    return `has mode ${mode.toString(8).padStart(4, "0")}, so others can use the key; chmod 600 it`;
+    return `has mode ${mode.toString(8).padStart(4, "0")}, so other users have access to the ` +
+      'key; change the mode with "chmod 600"';
   }
   const user = Deno.uid();
   if (info.uid !== 0 && info.uid !== user) {
-    return `belongs to user ${info.uid}, who can read and change it; chown it to ${user}`;
+    return `is owned by user ${info.uid}, who can read and change the key; change the owner with ` +
+      `"chown ${user}"`;
   }
-  if (info.size > MAX_BYTES) return `has ${info.size} bytes, which is no key file`;
+  if (info.size > MAX_BYTES) return `has ${info.size} bytes, which is too large for a key file`;
   return undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The file of pre-shared keys, as `psktool` of GnuTLS writes it and qemu, libnbd and nbdkit read it: a
- * client a line, `NAME:HEX`. Empty lines and `#` comments are passed over.
+ * Reads a file of pre-shared keys in the format that GnuTLS's `psktool` writes and that QEMU,
+ * libnbd and nbdkit read: one client per line, in the form `NAME:HEX`. Empty lines and `#` comments
+ * are ignored.
  *
  * @module
  */
@@ -24,13 +25,16 @@ export function parsePreSharedKeys(
     const at = { line: index + 1, column: 1, key: "" };
     const content = line.trim();
     if (/^#([0-9A-Fa-f]{2})+:/.test(content)) {
-      problems.error(at, "a name in hex is not supported; give the client a name of plain text");
+      problems.error(at, "hex-encoded names are not supported; give the client a plain-text name");
       continue;
     }
     if (content === "" || content.startsWith("#")) continue;
     const match = /^([^:]+):((?:[0-9A-Fa-f]{2})+)$/.exec(content);
     if (match === null) {
-      problems.error(at, "not a key; write NAME:HEX, or make the line with psktool");
+      problems.error(
+        at,
+        "this line is not a valid key; write NAME:HEX, or generate the line with psktool",
+      );
       continue;
     }
     const [, name = "", hex = ""] = match;
@@ -38,19 +42,22 @@ export function parsePreSharedKeys(
     if (key.length < LEAST_BYTES || key.length > MOST_BYTES) {
       problems.error(
         at,
-        `the key of ${name} has ${key.length} bytes, not ${LEAST_BYTES} to ${MOST_BYTES}; make one ` +
-          "with psktool",
+        `the key of ${name} has ${key.length} bytes, but ${LEAST_BYTES} to ${MOST_BYTES} are ` +
+          "required; generate a key with psktool",
       );
     } else if (new TextEncoder().encode(name).length > MOST_NAME_BYTES) {
-      problems.error(at, `a name has more than ${MOST_NAME_BYTES} bytes; choose a shorter one`);
+      problems.error(
+        at,
+        `the client name has more than ${MOST_NAME_BYTES} bytes; choose a shorter name`,
+      );
     } else if (keys.has(name)) {
-      problems.error(at, `${name} has a key already; give every client one`);
+      problems.error(at, `${name} already has a key; keep only one key for each client`);
     } else {
       keys.set(name, key);
     }
   }
   if (keys.size === 0 && !problems.failed) {
-    problems.error(WHOLE_FILE, "holds no key; make one with psktool -u NAME -p FILE");
+    problems.error(WHOLE_FILE, 'contains no key; create one with "psktool -u NAME -p FILE"');
   }
   return problems.failed ? { problems: problems.list() } : { keys, problems: [] };
 }

@@ -1,6 +1,6 @@
 /**
- * Looks at the files by which an export and its clients prove themselves, as far as they are on this
- * machine.
+ * Checks the local TLS files (certificates, private keys and pre-shared keys) with which an export
+ * and its clients authenticate each other.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { formatProblem } from "../syntax/problem.ts";
 import { parsePreSharedKeys } from "./psk_file.ts";
 import type { CertificateFiles, TlsConfig } from "../types.ts";
 
-/** What was found, in one line: what, where, the mend. */
+/** What was found, in one line: what, where, the fix. */
 export interface TlsFinding {
   readonly severity: "error" | "warning";
   readonly text: string;
@@ -41,27 +41,39 @@ function checkKeys(path: string, find: Find): void {
 }
 
 function checkCertificates({ certificate, key, ca }: CertificateFiles, now: Date, find: Find) {
-  const own = readCertificate(certificate, "write the server's into it", find);
+  const own = readCertificate(certificate, "put the server certificate in this file", find);
   const keyText = read(key, find);
   if (keyText !== undefined) checkMode(key, find);
   const parsedKey = keyText === undefined
     ? undefined
     : parse(() => createPrivateKey(blockOf(keyText, "PRIVATE KEY"))) ??
-      find("error", `${key} holds no private key in PEM without a passphrase; write one into it`);
+      find(
+        "error",
+        `${key} contains no unencrypted private key in PEM format; put the server's ` +
+          "private key in this file, without a passphrase",
+      );
   if (own !== undefined && parsedKey !== undefined && !belongsTo(parsedKey, own)) {
-    find("error", `${key} is not the key of ${certificate}; put the two together that belong`);
+    find(
+      "error",
+      `${key} does not match the certificate ${certificate}; install a matching key ` +
+        "and certificate",
+    );
   }
-  if (own !== undefined) checkExpiry(certificate, own, "clients refuse it", now, find);
+  if (own !== undefined) checkExpiry(certificate, own, "so clients reject it", now, find);
   if (ca === undefined) return;
-  const authority = readCertificate(ca, "write that of the clients' authority into it", find);
-  if (authority !== undefined) checkExpiry(ca, authority, "no client is let in", now, find);
+  const authority = readCertificate(
+    ca,
+    "put the certificate of the clients' CA in this file",
+    find,
+  );
+  if (authority !== undefined) checkExpiry(ca, authority, "so all clients are rejected", now, find);
 }
 
-function readCertificate(path: string, mend: string, find: Find): X509Certificate | undefined {
+function readCertificate(path: string, fix: string, find: Find): X509Certificate | undefined {
   const text = read(path, find);
   if (text === undefined) return undefined;
   return parse(() => new X509Certificate(blockOf(text, "CERTIFICATE"))) ??
-    find("error", `${path} holds no certificate in PEM; ${mend}`);
+    find("error", `${path} contains no certificate in PEM format; ${fix}`);
 }
 
 function checkExpiry(
@@ -86,20 +98,29 @@ function read(path: string, find: Find): string | undefined {
     return Deno.readTextFileSync(path);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) {
-      return find("warning", `${path} does not exist here; nodes that serve the volume need it`);
+      return find(
+        "warning",
+        `${path} does not exist; every node that can serve the volume needs this file`,
+      );
     }
     if (error instanceof Deno.errors.PermissionDenied) {
-      return find("warning", `${path} was not checked, permission denied; check as root`);
+      return find("warning", `${path} was not checked (permission denied); run the check as root`);
     }
     const why = error instanceof Error ? error.message : String(error);
-    return find("error", `${path} cannot be read (${why}); name the right file`);
+    return find(
+      "error",
+      `${path} cannot be read (${why}); check the path in the configuration file`,
+    );
   }
 }
 
 function checkMode(key: string, find: Find): void {
   const mode = (Deno.statSync(key).mode ?? 0) & 0o777;
   if ((mode & 0o077) === 0) return;
-  find("error", `${key} can be read by others (mode ${mode.toString(8)}); chmod 600 ${key}`);
+  find(
+    "error",
+    `${key} is accessible to other users (mode ${mode.toString(8)}); run "chmod 600 ${key}"`,
+  );
 }
 
 function parse<T>(how: () => T): T | undefined {

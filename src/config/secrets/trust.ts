@@ -1,9 +1,10 @@
 /**
- * Who could change what the agent goes by. It runs commands of its configuration as root, and believes what its
- * directories hold.
+ * Checks which users can modify the files and directories that the agent relies on. This matters
+ * because the agent runs the commands in its configuration as root and trusts the contents of its
+ * directories.
  */
 
-/** What speaks against a file or directory, in one line: what, where, the mend. */
+/** An unsafe owner or mode of a file or directory, with the fix, in one line. */
 export interface Distrust {
   /** `error`: everybody may change it. */
   readonly severity: "error" | "warning";
@@ -37,13 +38,15 @@ function distrustOf(name: string, path: string, user: number): Distrust | undefi
   if ((mode & 0o002) !== 0) {
     // As /tmp, or a tmpfs that was mounted without a mode: what is there is safe, what is not yet is not.
     const isSticky = info.isDirectory && (mode & STICKY) !== 0;
-    const may = isSticky ? "put files among" : "change";
-    const text = `${path}: everybody on this machine may ${may} ${name}; ` +
-      (isSticky ? "give it a directory that only its user may write" : `chmod o-w ${path}`);
+    const may = isSticky ? "add files to" : "change";
+    const text = `${path}: any local user can ${may} ${name}; ` +
+      (isSticky
+        ? "use a directory that only the agent's user can write to"
+        : `run "chmod o-w ${path}"`);
     return { severity: isSticky ? "warning" : "error", text };
   }
   if (info.uid === null || info.uid === 0 || info.uid === user) return undefined;
-  const text = `${path}: user ${info.uid} owns ${name} and may change it, and the agent with it; ` +
-    `chown ${user} ${path}`;
+  const text = `${path}: user ${info.uid} owns ${name} and could use that to control the agent; ` +
+    `run "chown ${user} ${path}"`;
   return { severity: "warning", text };
 }

@@ -1,5 +1,5 @@
 /**
- * Reads `[cluster]` and `[paths]`.
+ * Reads the `[cluster]` and `[paths]` tables.
  *
  * @module
  */
@@ -30,12 +30,13 @@ export const DEFAULT_PATHS: PathsConfig = {
 
 /** What survivor mode risks, in one sentence for `check` and the start of an agent. */
 export const SURVIVOR_RISK =
-  "a cut between the two nodes makes both serve: addresses are doubled, the data part, and the " +
-  'writes of one side are lost in the end; "fencing", or "majority" with a witness, does not';
+  'with quorum = "survivor", a network partition causes split brain: both nodes become active ' +
+  "with the same virtual IP addresses, their data diverges, and the writes of one node are " +
+  'eventually lost; to prevent this, use "fencing", or "majority" with a witness';
 /** What `boot_alone` risks on top of it. */
 export const BOOT_ALONE_RISK =
-  "a node that boots while the other is down serves what it has, which may lack everything " +
-  "that the other wrote alone";
+  "with boot_alone = true, a node that boots while the other node is down serves its own copy " +
+  "of the data, which may be missing everything that the other node wrote in the meantime";
 
 /** More heartbeats a second would load a machine without telling more. */
 const SHORTEST_KEEPALIVE = 10;
@@ -84,7 +85,12 @@ export function readCluster(table: TomlTable, problems: Problems): ReadCluster |
     checkTimes({ keepalive, deadtime, warntime, initdead, shrinkAfter }, problems);
     const everyPing = pingInterval?.value ?? 1000;
     if (pingSettle !== undefined) {
-      atLeast(pingSettle, 3 * everyPing, "three pings, or one lost packet moves a group", problems);
+      atLeast(
+        pingSettle,
+        3 * everyPing,
+        "three ping intervals, so one lost packet could move a group",
+        problems,
+      );
     }
 
     if (!name || !keyFile || !keepalive || !deadtime || !quorum) return undefined;
@@ -125,7 +131,12 @@ function checkTimes(
 ): void {
   if (keepalive !== undefined && deadtime !== undefined) {
     const least = 2 * keepalive.value;
-    atLeast(deadtime, least, "twice the keepalive, or one lost packet is a death", problems);
+    atLeast(
+      deadtime,
+      least,
+      "twice the keepalive, so one lost heartbeat could cause a failover",
+      problems,
+    );
   }
   if (warntime !== undefined) {
     if (keepalive !== undefined) atLeast(warntime, keepalive.value, "the keepalive", problems);
@@ -155,13 +166,19 @@ function checkMode(
 ): void {
   if (quorum.value === "survivor") problems.warning(quorum.at, SURVIVOR_RISK);
   if (fenceDelay !== undefined && quorum.value !== "fencing") {
-    problems.warning(fenceDelay.at, `it has no effect with quorum = "${quorum.value}"; remove it`);
+    problems.warning(
+      fenceDelay.at,
+      `this key has no effect with quorum = "${quorum.value}"; remove it`,
+    );
   }
   if (bootAlone === undefined) return;
   if (quorum.value === "survivor") {
     if (bootAlone.value) problems.warning(bootAlone.at, BOOT_ALONE_RISK);
   } else {
-    problems.warning(bootAlone.at, `it has no effect with quorum = "${quorum.value}"; remove it`);
+    problems.warning(
+      bootAlone.at,
+      `this key has no effect with quorum = "${quorum.value}"; remove it`,
+    );
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads the `export` of a volume: a unix socket, or TCP with TLS and a list of networks. Volumes
- * that name the same socket share it.
+ * Reads the `export` of a volume: either a Unix socket, or a TCP address with TLS settings and a
+ * list of allowed networks. Volumes that specify the same socket share it.
  *
  * @module
  */
@@ -92,7 +92,8 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
     if (address.value.endpoint !== undefined && access.access !== undefined) {
       return fail(
         value,
-        "owner, group and mode are those of a unix socket; over TCP, tls and allow say who may connect",
+        "owner, group and mode apply only to a Unix socket; for TCP, control access with tls " +
+          "and allow",
         problems,
       );
     }
@@ -101,7 +102,8 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
         if (found === undefined) continue;
         problems.error(
           found.at,
-          `a unix socket takes no ${key}, its file mode says who may connect; remove the key`,
+          `${key} does not apply to a Unix socket, where the file mode controls access; remove ` +
+            "the key",
         );
       }
     }
@@ -134,25 +136,25 @@ function assemble(
   if (reachable && tls === undefined) {
     return fail(
       value,
-      `${address} can be reached from other machines and says nothing of TLS; write export = { ` +
+      `${address} is reachable from other machines, but tls is not set; write export = { ` +
         `address = "${address}", tls = { certificate = "/etc/bascule/nbd.pem", key = ` +
-        `"/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, or tls = "none" for a network ` +
-        `that only trusted machines are on`,
+        '"/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, or tls = "none" if every ' +
+        "machine on the network is trusted",
       problems,
     );
   }
   if (reachable && allow.length === 0) {
     return fail(
       value,
-      `whoever reaches ${address} could read and write the volume; write export = { address = ` +
-        `"${address}", allow = ["192.0.2.0/24"], … } with the networks of its clients`,
+      `any host that can reach ${address} could read and write the volume; list the client ` +
+        `networks: export = { address = "${address}", allow = ["192.0.2.0/24"], … }`,
       problems,
     );
   }
   if (!reachable && typeof tls !== "object") {
     const warned =
-      `every user of the machine can read and write the volume at ${address}; a unix socket ` +
-      "has a file mode, and tls asks clients who they are";
+      `any local user can read and write the volume at ${address}; to restrict access, use a ` +
+      "Unix socket, or tls with client authentication";
     problems.warning(value.at, warned);
   }
   const tcp: TcpExportConfig = {
@@ -175,7 +177,7 @@ const exportAddress: Reader<Address> = (value, problems) => {
   if (!address.startsWith("unix:")) {
     return fail(
       value,
-      `${JSON.stringify(address)} is neither a unix socket nor TCP; write ` +
+      `${JSON.stringify(address)} is neither a Unix socket nor a TCP address; write ` +
         "unix:/run/bascule/NAME.sock or tcp://ADDRESS:10809",
       problems,
     );
@@ -190,9 +192,9 @@ const tlsValue: Reader<TlsConfig | "none"> = (value, problems) => {
   if (value.kind !== "table") {
     return fail(
       value,
-      `write tls = { certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, ` +
-        `tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" for a network that only trusted ` +
-        `machines are on`,
+      'write tls = { certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, ' +
+        'tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" if every machine on the ' +
+        "network is trusted",
       problems,
     );
   }
@@ -206,7 +208,7 @@ const certificates = (table: TomlTable, problems: Problems): TlsConfig | undefin
     const ca = reader.optional("ca", absolutePath);
     reader.refused(
       "clients",
-      "the certificates of clients are verified against an authority; write ca and its file",
+      "client certificates are verified against a certificate authority; specify its file with ca",
     );
     if (certificate === undefined || key === undefined) return undefined;
     // An authority that could not be read must not become none.
@@ -221,7 +223,8 @@ const preSharedKeys = (table: TomlTable, problems: Problems): TlsConfig | undefi
     for (const other of ["certificate", "key", "ca"]) {
       reader.refused(
         other,
-        `with psk both sides prove themselves by a key, without certificates; remove ${other}, or psk`,
+        "psk authenticates both sides with a pre-shared key, without certificates; remove " +
+          `either ${other} or psk`,
       );
     }
     return psk === undefined ? undefined : { psk: psk.value };
@@ -255,14 +258,14 @@ function claimSocket(config: ExportConfig, at: Place, context: ExportContext): v
   } else if (!sameService(first.config, config)) {
     problems.error(
       at,
-      `${what} is shared with ${first.at.key} (line ${first.at.line}), whose tls, allow and ` +
-        `connections differ; write the same for both`,
+      `${what} is shared with ${first.at.key} (line ${first.at.line}), which has different ` +
+        "settings for tls, allow or connections; use the same settings for both",
     );
   } else if (JSON.stringify(first.config.access) !== JSON.stringify(config.access)) {
     problems.error(
       at,
-      `${what} is shared with ${first.at.key} (line ${first.at.line}), whose owner, group and ` +
-        `mode differ; write the same for both`,
+      `${what} is shared with ${first.at.key} (line ${first.at.line}), which has a different ` +
+        "owner, group or mode; use the same settings for both",
     );
   }
 }
@@ -275,6 +278,6 @@ function sameService(one: ExportConfig, other: ExportConfig): boolean {
 function whyTooLong(path: string): string | undefined {
   const length = new TextEncoder().encode(path).length;
   if (length <= MAX_SOCKET_PATH) return undefined;
-  return `socket path ${path} has ${length} bytes and the system allows ${MAX_SOCKET_PATH}; ` +
-    "choose a shorter one";
+  return `socket path ${path} has ${length} bytes, but the system allows only ` +
+    `${MAX_SOCKET_PATH}; choose a shorter path`;
 }

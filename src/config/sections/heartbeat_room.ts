@@ -1,6 +1,6 @@
 /**
- * Whether there is room for a cluster in its own heartbeats: each tells about all groups and volumes
- * in one datagram. And whether serial lines are quick enough for them.
+ * Checks that the state of all groups and volumes fits into one heartbeat datagram, and that serial
+ * links are fast enough to carry heartbeats of that size.
  */
 
 import type { GroupConfig, NodeConfig, VolumeConfig } from "../types.ts";
@@ -42,6 +42,7 @@ export function slowLine(
   const speed = Math.min(...lines.map((line) => line.speed));
   const milliseconds = Math.ceil(bytes * BITS * 1000 / speed);
   if (milliseconds <= deadtime / HEARTBEATS) return null;
-  return `a heartbeat takes about ${milliseconds} ms at ${speed} bits a second, so the serial line may ` +
-    `not do alone within a deadtime of ${deadtime} ms; choose a higher speed, or a longer deadtime`;
+  return `a heartbeat takes about ${milliseconds} ms at ${speed} bit/s, so the serial link alone ` +
+    `may be too slow for a deadtime of ${deadtime} ms; choose a higher speed or a longer ` +
+    "deadtime";
 }

@@ -1,5 +1,6 @@
 /**
- * Reads the links of all nodes: addresses on networks that they share, and serial cables between two.
+ * Reads the heartbeat links of all nodes: UDP addresses on shared networks, and serial cables
+ * between two nodes.
  *
  * @module
  */
@@ -36,12 +37,12 @@ export const link: Reader<LinkConfig> = (value, problems) => {
 function serial(address: string): SerialLinkConfig | string {
   const [device = "", speed, ...rest] = address.slice("serial:".length).split(",");
   if (!device.startsWith("/dev/") || rest.length > 0) {
-    return `${JSON.stringify(address)} names no serial line; write serial:/dev/ttyS0, or ` +
-      "serial:/dev/ttyS0,57600 for another speed";
+    return `${JSON.stringify(address)} is not a valid serial link; write serial:/dev/ttyS0, or ` +
+      "serial:/dev/ttyS0,57600 for a different speed";
   }
   const known = speed === undefined ? DEFAULT_SPEED : SPEEDS.find((each) => `${each}` === speed);
   if (known === undefined) {
-    return `${speed} is no speed of a serial line; write one of ${SPEEDS.join(", ")}`;
+    return `${speed} is not a supported serial speed; write one of ${SPEEDS.join(", ")}`;
   }
   return { address, device, speed: known };
 }
@@ -89,8 +90,8 @@ export class LinkPlan {
       if (!("device" in first) || count > 1) continue;
       this.#problems.error(
         at,
-        "no other node has the other end of this cable; give the node there a serial link of the same " +
-          "number",
+        "no other node has the other end of this serial cable; add a serial link at the same " +
+          "position in that node's links",
       );
     }
   }
@@ -103,7 +104,8 @@ export class LinkPlan {
     if (first && same !== undefined) {
       this.#problems.warning(
         at,
-        `${same.key} has the same host, so both fail together; use an address on a second network`,
+        `${same.key} has the same IP address, so both links would fail together; use an ` +
+          "address on a second network",
       );
     }
     hosts.set(host, at);
@@ -112,7 +114,10 @@ export class LinkPlan {
   #checkDevice({ device }: SerialLinkConfig, at: Place, devices: Map<string, Place>): void {
     const same = devices.get(device);
     if (same !== undefined) {
-      this.#problems.error(at, `${same.key} is on ${device} already; name another line`);
+      this.#problems.error(
+        at,
+        `${same.key} already uses ${device}; specify a different serial device`,
+      );
     }
     devices.set(device, at);
   }
@@ -122,22 +127,22 @@ export class LinkPlan {
 function mismatch(link: LinkConfig, { first, at, count }: Path): string | null {
   if ("device" in link && "device" in first) {
     if (count > 2) {
-      return `a serial cable joins two nodes, and ${at.key} has its other end on another one ` +
-        "already; remove this link";
+      return `a serial cable connects only two nodes, and ${at.key} is already connected to ` +
+        "another node; remove this link";
     }
     if (link.speed === first.speed) return null;
-    return `${link.speed} bits a second here and ${first.speed} at ${at.key}; ` +
-      "both ends need the same speed";
+    return `this link runs at ${link.speed} bit/s, but ${at.key} runs at ${first.speed} bit/s; ` +
+      "both ends must use the same speed";
   }
   if ("device" in link || "device" in first) {
     const [here, there] = "device" in link
-      ? ["a serial line", "an address"]
-      : ["an address", "a serial line"];
-    return `this is ${here} and ${at.key} is ${there}; links of the same number belong together, ` +
-      "so write serial lines behind the addresses that all nodes have";
+      ? ["a serial link", "a UDP link"]
+      : ["a UDP link", "a serial link"];
+    return `this is ${here}, but ${at.key} is ${there}; links at the same position are connected ` +
+      "to each other, so list serial links after the UDP links that all nodes have";
   }
   const [here, there] = [link, first].map(({ host }) => parseIp(host)!.family);
   if (here === there) return null;
-  return `this is IPv${here} and ${at.key} is IPv${there}; ` +
-    "links of the same number must be on one network";
+  return `this is IPv${here}, but ${at.key} is IPv${there}; links at the same position must be ` +
+    "on the same network";
 }

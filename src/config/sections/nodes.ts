@@ -1,5 +1,6 @@
 /**
- * Reads `[nodes.NAME]`: who takes part, who votes only, and over which links they hear each other.
+ * Reads `[nodes.NAME]`: the data nodes and witnesses, their heartbeat links and their fence
+ * commands.
  *
  * @module
  */
@@ -57,7 +58,11 @@ export function readNodes(
     }
     declared.set(name, { witness: false });
     if (entry.value.kind !== "table") {
-      fail(entry.value, `a node is a table; write [nodes.${name}] and its links below`, problems);
+      fail(
+        entry.value,
+        `a node must be a table; write [nodes.${name}] with its links below it`,
+        problems,
+      );
       continue;
     }
     const written = entry.value.entries.get("links")?.value;
@@ -75,7 +80,8 @@ export function readNodes(
       if (written?.kind === "array" && written.items.length === 1 && !witness) {
         problems.warning(
           entry.at,
-          "with one link only a cut cable looks like a dead node; add a link on a second network",
+          "with only one link, a cable failure cannot be distinguished from a node failure; " +
+            "add a link on a second network",
         );
       }
       const plain = links.map(({ value }) => value);
@@ -125,13 +131,14 @@ function checkFence(
   if (quorum === "fencing" && !written && !witness) {
     problems.error(
       { ...at, key: `nodes.${name}.fence` },
-      `this key is missing, and with quorum = "fencing" the other node must be able to switch ` +
-        `${name} off; add fence = { command = ["/usr/local/sbin/power", "off"] }, a command that ` +
-        "exits with 0 only when the machine is certainly off or was reset by power",
+      'this key is missing, and with quorum = "fencing" the other node must be able to fence ' +
+        `${name}; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a command ` +
+        `that exits with status 0 only when ${name} is confirmed to be powered off or ` +
+        "power-cycled",
     );
   }
   if (fence !== undefined && quorum !== undefined && quorum !== "fencing") {
-    problems.warning(fence.at, `nobody is fenced with quorum = "${quorum}"; remove it`);
+    problems.warning(fence.at, `this key has no effect with quorum = "${quorum}"; remove it`);
   }
 }
 
@@ -147,12 +154,12 @@ function checkPair(
   const found = witnesses.length > 0
     ? `${witnesses.join(", ")} is a witness`
     : `there ${declared.size === 1 ? "is 1 node" : `are ${declared.size} nodes`}`;
-  const mend = declared.size > 2
+  const fix = declared.size > 2
     ? '; write quorum = "majority", which is safer, or remove'
-    : "; name";
+    : "; configure";
   problems.error(
     at,
-    `quorum = "${quorum}" is for exactly two nodes that hold data, and ${found}${mend} ` +
+    `quorum = "${quorum}" requires exactly two data nodes, but ${found}${fix} ` +
       (declared.size > 2 ? "all but two nodes" : "two nodes without witness = true"),
   );
 }
@@ -161,8 +168,8 @@ function checkNodeName(name: string, at: Place, problems: Problems): boolean {
   if (isHostName(name)) return true;
   problems.error(
     at,
-    `${JSON.stringify(name)} is not a host name; ` +
-      "use letters, digits and hyphens, at most 63 between two dots",
+    `${JSON.stringify(name)} is not a valid host name; use letters, digits and hyphens, with ` +
+      "at most 63 characters between dots",
   );
   return false;
 }
@@ -183,11 +190,15 @@ function checkCount(
   } else if (count < LEAST_VOTERS) {
     problems.error(
       at,
-      `a majority needs at least ${LEAST_VOTERS} voters, and there are ${count} nodes; ` +
-        "add one with witness = true on a third machine",
+      `quorum = "majority" requires at least ${LEAST_VOTERS} voters, but there are only ` +
+        `${count} nodes; add a third node with witness = true`,
     );
   }
   if (count > 0 && [...declared.values()].every((node) => node.witness)) {
-    problems.error(at, "every node is a witness, so none can run a group; remove a witness = true");
+    problems.error(
+      at,
+      "every node is a witness, so no node can run a group; remove witness = " +
+        "true from the data nodes",
+    );
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Reads what `[volumes.NAME]` says of resync, verify and split brain.
+ * Reads the resync, verify and split-brain settings of `[volumes.NAME]`.
  *
  * @module
  */
@@ -64,8 +64,8 @@ export const bytesPerSecond: Reader<number> = (value, problems) => {
   if (bytes === undefined || bytes >= LEAST_RATE) return bytes;
   return fail(
     value,
-    `${formatSize(bytes)} a second is too little, a resync would take days; ` +
-      `the least is "${formatSize(LEAST_RATE)}"`,
+    `${formatSize(bytes)} per second is too slow, because a resync would take days; the ` +
+      `minimum is "${formatSize(LEAST_RATE)}"`,
     problems,
   );
 };

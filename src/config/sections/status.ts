@@ -1,5 +1,5 @@
 /**
- * Reads `[status]`: whether, and for whom, agents answer over TCP what they know.
+ * Reads `[status]`: the TCP address on which agents serve their status, and the allowed clients.
  *
  * @module
  */
@@ -27,8 +27,8 @@ export function readStatus(
     if (!isLoopback(ip) && !table.entries.has("allow")) {
       problems.error(
         listen.at,
-        `whoever reaches ${address} could read what the cluster does; add allow = ` +
-          `["192.0.2.0/24"] with the networks of those who may`,
+        `any host that can reach ${address} could read the cluster status; list the client ` +
+          'networks: allow = ["192.0.2.0/24"]',
       );
     }
     checkPort(port, listen.at, volumes, problems);
@@ -52,8 +52,9 @@ const endpoint: Reader<Endpoint> = (value, problems) => {
   if (isLoopback(ip) || isUnspecified(ip)) return read.value;
   return fail(
     value,
-    `only one node has ${address}, and the file is the same on every node; write "0.0.0.0:${port}" ` +
-      `for all addresses of each, or "127.0.0.1:${port}" for programs on the same machine`,
+    `${address} can exist on only one node, but all nodes use the same configuration file; ` +
+      `write "0.0.0.0:${port}" to listen on all addresses of each node, or "127.0.0.1:${port}" ` +
+      "for local clients only",
     problems,
   );
 };
@@ -63,7 +64,8 @@ const hostName: Reader<string> = (value, problems) => {
   if (written === undefined || isHostName(written)) return written?.toLowerCase();
   return fail(
     value,
-    `${JSON.stringify(written)} is not a host name; write for example "example.org", without port`,
+    `${JSON.stringify(written)} is not a valid host name; write for example "example.org", ` +
+      "without a port",
     problems,
   );
 };
@@ -81,7 +83,10 @@ function checkPort(
     );
     if (!replicated && tcp?.port !== port) continue;
     const user = replicated ? "replicas" : "export";
-    problems.error(at, `port ${port} is that of volumes.${name}.${user}; choose another one`);
+    problems.error(
+      at,
+      `port ${port} is already used by volumes.${name}.${user}; choose a different port`,
+    );
     return;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Reads `[volumes.NAME]`: size, protocol, export and the disks that hold the replicas.
+ * Reads `[volumes.NAME]`: the size, replication protocol, export and replicas of each volume.
  *
  * @module
  */
@@ -160,8 +160,8 @@ function readVolume(
 /** Clients are to be answered by the other replica before the limit ends their patience. */
 function checkFreezeLimit(limit: Field<number>, timeoutOfDisk: number, problems: Problems): void {
   if (limit.value > timeoutOfDisk || timeoutOfDisk === Infinity) return;
-  const text = "a disk that hangs is given up only later (disk_timeout), and clients get errors " +
-    "until then; lower disk_timeout";
+  const text = "freeze_limit is not longer than disk_timeout, so if a disk hangs, clients get " +
+    "I/O errors before the disk is declared failed; lower disk_timeout or raise freeze_limit";
   problems.warning(limit.at, text);
 }
 
@@ -174,7 +174,7 @@ const kernelDevice: Reader<string> = (value, problems) => {
   const found = JSON.stringify(path);
   return fail(
     value,
-    `${found} is no device of the kernel's NBD client; write "auto" or "/dev/nbd0"`,
+    `${found} is not a kernel NBD device; write "auto" or "/dev/nbd0"`,
     problems,
   );
 };
@@ -182,9 +182,15 @@ const kernelDevice: Reader<string> = (value, problems) => {
 const volumeSize: Reader<number> = (value, problems) => {
   const bytes = size(value, problems);
   if (bytes === undefined) return undefined;
-  if (bytes === 0) return fail(value, "a volume of size 0 holds nothing; give it a size", problems);
+  if (bytes === 0) {
+    return fail(value, "the size of a volume cannot be 0; specify a larger size", problems);
+  }
   if (bytes > MAX_SIZE) {
-    return fail(value, "a volume has at most 16TiB; split it into several volumes", problems);
+    return fail(
+      value,
+      "the maximum size of a volume is 16TiB; split the data into several volumes",
+      problems,
+    );
   }
   if (bytes % BLOCK === 0) return bytes;
   const rounded = formatSize(Math.ceil(bytes / BLOCK) * BLOCK);
@@ -212,8 +218,8 @@ function readReplicas(
   if (count < 1 || count > MAX_REPLICAS) {
     problems.error(
       section.at,
-      `${count} replicas; a volume has 1 or ${MAX_REPLICAS}, one line each: ` +
-        'NODE = { disk = "/dev/sdb", address = "192.0.2.1:6941" }',
+      `${count} replicas are listed, but a volume must have 1 or ${MAX_REPLICAS}; write one ` +
+        'line for each: NODE = { disk = "/dev/sdb", address = "192.0.2.1:6941" }',
     );
   }
   const nodes: string[] = [];
@@ -229,8 +235,8 @@ function readReplicas(
     if (first !== undefined && first.family !== ip.family) {
       problems.error(
         at,
-        `this is IPv${ip.family} and ${first.key} is IPv${first.family}; ` +
-          "both replicas must be on one network",
+        `this is IPv${ip.family}, but ${first.key} is IPv${first.family}; both replicas must ` +
+          "be on the same network",
       );
     }
     first ??= { family: ip.family, key: at.key };
@@ -302,7 +308,7 @@ export function checkDataNode(
     return false;
   }
   if (node.witness) {
-    problems.error(at, `${name} is a witness and cannot ${purpose}; name a node that has data`);
+    problems.error(at, `${name} is a witness and cannot ${purpose}; specify a data node`);
     return false;
   }
   return true;

@@ -1,6 +1,6 @@
 /**
- * Reads `watchdog` of `[cluster]`, and compares its time with the cluster's: the machine of an agent that died
- * is to be reset before another node serves, or soon after.
+ * Reads the `watchdog` key of `[cluster]` and compares its timeout with the cluster's timing. A
+ * node whose agent has died should be reset before another node takes over, or soon afterwards.
  *
  * @module
  */
@@ -42,7 +42,7 @@ export const watchdog: Reader<WrittenWatchdog> = (value, problems) => {
     return device === undefined ? undefined : { device, timeout: undefined, required: false };
   }
   if (value.kind !== "table") {
-    return fail(value, 'write the path of a device, "/dev/watchdog0", or a table', problems);
+    return fail(value, 'write a device path such as "/dev/watchdog0", or a table', problems);
   }
   return readTable(value, problems, (reader) => {
     const device = reader.required("device", absolutePath, `"/dev/watchdog0"`);
@@ -74,15 +74,18 @@ function checkTimeout({ value, at }: Field<number>, keepalive: number, problems:
   const written = formatDuration(value);
   const next = formatDuration(Math.ceil(value / SECOND) * SECOND);
   if (value % SECOND !== 0) {
-    problems.error(at, `${written} is not whole seconds, which watchdogs count; write "${next}"`);
+    problems.error(
+      at,
+      `${written} is not a whole number of seconds, which a watchdog requires; write "${next}"`,
+    );
   } else if (value > LONGEST) {
     const longest = formatDuration(LONGEST);
-    problems.error(at, `${written} is too long to be of use; the longest is ${longest}`);
+    problems.error(at, `${written} is too long for a watchdog; the maximum is ${longest}`);
   } else if (value < keepalive) {
     const least = formatDuration(Math.ceil(keepalive / SECOND) * SECOND);
     problems.error(
       at,
-      `${written} is shorter than the keepalive, and would reset machines that are well; write at ` +
+      `${written} is shorter than the keepalive, so healthy nodes would be reset; write at ` +
         `least "${least}"`,
     );
   }
@@ -101,11 +104,9 @@ function warnOfOverlap(
     : "";
   problems.warning(
     at,
-    `a machine whose agent died is reset after ${formatDuration(timeout)}, up to ` +
-      `${
-        formatDuration(timeout + keepalive - deadtime)
-      } after another node has taken over, and its ` +
-      `services may run twice for so long; ${shorter}a deadtime of ` +
-      `"${formatDuration(timeout + keepalive)}" lets the reset come first`,
+    `a node whose agent has died is reset after ${formatDuration(timeout)}, up to ` +
+      `${formatDuration(timeout + keepalive - deadtime)} after the failover, so its services ` +
+      "may run on two nodes for that long; to reset the node before the failover, use " +
+      `${shorter}a deadtime of "${formatDuration(timeout + keepalive)}"`,
   );
 }

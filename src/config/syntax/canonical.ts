@@ -1,4 +1,4 @@
-/** One text for all ways to write the same values. */
+/** Serializes a value so that equal values always produce the same text. */
 
 /** JSON with sorted keys and without spaces. */
 export function canonical(value: unknown): string {

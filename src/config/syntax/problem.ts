@@ -1,6 +1,6 @@
 /**
- * What is wrong with a file, and where. Reading goes on after a problem, so that one run of
- * `bascule check` shows everything there is to mend.
+ * Errors and warnings about a file, with their positions. Parsing continues after a problem, so
+ * that `bascule check` can report all problems at once.
  *
  * @module
  */
@@ -18,7 +18,7 @@ export interface Place {
 /** An error makes the file unusable, a warning does not. */
 export type Severity = "error" | "warning";
 
-/** One thing to mend. The message says what is wrong and what to write instead. */
+/** One thing to fix. The message says what is wrong and what to write instead. */
 export interface Problem extends Place {
   readonly severity: Severity;
   readonly message: string;

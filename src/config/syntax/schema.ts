@@ -1,7 +1,7 @@
 /**
- * Reads typed fields out of TOML tables and collects every problem on the way: missing keys, wrong
- * types, unknown keys. A reader returns nothing when it has recorded an error, so that callers
- * check what is there and go on.
+ * Reads typed fields from TOML tables and collects all problems: missing keys, wrong types and
+ * unknown keys. A reader returns undefined after it has recorded an error, so that its caller can
+ * continue to validate the remaining fields.
  *
  * @module
  */
@@ -31,7 +31,7 @@ export class TableReader {
     this.#problems = problems;
   }
 
-  /** A key that must be there. `example` completes the mend: `add KEY = EXAMPLE`. */
+  /** A key that must be there. `example` completes the fix: `add KEY = EXAMPLE`. */
   required<T>(key: string, reader: Reader<T>, example: string): Field<T> | undefined {
     if (!this.#table.entries.has(key)) {
       const at = { ...this.#table.at, key: pathTo(this.#table, key) };
@@ -76,7 +76,7 @@ export class TableReader {
     for (const [key, entry] of this.#table.entries) {
       if (this.#known.has(key)) continue;
       const known = [...this.#known];
-      const hint = didYouMean(key, known) || `; the keys here are ${known.join(", ")}`;
+      const hint = didYouMean(key, known) || `; the valid keys are ${known.join(", ")}`;
       this.#problems.error(entry.at, `unknown key${hint}`);
     }
   }
@@ -98,7 +98,7 @@ export function readTable<T>(
 export const text: Reader<string> = (value, problems) => {
   if (value.kind !== "string") return wrongType(value, "a string in quotes", problems);
   if (!value.value.includes("\0")) return value.value;
-  return fail(value, "the text holds a NUL character; remove it", problems);
+  return fail(value, "the string contains a NUL character; remove it", problems);
 };
 
 /** `true` or `false`. */
@@ -132,7 +132,7 @@ export function choice<const T extends string>(
     const why = Object.hasOwn(later, word) ? later[word] : undefined;
     if (why !== undefined) return fail(value, why, problems);
     const list = words.map((candidate) => JSON.stringify(candidate)).join(" or ");
-    return fail(value, `${JSON.stringify(word)} is not known here; write ${list}`, problems);
+    return fail(value, `${JSON.stringify(word)} is not a valid value; write ${list}`, problems);
   };
 }
 
@@ -144,7 +144,7 @@ export function duration(minimum = 1): Reader<number> {
     const shortest = formatDuration(minimum);
     return fail(
       value,
-      `${formatDuration(milliseconds)} is too short; the shortest is ${shortest}`,
+      `${formatDuration(milliseconds)} is too short; the minimum is ${shortest}`,
       problems,
     );
   };
@@ -164,10 +164,14 @@ export const absolutePath: Reader<string> = (value, problems) => {
 
 /** What is wrong with a path that should be absolute and plain, or nothing. */
 export function whyNotAbsolute(path: string): string | undefined {
-  if (!path.startsWith("/")) return `${JSON.stringify(path)} is not absolute; start it with /`;
+  if (!path.startsWith("/")) {
+    return `${JSON.stringify(path)} is not an absolute path; start it with /`;
+  }
   // deno-lint-ignore no-control-regex
-  if (/[\x00-\x1f\x7f]/.test(path)) return "the path holds a control character; remove it";
-  if (path.split("/").includes("..")) return `${JSON.stringify(path)} holds ".."; write it out`;
+  if (/[\x00-\x1f\x7f]/.test(path)) return "the path contains a control character; remove it";
+  if (path.split("/").includes("..")) {
+    return `${JSON.stringify(path)} contains ".."; write the path without it`;
+  }
   return undefined;
 }
 
@@ -181,7 +185,7 @@ export function array<T>(item: Reader<T>, minimum: number, what: string): Reader
   return (value, problems) => {
     if (value.kind !== "array") return wrongType(value, `an array of ${what}`, problems);
     if (value.items.length < minimum) {
-      return fail(value, `the array is empty; name at least ${minimum} of the ${what}`, problems);
+      return fail(value, `the array of ${what} is empty; list at least ${minimum}`, problems);
     }
     return value.items
       .map((element) => item(element, problems))

@@ -1,5 +1,5 @@
 /**
- * "Did you mean": the known word nearest to a mistyped one.
+ * Produces "did you mean" hints by finding the known word that is closest to a mistyped one.
  *
  * @module
  */

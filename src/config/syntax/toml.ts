@@ -1,6 +1,7 @@
 /**
- * TOML text as a tree in which every value knows its line, column and key path. The parser gives a
- * syntax tree in file order; here dotted keys, `[tables]` and inline tables become one shape.
+ * Converts TOML text into a tree in which every value has its line, column and key path. The parser
+ * produces a syntax tree in file order. This module gives dotted keys, `[tables]` and inline tables
+ * a single representation.
  *
  * @module
  */
@@ -133,7 +134,7 @@ class TreeBuilder {
   }
 
   #tooDeep(at: Place): void {
-    this.#problems.error(at, `nested more than ${MAX_DEPTH} levels deep; nothing here needs that`);
+    this.#problems.error(at, `nested more than ${MAX_DEPTH} levels deep, which is not supported`);
   }
 }
 

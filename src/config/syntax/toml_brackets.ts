@@ -1,6 +1,6 @@
 /**
- * Brackets and commas that a TOML text lacks. The parser notices them only at what comes next, often lines
- * further down, where nothing is wrong.
+ * Locates missing brackets and commas in TOML text. The parser detects them only at the next token,
+ * which is often several lines below the actual error.
  */
 
 /** Where in the text, and what. */

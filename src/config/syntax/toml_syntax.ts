@@ -1,6 +1,6 @@
 /**
- * Why a text is not TOML, and the mend. The parser names a place and what it expected there; people want to
- * hear what they typed.
+ * Explains TOML syntax errors and suggests a fix. The parser reports only what it expected at a
+ * position, whereas users need to know what is wrong with the text they typed.
  */
 import type { ParseError } from "toml-eslint-parser";
 import type { Place } from "./problem.ts";
@@ -21,9 +21,11 @@ const PLAIN_WORDS: Readonly<Record<string, string>> = {
   "Unterminated string constant": "this string has no closing quote",
   "Unterminated array": "this array has no closing ]",
   "Unterminated inline table": "this inline table has no closing }",
-  "Unexpected character": "not TOML from here on; text needs quotes, a comment needs #",
-  "Unexpected token": "not TOML from here on; text needs quotes, a comment needs #",
-  "Must be a newline": "one key a line; start a new line here",
+  "Unexpected character":
+    "invalid TOML at this position; strings need quotes, and comments start with #",
+  "Unexpected token":
+    "invalid TOML at this position; strings need quotes, and comments start with #",
+  "Must be a newline": "only one key is allowed per line; start a new line at this position",
 };
 
 /** What the parser says when it has read past the end of a header without `]`. */
@@ -60,7 +62,7 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
     const endOfPrevious = { line: error.lineNumber - 1, column: previous.length + 1, key: "" };
     if (/=\s*(#.*)?$/.test(previous)) {
       const message = /^\s*["'{][^=]*(,|$)/.test(line)
-        ? "a value begins on the line of its equals sign; join this line and the next"
+        ? "a value must begin on the same line as its equals sign; join this line and the next"
         : "the value after the equals sign is missing";
       return { at: endOfPrevious, message };
     }
@@ -89,18 +91,22 @@ function typedFault(
   if (line.trimStart().startsWith("```")) {
     return {
       column: line.indexOf("`"),
-      message: "``` is Markdown, copied along; remove this line",
+      message: "``` is Markdown, not TOML; remove this line",
     };
   }
   // Within plain quotes and comments everything may stand.
   const code = line.replace(/"(?:\\.|[^"\\])*"|'[^']*'|#.*$/g, (part) => " ".repeat(part.length));
   const quote = code.search(SET_QUOTE);
   if (quote >= 0) {
-    return { column: quote, message: `${line[quote]} is no quote for TOML; type plain ones: "…"` };
+    return {
+      column: quote,
+      message: `${line[quote]} is not a valid quotation mark in TOML; use straight quotes: "…"`,
+    };
   }
   const space = code.search(SET_SPACE);
   if (space >= 0) {
-    const message = "a no-break space, as documents have them, stands here; type a plain space";
+    const message =
+      "this is a no-break space or another special space character; replace it with a plain space";
     return { column: space, message };
   }
   const [start = "", key = ""] = KEY.exec(line) ?? [];
@@ -109,12 +115,15 @@ function typedFault(
   const rest = line.slice(start.length + 1).replace(/\s+#.*$/, "").trim();
   if (sign === ":" && rest !== "") {
     const value = /^["'[{]/.test(rest) ? rest.replace(/,$/, "") : valueOf(rest);
-    return { column: start.length, message: `a key is followed by =; write ${key} = ${value}` };
+    return {
+      column: start.length,
+      message: `a key must be followed by =; write ${key} = ${value}`,
+    };
   }
   if (sign !== "=" || !/^[^"'[{#=]+$/.test(rest)) return undefined;
   const column = line.indexOf(rest, start.length);
   const word = valueOf(rest);
-  const what = word.startsWith('"') ? "text needs quotes" : `${rest} is no value of TOML`;
+  const what = word.startsWith('"') ? "a string needs quotes" : `${rest} is not a valid TOML value`;
   return { column, message: `${what}; write ${key} = ${word}` };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Durations and sizes as people write them: `"200ms"`, `"1.5s"`, `"20GiB"`.
+ * Parses and formats durations and sizes, such as `"200ms"`, `"1.5s"` and `"20GiB"`.
  *
  * @module
  */
@@ -63,10 +63,10 @@ export function parseSize(text: string): Parsed {
   if (unit === "") {
     // Whoever writes many digits means bytes.
     const bytes = Number(text);
-    const mend = bytes >= 2 ** 20 && Number.isSafeInteger(bytes)
-      ? `of ${number} bytes write "${formatSize(bytes)}"`
+    const fix = bytes >= 2 ** 20 && Number.isSafeInteger(bytes)
+      ? `for ${number} bytes, write "${formatSize(bytes)}"`
       : `write "${number}GiB" or "${number}MiB"`;
-    return { error: `${quote(text)} has no unit; ${mend}` };
+    return { error: `${quote(text)} has no unit; ${fix}` };
   }
   const factor = Object.hasOwn(BYTES, unit) ? BYTES[unit] : undefined;
   if (factor === undefined) {

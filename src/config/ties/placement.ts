@@ -1,8 +1,9 @@
 /**
- * Where groups go whose places depend on each other. Every node computes the same from the same facts, and each
- * step towards the result leaves that as it is, so nothing goes to and fro.
+ * Places groups that are linked by colocation constraints. Every node computes the same placement
+ * from the same facts. Moving a group towards that placement does not change the result, so groups
+ * do not move back and forth.
  *
- * This folder is pure: the core decides by it, and the file is checked by it.
+ * The code in this folder is pure. Both the cluster core and the configuration check use it.
  *
  * @module
  */

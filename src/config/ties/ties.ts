@@ -1,4 +1,7 @@
-/** What `after`, `together_with` and `never_with` of all groups mean for one of them. */
+/**
+ * Derives the ordering and colocation constraints of one group from the `after`, `together_with`
+ * and `never_with` keys of all groups.
+ */
 import type { GroupConfig } from "../types.ts";
 
 /** Names of groups. */

@@ -1,6 +1,6 @@
 /**
- * IP addresses, prefixes and `HOST:PORT` endpoints. Names are not resolved: a name server that is
- * down must not decide whether a cluster starts, so every address is an IP literal.
+ * Parses IP addresses, prefixes and `HOST:PORT` endpoints. Host names are not resolved, because a
+ * DNS outage must not prevent a cluster from starting. Every address is an IP literal.
  *
  * @module
  */
@@ -58,10 +58,10 @@ export function parseEndpoint(text: string, { any = false } = {}): Read<Endpoint
   const host = bracketed ?? plain ?? "";
   const ip = parseIp(host);
   if (ip === undefined || (ip.family === 6) !== (bracketed !== undefined)) {
-    const mend = host.includes("%")
+    const fix = host.includes("%")
       ? "zones are not supported; write a global address"
-      : "names are not looked up; write the address itself";
-    return { error: `${quote(host)} is not an IP address, and ${mend}` };
+      : "host names are not resolved; write the IP address";
+    return { error: `${quote(host)} is not an IP address, and ${fix}` };
   }
   const port = Number(portText);
   if (port < 1 || port > 65535) return { error: `port ${portText} is not between 1 and 65535` };
@@ -92,7 +92,7 @@ export function parseNetwork(text: string): Read<IpNetwork> {
   const network = networkBytes(ip.bytes, prefix);
   if (network.some((byte, index) => byte !== ip.bytes[index])) {
     const whole = ip.family === 4 ? network.join(".") : formatV6(network);
-    return { error: `${quote(text)} names a host in the network; write ${whole}/${prefix}` };
+    return { error: `${quote(text)} is a host address, not a network; write ${whole}/${prefix}` };
   }
   return { value: { bytes: network, prefix } };
 }
@@ -146,13 +146,13 @@ export function parsePrefix(text: string, hasInterface = false): Read<IpPrefix> 
     };
   }
   if (isLinkLocal(ip) && !hasInterface) {
-    const mend = `{ kind = "ip", address = "${ip.text}/${prefix}", interface = "eth0" }`;
+    const fix = `{ kind = "ip", address = "${ip.text}/${prefix}", interface = "eth0" }`;
     return {
-      error: `${ip.text} is link-local, which means nothing without an interface; write ${mend}`,
+      error: `${ip.text} is link-local, so it requires an interface; write ${fix}`,
     };
   }
   const unusable = (isLinkLocal(ip) ? undefined : whyNoHost(ip)) ?? whyNoHostIn(ip, prefix);
-  if (unusable !== undefined) return { error: `${ip.text} ${unusable}; choose a host's address` };
+  if (unusable !== undefined) return { error: `${ip.text} ${unusable}; choose a host address` };
   return { value: { ip, prefix } };
 }
 
@@ -170,9 +170,9 @@ export function whyNoHost(ip: IpAddress): string | undefined {
   if (first === 0xff) return "is a multicast address";
   const mapped = ip.bytes.slice(0, 10).every((byte) => byte === 0) &&
     ip.bytes[10] === 0xff && ip.bytes[11] === 0xff;
-  if (mapped) return `is an IPv4 address in disguise, ${ip.bytes.slice(12).join(".")}`;
+  if (mapped) return `is the IPv4-mapped form of ${ip.bytes.slice(12).join(".")}`;
   if (isLinkLocal(ip)) {
-    return "is link-local, which means nothing without a zone";
+    return "is link-local and cannot be used without a zone";
   }
   return undefined;
 }

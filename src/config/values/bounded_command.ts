@@ -1,4 +1,7 @@
-/** Commands of the user's that the agent runs by itself, as `{ command = ["/usr/sbin/…"], timeout = "30s" }`. */
+/**
+ * Reads a user-supplied command with a timeout, such as `alert` or `fence`, written as `{ command =
+ * ["/usr/sbin/…"], timeout = "30s" }`.
+ */
 import {
   array,
   duration,
@@ -20,8 +23,8 @@ export function boundedCommand(timeout: number, example: string): Reader<Bounded
       if (command !== undefined && program !== undefined && !program.startsWith("/")) {
         problems.error(
           command.at,
-          `${JSON.stringify(program)} is not absolute; start it with /, so that it is the same ` +
-            "program wherever the agent was started",
+          `${JSON.stringify(program)} is not an absolute path; start it with /, so that the ` +
+            "command does not depend on the agent's PATH or working directory",
         );
       }
       const longest = reader.optional("timeout", duration(100))?.value ?? timeout;

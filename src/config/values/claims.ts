@@ -1,5 +1,5 @@
 /**
- * Things that may be used once: addresses, sockets, disks, names.
+ * Detects duplicates among values that may be used only once: addresses, sockets, disks and names.
  *
  * @module
  */
@@ -21,7 +21,7 @@ export class Claims {
       return true;
     }
     const where = `${owner.key} (line ${owner.line})`;
-    problems.error(at, `${what} is already used by ${where}; each needs its own`);
+    problems.error(at, `${what} is already used by ${where}; it can be used only once`);
     return false;
   }
 

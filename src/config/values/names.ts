@@ -1,5 +1,5 @@
 /**
- * Names of clusters, nodes, volumes and groups.
+ * Validates the names of clusters, nodes, volumes and groups.
  *
  * @module
  */
@@ -22,8 +22,8 @@ export function checkPlainName(name: string, at: Place, problems: Problems): boo
   if (isPlainName(name)) return true;
   problems.error(
     at,
-    `${JSON.stringify(name)} cannot be a name; ` +
-      "use at most 64 letters, digits, dots, hyphens and underscores, a letter or digit first",
+    `${JSON.stringify(name)} is not a valid name; use at most 64 letters, digits, dots, ` +
+      "hyphens and underscores, starting with a letter or digit",
   );
   return false;
 }

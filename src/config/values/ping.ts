@@ -1,5 +1,5 @@
 /**
- * Reads ping targets: addresses outside the cluster whose answers say how well a node is connected.
+ * Reads ping targets: addresses outside the cluster that are used to measure a node's connectivity.
  *
  * @module
  */
@@ -17,11 +17,11 @@ export const pingTargets: Reader<readonly string[]> = (value, problems) => {
   const seen = new Map<string, string>();
   for (const { value: target, at } of targets) {
     const before = seen.get(target);
-    if (before !== undefined) problems.error(at, `${target} is already named in ${before}`);
+    if (before !== undefined) problems.error(at, `${target} is already listed in ${before}`);
     seen.set(target, at.key);
   }
   if (targets.length > MAX_TARGETS) {
-    return fail(value, `${targets.length} targets are too many; name at most 8`, problems);
+    return fail(value, `${targets.length} targets are too many; list at most 8`, problems);
   }
   return targets.map((target) => target.value);
 };
@@ -33,12 +33,12 @@ const pingTarget: Reader<string> = (value, problems) => {
   if (ip === undefined) {
     return fail(
       value,
-      `${JSON.stringify(address)} is not an IP address; names are not looked up, ` +
-        "write the address of a router or a switch",
+      `${JSON.stringify(address)} is not an IP address, and host names are not resolved; write ` +
+        "the IP address of a router or a switch",
       problems,
     );
   }
   const unusable = whyNoHost(ip);
   if (unusable === undefined) return ip.text;
-  return fail(value, `${ip.text} ${unusable}; write the address of one machine`, problems);
+  return fail(value, `${ip.text} ${unusable}; write the address of a single host`, problems);
 };

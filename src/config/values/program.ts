@@ -1,5 +1,5 @@
 /**
- * Reads what it takes to start a program: arguments, environment, user.
+ * Reads the settings for starting a program: its arguments, environment and user.
  *
  * @module
  */
@@ -10,10 +10,16 @@ import { array, fail, type Reader, table, text } from "../syntax/schema.ts";
 export const argv: Reader<readonly string[]> = (value, problems) => {
   if (value.kind === "string") {
     const example = JSON.stringify(value.value.split(/\s+/)).replaceAll(",", ", ");
-    return fail(value, `a command is an array, no shell reads it; write ${example}`, problems);
+    return fail(
+      value,
+      `a command must be an array, because it is not run by a shell; write ${example}`,
+      problems,
+    );
   }
   const words = array(text, 1, "words")(value, problems);
-  return words?.[0] === "" ? fail(value, "the program's name is empty; name one", problems) : words;
+  return words?.[0] === ""
+    ? fail(value, "the program name is empty; specify a program", problems)
+    : words;
 };
 
 /** Environment variables by name. */
@@ -26,7 +32,7 @@ export const variables: Reader<Readonly<Record<string, string>>> = (value, probl
     if (!/^[A-Za-z_][A-Za-z0-9_]*$/.test(name)) {
       problems.error(
         entry.at,
-        `${JSON.stringify(name)} cannot be a variable; use letters, digits and underscores`,
+        `${JSON.stringify(name)} is not a valid variable name; use letters, digits and underscores`,
       );
     } else if (content !== undefined) result.push([name, content]);
   }
@@ -37,5 +43,9 @@ export const variables: Reader<Readonly<Record<string, string>>> = (value, probl
 export const userName: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined || /^([A-Za-z_][A-Za-z0-9._-]{0,31}|\d{1,10})$/.test(name)) return name;
-  return fail(value, `${JSON.stringify(name)} is not a user; write a name or a number`, problems);
+  return fail(
+    value,
+    `${JSON.stringify(name)} is not a valid user; write a name or a number`,
+    problems,
+  );
 };

@@ -1,5 +1,5 @@
 /**
- * Signals of Linux by name (asm-generic/signal.h: the same on x86_64 and aarch64).
+ * Linux signal numbers by name. They are the same on x86_64 and aarch64 (asm-generic/signal.h).
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** Reads who may connect to an export's unix socket. */
+/** Reads the owner, group and mode of an export's Unix socket. */
 import { userName } from "./program.ts";
 import { fail, type Reader, type TableReader, text } from "../syntax/schema.ts";
 import type { ExportConfig } from "../types.ts";
@@ -16,18 +16,26 @@ export function readAccess(reader: TableReader): Pick<ExportConfig, "access"> {
 const groupName: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined || /^\w[\w.@ -]*$/.test(name)) return name;
-  return fail(value, `${JSON.stringify(name)} is not a group; write a name or a number`, problems);
+  return fail(
+    value,
+    `${JSON.stringify(name)} is not a valid group; write a name or a number`,
+    problems,
+  );
 };
 
 /** Text only: the number 660 is not octal. */
 const fileMode: Reader<number> = (value, problems) => {
   if (value.kind !== "string" || !/^0?[0-7]{3}$/.test(value.value)) {
-    return fail(value, 'a mode is three octal digits in quotes; write mode = "0660"', problems);
+    return fail(
+      value,
+      'a mode must be three octal digits in quotes; write mode = "0660"',
+      problems,
+    );
   }
   const mode = parseInt(value.value, 8);
   if ((mode & 0o002) !== 0) {
-    const mend = 'name a group, and write mode = "0660"';
-    problems.warning(value.at, `every user of the machine can read and write the volume; ${mend}`);
+    const fix = 'set group and write mode = "0660"';
+    problems.warning(value.at, `any local user can read and write the volume; ${fix}`);
   }
   return mode;
 };

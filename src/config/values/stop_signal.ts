@@ -1,5 +1,5 @@
 /**
- * Reads the signal that asks a program to end.
+ * Reads `stop_signal`, the signal that asks a program to exit.
  *
  * @module
  */
@@ -20,14 +20,19 @@ export const stopSignal: Reader<number> = (value, problems) => {
     ? value.value
     : undefined;
   if (number === SIGNAL.SIGSTOP) {
-    return fail(value, `STOP halts a program and never ends it; write "TERM" or "INT"`, problems);
+    return fail(
+      value,
+      'STOP suspends a program and does not terminate it; write "TERM" or "INT"',
+      problems,
+    );
   }
   if (number !== undefined) return number;
   const written = "value" in value ? JSON.stringify(value.value) : `this ${value.kind}`;
   const { first, last } = REAL_TIME_SIGNALS;
   return fail(
     value,
-    `${written} is no signal; write a name such as "INT", or a number of 1 to 31 or ${first} to ${last}` +
+    `${written} is not a valid signal; write a name such as "INT", or a number from 1 to 31 or ` +
+      `from ${first} to ${last}` +
       didYouMean(name, NAMES.keys()),
     problems,
   );
