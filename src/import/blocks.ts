@@ -1,5 +1,5 @@
 /**
- * Reads the nested blocks, `word word { … }`, in which DRBD, keepalived and corosync are configured.
+ * Parses the nested block syntax, `word word { … }`, of DRBD, keepalived and corosync files.
  *
  * @module
  */
@@ -49,7 +49,7 @@ export function readBlocks(file: SourceFile, { end, comment }: Dialect): readonl
       // keepalived allows the brace on a line of its own.
       const last = stack.at(-1)!.statements.at(-1);
       if (words.length === 0 && (last === undefined || last.body !== undefined)) {
-        throw new ImportError(`${name}:${line}: this { belongs to nothing`);
+        throw new ImportError(`${name}:${line}: this { has no section name before it`);
       }
       finish();
       const statements: Statement[] = [];
@@ -57,7 +57,7 @@ export function readBlocks(file: SourceFile, { end, comment }: Dialect): readonl
       stack.push({ statements, line });
     } else if (word === "}") {
       finish();
-      if (stack.length === 1) throw new ImportError(`${name}:${line}: this } closes nothing`);
+      if (stack.length === 1) throw new ImportError(`${name}:${line}: this } has no matching {`);
       stack.pop();
     } else if (word === ";" && end === ";") {
       finish();

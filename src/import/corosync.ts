@@ -1,5 +1,5 @@
 /**
- * `corosync.conf`: nodes, links and times.
+ * Imports the nodes, links and timeouts from `corosync.conf`.
  *
  * @module
  */
@@ -16,22 +16,22 @@ const WHY_NOT: Readonly<Record<string, string>> = {
   config_version: "",
   nodeid: "",
   provider: "",
-  transport: "heartbeats are UDP datagrams from node to node",
+  transport: "heartbeats are always sent as unicast UDP datagrams",
   secauth: "every message is authenticated",
   crypto_cipher:
-    "heartbeats are authenticated, not encrypted; encrypt = true of a volume encrypts " +
-    "its replication",
+    "heartbeats are authenticated but not encrypted; to encrypt replication, set encrypt = " +
+    "true on the volume",
   crypto_hash: "every message is authenticated",
   crypto_model: "every message is authenticated",
-  expected_votes: "every node of the file has a vote",
-  two_node: "two nodes need a witness, or another quorum mode; see the top of this file",
-  wait_for_all: "nodes wait for a majority, or in a pair for each other",
-  last_man_standing: "the only up-to-date replica serves without a quorum, if that is safe",
+  expected_votes: "every configured node has one vote",
+  two_node: "two nodes need a witness or a different quorum mode; see the top of this file",
+  wait_for_all: "nodes wait for a majority or, in a two-node cluster, for each other",
+  last_man_standing: "the only up-to-date replica keeps serving without quorum when that is safe",
   auto_tie_breaker: "a witness breaks ties",
-  mcastaddr: "heartbeats go from node to node",
-  mcastport: "links have port 6940; another may be written in links",
-  bindnetaddr: "the nodes' own addresses are in links",
-  ttl: "heartbeats go from node to node",
+  mcastaddr: "heartbeats use unicast, not multicast",
+  mcastport: "links use port 6940; to use a different port, edit links",
+  bindnetaddr: "each node's own addresses are listed in links",
+  ttl: "heartbeats use unicast, not multicast",
 };
 
 /** Reads a `corosync.conf`. */
@@ -40,7 +40,7 @@ export function importCorosync(file: SourceFile, draft: Draft): void {
   for (const { words: [section], body = [] } of readBlocks(file, { end: "\n", comment: "#" })) {
     if (section === "logging") {
       cluster.notes.push(
-        `${file.name}, logging: the log goes to standard error, hence to the journal`,
+        `${file.name}, logging: the agent logs to standard error, which journald collects`,
       );
       continue;
     }
@@ -72,7 +72,7 @@ export function importCorosync(file: SourceFile, draft: Draft): void {
     ) {
       if (statement.body !== undefined) continue;
       const [key] = keyAndValue(statement);
-      const why = WHY_NOT[key] ?? "has no counterpart";
+      const why = WHY_NOT[key] ?? "has no equivalent in bascule";
       if (why !== "") {
         cluster.notes.push(`${quoted(file, statement.line, statement.words)}: ${why}`);
       }
@@ -94,13 +94,13 @@ function readNode(file: SourceFile, { body = [], line }: Statement, draft: Draft
   const node = draft.node(name ?? `node${values.get("nodeid") ?? draft.nodes.size + 1}`);
   if (name === undefined) {
     draft.open.push(
-      `${file.name}:${line} does not name this node; put its host name for ${node.name}`,
+      `${file.name}:${line} does not name this node; replace ${node.name} with its host name`,
     );
   }
   for (const address of rings) {
     const ip = parseIp(address)?.text ?? draft.surroundings.addressesOf(address)[0];
     if (ip !== undefined) node.links.push(ip);
-    else node.notes.push(`names are not looked up; add the address of ${address} to links`);
+    else node.notes.push(`host names are not resolved; add the address of ${address} to links`);
   }
   const votes = values.get("quorum_votes");
   if (votes !== undefined && votes !== "1") {
@@ -114,7 +114,7 @@ function readQuorumDevice(file: SourceFile, { body = [], line }: Statement, draf
   const host = new Map(net.map(keyAndValue)).get("host");
   if (host === undefined) {
     draft.cluster.notes.push(
-      `${quoted(file, line, ["device"])}: a witness on a third machine votes`,
+      `${quoted(file, line, ["device"])}: use a witness on a third machine instead`,
     );
     return;
   }
@@ -123,9 +123,12 @@ function readQuorumDevice(file: SourceFile, { body = [], line }: Statement, draf
   node.witness = true;
   if (ip !== undefined) node.links.push(ip);
   node.notes.push(
-    `${file.name}:${line}: the machine of the quorum device; it runs bascule in place of corosync-qnetd`,
+    `${file.name}:${line}: this is the host of the quorum device; run bascule on it instead of ` +
+      "corosync-qnetd",
   );
   if (node.name === "witness") {
-    draft.open.push("the witness has no name yet: put its host name for nodes.witness");
+    draft.open.push(
+      'the name of the witness is unknown: replace "witness" in [nodes.witness] with its host name',
+    );
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What the readers of the old formats find, on its way to one configuration. Every part has notes: what
- * could not be taken over, why, and what to write instead. They become comments at that part.
+ * The intermediate form of an imported configuration, which the readers of the old formats fill in.
+ * Each part has notes that explain what could not be imported, why, and what to write instead. The
+ * notes become comments next to that part.
  *
  * @module
  */

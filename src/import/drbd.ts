@@ -1,5 +1,6 @@
 /**
- * DRBD's `drbd.conf`, `global_common.conf` and `*.res`, of versions 0.7 to 9: resources become volumes.
+ * Imports the resources of DRBD 0.7 to 9 as volumes, from `drbd.conf`, `global_common.conf` and
+ * `*.res` files.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import { formatSize, parseSize } from "../config/syntax/units.ts";
 import { type Dialect, named, readBlocks, type Statement, valueOf } from "./blocks.ts";
 import { type Draft, quoted, type SourceFile, tomlText } from "./draft.ts";
 
-const BY_ITSELF = "bascule does this by itself";
+const BY_ITSELF = "not imported; bascule handles this automatically";
 const POLICIES = [
   "disconnect",
   "discard-zero-changes",
@@ -25,38 +26,38 @@ const PLACES = ["on", "volume", "connection", "connection-mesh", "path"];
 const SAID_ELSEWHERE = new Set(
   "device disk meta-disk flexible-meta-disk address node-id host hosts".split(" "),
 );
-const NO_PLACE = "a volume has at most two replicas, each on a node that is named; name the node " +
-  "under replicas";
+const NO_PLACE =
+  "a volume has at most two replicas, each on a named node; list the node under replicas";
 
 /** Options by their names or the beginnings of them: why nothing is written for them. */
 const WHY_NOT: readonly (readonly [RegExp, string])[] = [
-  [/^(cram-hmac-alg|shared-secret)$/, "replicas prove themselves by the cluster's key"],
+  [/^(cram-hmac-alg|shared-secret)$/, "replicas authenticate each other with the cluster key"],
   [/^(verify-alg|csums-alg|data-integrity-alg)$/, "checksums are built in"],
-  [/^(rate|resync-rate|c-|use-rle|resync-after)/, "a resync finds its pace by itself"],
-  [/^al-extents$/, "the activity log is sized by itself; al_extents would fix it"],
+  [/^(rate|resync-rate|c-|use-rle|resync-after)/, "the resync rate is adjusted automatically"],
+  [/^al-extents$/, "the activity log is sized automatically; set al_extents for a fixed size"],
   [
     /^(fencing|fence-peer|unfence-peer|after-resync-target|before-resync-target)$/,
-    "the in-sync " +
-    'set is agreed on by the nodes; power fencing is quorum = "fencing"',
+    "the cluster tracks which replicas are in sync; for power fencing (STONITH), use quorum = " +
+    '"fencing"',
   ],
-  [/^(quorum|on-no-quorum|quorum-minimum-redundancy)/, "see quorum in [cluster]; I/O freezes"],
+  [
+    /^(quorum|on-no-quorum|quorum-minimum-redundancy)/,
+    "see quorum in [cluster]; I/O is suspended when quorum is lost",
+  ],
   [
     /^allow-two-primaries$/,
-    "a volume is Primary on one node only; a cluster file system cannot " +
-    "be used on it",
+    "a volume is Primary on only one node at a time, so cluster file systems are not supported",
   ],
   [/^(wfc-timeout|degr-wfc-timeout|outdated-wfc-timeout)$/, "see initdead in [cluster]"],
-  [/^become-primary-on$/, "the group's node is Primary"],
-  [/^(timeout|ping-int|ping-timeout|connect-int|ko-count)$/, "see timeout of the volume"],
+  [/^become-primary-on$/, "a volume is Primary on the active node of its group"],
+  [/^(timeout|ping-int|ping-timeout|connect-int|ko-count)$/, "see the volume's timeout key"],
   [
     /^after-sb-|^rr-conflict$|^always-asbp$/,
-    "a person decides after a split brain; see " +
-    "after_split_brain",
+    "by default, an administrator resolves a split brain; see after_split_brain",
   ],
   [
     /^(incon-degr-cmd|pri-|local-io-error|split-brain|out-of-sync|quorum-lost|initial-split-brain)/,
-    "no handlers " +
-    "are run: watch bascule events --follow, or the metrics",
+    'handlers are not run; use alert in [cluster], "bascule events --follow" or the metrics',
   ],
 ];
 
@@ -84,9 +85,9 @@ export function importDrbd(files: readonly SourceFile[], draft: Draft): void {
       } else if (words[0] === "skip") {
         draft.cluster.notes.push(`${quoted(file, line, words)}: skipped, as DRBD skips it`);
       } else if (words[0] === "global") {
-        draft.cluster.notes.push(`${quoted(file, line, words)}: it is about DRBD's own programs`);
+        draft.cluster.notes.push(`${quoted(file, line, words)}: applies only to DRBD itself`);
       } else if (words[0] !== "include") {
-        draft.cluster.notes.push(`${quoted(file, line, words)}: has no counterpart`);
+        draft.cluster.notes.push(`${quoted(file, line, words)}: has no equivalent in bascule`);
       }
     }
   }
@@ -105,10 +106,8 @@ function stack(file: SourceFile, name: string, body: readonly Statement[], draft
   const others = named(body, "on").flatMap((each) => each.words.slice(1)).join(", ") ||
     "the others";
   draft.open.push(
-    `${file.name}:${line}: a volume has two replicas, those of ${
-      words[1]
-    }; the stacked one on ${others} ` +
-      "is left out, and no longer written to",
+    `${file.name}:${line}: a volume has at most two replicas, so only those of ${words[1]} are ` +
+      `imported; the stacked replica on ${others} is left out and will no longer be updated`,
   );
 }
 
@@ -193,7 +192,8 @@ class Resource {
       this.draft.open.push(
         `volume ${this.name}: ${this.file.name}:${this.line} names no host with a disk` +
           (isFloating
-            ? '; write "on HOST { address …; }" in place of each "floating" and import it again'
+            ? '; replace each "floating" section with "on HOST { address …; }" and import the ' +
+              "file again"
             : ""),
       );
       return;
@@ -201,7 +201,7 @@ class Resource {
     const pair = second === undefined ? [first] : [first, second];
     if (rest.length > 0) {
       const names = rest.map(({ name }) => name).join(", ");
-      this.#notes.push(`a volume has at most two replicas; those of ${names} are left out`);
+      this.#notes.push(`a volume has at most two replicas; the replicas on ${names} are left out`);
     }
     for (const [index, number] of numbers.entries()) {
       this.#volume(number, index, numbers.length, pair);

@@ -1,5 +1,5 @@
 /**
- * Durations of the old systems.
+ * Parses durations in the notation of Heartbeat and Pacemaker.
  *
  * @module
  */

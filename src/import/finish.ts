@@ -1,5 +1,6 @@
 /**
- * What no single file tells: which node has which address, and what the whole still lacks.
+ * Completes a draft after all files have been read: assigns addresses to nodes, adjusts the
+ * timeouts, and lists the information that is still missing.
  *
  * @module
  */
@@ -17,35 +18,43 @@ export function finish(draft: Draft): void {
   checkTimes(draft);
   for (const { name, links } of nodes) {
     if (links.length > 0) continue;
-    draft.open.push(`the links of ${name}: its own addresses, udp://ADDRESS:6940, one a network`);
+    draft.open.push(
+      `set the links of ${name}: one udp://ADDRESS:6940 for each network, with the ` +
+        "node's own address",
+    );
   }
   const data = nodes.filter(({ witness }) => !witness);
   if (data.length === 2) { for (const { lines } of data) lines.push(...draft.lines); }
   else if (draft.lines.length > 0) {
     draft.open.push(
-      `whom ${draft.lines.join(", ")} joins: add serial:DEVICE to the links of those two`,
+      "add serial:DEVICE to the links of the two nodes that are connected by " +
+        `${draft.lines.join(", ")}`,
     );
   }
   if (data.length < 2) {
-    draft.open.push("the other node: import the file that names it, or add [nodes.NAME]");
+    draft.open.push(
+      "add the second data node: import the file that defines it, or add [nodes.NAME]",
+    );
   }
   if (nodes.length < LEAST_VOTERS) {
     draft.open.push(
-      "a witness: any small third machine that runs bascule, too; see [nodes.witness] below. Without " +
-        'one, write quorum = "fencing", or "survivor", which is what Heartbeat and VRRP do: both ' +
-        "nodes serve when they do not hear each other",
+      "add a witness: any small third machine that also runs bascule; see [nodes.witness] " +
+        'below. Without a witness, set quorum = "fencing" or quorum = "survivor". Like ' +
+        'Heartbeat and VRRP, "survivor" lets both nodes become active during a network ' +
+        "partition (split brain)",
     );
   }
   for (const { name, size, oldDevice } of draft.volumes) {
     if (size !== undefined) continue;
     draft.open.push(
-      `the size of ${name}: what "blockdev --getsize64 ${oldDevice}" says on the Primary, while DRBD ` +
-        'still runs, rounded down to a multiple of 4096, as "…B"',
+      `set the size of ${name}: run "blockdev --getsize64 ${oldDevice}" on the Primary while ` +
+        'DRBD is still running, round down to a multiple of 4096, and write the result as "…B"',
     );
   }
   if (draft.groups.length === 0) {
     draft.open.push(
-      "groups: import haresources, keepalived.conf or the output of cibadmin --query, or add [groups.NAME]",
+      'define the groups: import haresources, keepalived.conf or the output of "cibadmin ' +
+        '--query", or add [groups.NAME]',
     );
   }
 }
@@ -79,7 +88,10 @@ function findLinks(draft: Draft, nodes: readonly NodeDraft[]): void {
   const least = Math.min(...data.map(({ links }) => links.length));
   for (const { links, notes } of nodes) {
     for (const extra of least > 0 ? links.splice(least) : []) {
-      notes.push(`${extra} is no link: not every node has an address known on that network`);
+      notes.push(
+        `${extra} is not used as a link, because not every node has a known address on ` +
+          "that network",
+      );
     }
   }
 }
@@ -121,14 +133,16 @@ function assign(
   if (unclear.length === 0) return;
   if (unclear.length !== free.length) {
     draft.open.push(
-      `whose address on ${device} is ${unclear.join(", ")}: add it to the links of its node`,
+      `the node that has ${unclear.join(", ")} on ${device} is unknown: add each address to ` +
+        "the links of its node",
     );
     return;
   }
   if (free.length > 1) {
     draft.open.push(
-      `which node has which address on ${device}: the old file does not say it, and ` +
-        free.map(({ name }, index) => `${unclear[index]} was taken for ${name}`).join(", "),
+      `check the addresses on ${device}: the old file does not specify which node has which ` +
+        "address, so " +
+        free.map(({ name }, index) => `${unclear[index]} was assigned to ${name}`).join(", "),
     );
   }
   for (const [index, node] of free.entries()) node.links.push(unclear[index]!);
@@ -142,14 +156,14 @@ function checkTimes({ cluster }: Draft): void {
   } else if (keepalive !== undefined && (deadtime ?? 0) < 2 * keepalive) {
     cluster.deadtime = Math.max(2 * keepalive, deadtime ?? 5 * keepalive);
     cluster.notes.push(
-      "deadtime is longer than it was: at least two heartbeats have to be missing",
+      "deadtime was increased, because it must be at least twice keepalive",
     );
   }
   const dead = cluster.deadtime ?? 1000;
   if (warntime !== undefined && (warntime > dead || warntime < (cluster.keepalive ?? 200))) {
     delete cluster.warntime;
     cluster.notes.push(
-      "warntime was not between keepalive and deadtime, and is left at half of deadtime",
+      "warntime was not between keepalive and deadtime, so the default (half of deadtime) is used",
     );
   }
   if (initdead !== undefined && initdead < dead) cluster.initdead = dead;

@@ -1,5 +1,5 @@
 /**
- * Tells the formats apart by what is in a file.
+ * Detects the format of a file from its contents.
  *
  * @module
  */
@@ -52,15 +52,15 @@ export function formatOf(file: SourceFile): Format {
   const shown = SHOWN.find(([, sign]) => sign.test(file.text))?.[0];
   if (shown !== undefined) {
     throw new ImportError(
-      `${file.name}: this is the output of ${shown}; import that of cibadmin --query, which ` +
-        "every Pacemaker has",
+      `${file.name}: this is the output of "${shown}", which cannot be imported; import the ` +
+        'output of "cibadmin --query" instead',
     );
   }
   const found = SIGNS.find(([, sign]) => sign.test(withoutComments(file.text)))?.[0];
   if (found !== undefined && (found !== "haresources" || beginsWithNodes(file))) return found;
   throw new ImportError(
-    `${file.name}: this is no configuration that can be imported; give ha.cf, haresources, drbd.conf, ` +
-      "keepalived.conf, corosync.conf, or the output of cibadmin --query",
+    `${file.name}: the file format is not recognized; specify ha.cf, haresources, drbd.conf, ` +
+      'keepalived.conf, corosync.conf, or the output of "cibadmin --query"',
   );
 }
 

@@ -1,5 +1,6 @@
 /**
- * Heartbeat's `haresources`: a group a line, the node that usually runs it first.
+ * Imports Heartbeat's `haresources`. Each line defines one group and begins with its preferred
+ * node.
  *
  * @module
  */
@@ -72,8 +73,11 @@ function readItem(
     case "drbddisk": {
       const volumes = draft.volumesOf(args[0] ?? "all");
       if (volumes.length > 0) return volumeResources(volumes, before);
-      draft.open.push(`resource ${args[0] ?? "all"} of DRBD: import its configuration, too`);
-      return `its volume is in none of the files; import DRBD's configuration, too`;
+      draft.open.push(
+        `DRBD resource ${args[0] ?? "all"} is not defined: import the DRBD configuration as well`,
+      );
+      return "none of the imported files defines this volume; import the DRBD configuration as " +
+        "well";
     }
     case "Filesystem": {
       const [device = "", path = "", type, options] = args;
@@ -84,14 +88,15 @@ function readItem(
       if (args.every((each) => /^\d{1,5}$/.test(each))) return [delay(args)];
       break;
     case "drbdupper":
-      return "a volume has two replicas; what was on a stacked device is on the volume below it";
+      return "a volume has at most two replicas; the data of the stacked device is on the " +
+        "underlying volume";
   }
   if (args.length > 0 || OWN_SCRIPTS.has(script)) {
     return [{ toml: tomlText(`heartbeat:${withNewDevices(draft, item)}`), notes: [] }];
   }
   const notes = [
-    `or "systemd:${script}", if it has a unit, or "heartbeat:${script}", if it is in resource.d; it must ` +
-    "not be started at boot",
+    `use "systemd:${script}" instead if the service has a unit, or "heartbeat:${script}" if ` +
+    "the script is in resource.d; the service must not be started at boot",
   ];
   return [{ toml: tomlText(`lsb:${script}`), notes }];
 }
@@ -107,7 +112,7 @@ function delay(args: readonly string[]): ResourceDraft {
     ["start_timeout", tomlText(`${start + DELAY.room}s`)],
     ["stop_timeout", tomlText(`${stop + DELAY.room}s`)],
   ]);
-  return { toml, notes: ["it is not monitored: its status takes 30 s"] };
+  return { toml, notes: ["Delay is not monitored, because its status action takes 30 s"] };
 }
 
 /** `ADDRESS[/PREFIX[/INTERFACE[/BROADCAST]]]`. */

@@ -1,5 +1,5 @@
 /**
- * Heartbeat's `ha.cf`: nodes, links and times.
+ * Imports the nodes, links and timeouts from Heartbeat's `ha.cf`.
  *
  * @module
  */
@@ -10,31 +10,29 @@ import { milliseconds } from "./duration.ts";
 
 const TIMES = ["keepalive", "deadtime", "warntime", "initdead"] as const;
 
-const LOGS = "the log goes to standard error, hence to the journal; bascule events shows decisions";
+const LOGS =
+  'the agent logs to standard error, which journald collects; "bascule events" shows the event log';
 /** Directives that have no key of their own, and why. */
 const WHY_NOT: Readonly<Record<string, string>> = {
-  baud: "serial links run at 115200 bits a second; another speed goes behind the device, as in " +
+  baud: "serial links run at 115200 bit/s; for a different speed, append it to the device, as in " +
     "serial:/dev/ttyS0,57600",
-  udpport: "links have port 6940; another may be written in links",
-  stonith:
-    'write a command that switches the node off as fence of the node, and quorum = "fencing"',
-  stonith_host: "write a command that switches the node off as fence of the node, and quorum = " +
-    '"fencing"',
-  autojoin: "all nodes are named in the file",
-  apiauth: "who may use the agent's socket decides its file mode",
+  udpport: "links use port 6940; to use a different port, edit links",
+  stonith: 'set quorum = "fencing", and give each node a fence command that powers it off',
+  stonith_host: 'set quorum = "fencing", and give each node a fence command that powers it off',
+  autojoin: "all nodes must be listed in the configuration file",
+  apiauth: "the file mode of the agent's socket controls access",
   use_logd: LOGS,
   logfile: LOGS,
   debugfile: LOGS,
   logfacility: LOGS,
   debug: LOGS,
-  respawn: "let systemd run the program, or make it a resource of kind process",
-  realtime: "agents are scheduled in real time unless realtime = false",
+  respawn: "run the program from systemd, or make it a resource of kind process",
+  realtime: "the agent uses real-time scheduling unless realtime = false",
   deadping: "see ping_interval and ping_settle",
   hbgenmethod: "generations are kept in the state directory",
-  crm: "its resources are in Pacemaker's configuration: import the output of cibadmin --query, too",
+  crm: 'the resources are defined in Pacemaker; import the output of "cibadmin --query" as well',
   pacemaker:
-    "its resources are in Pacemaker's configuration: import the output of cibadmin --query, " +
-    "too",
+    'the resources are defined in Pacemaker; import the output of "cibadmin --query" as well',
 };
 
 /** Lines of words, without comments; a backslash continues a line. */
@@ -66,23 +64,24 @@ export function importHeartbeat(file: SourceFile, draft: Draft): void {
     const time = TIMES.find((each) => each === directive);
     if (time !== undefined) {
       const duration = milliseconds(values[0] ?? "");
-      if (duration === undefined) note("this is no duration");
+      if (duration === undefined) note("this is not a valid duration");
       else cluster[time] = duration;
     } else if (directive === "node") {
       for (const name of values) draft.node(name);
     } else if (directive === "ucast") {
       const [device = "", address = ""] = values;
       const known = draft.ucast.get(device) ?? [];
-      if (parseIp(address) === undefined) note("names are not looked up; add the address to links");
-      else if (!known.includes(address)) draft.ucast.set(device, [...known, address]);
+      if (parseIp(address) === undefined) {
+        note("host names are not resolved; add the address to links");
+      } else if (!known.includes(address)) draft.ucast.set(device, [...known, address]);
     } else if (directive === "serial") {
       draft.lines.push(...values);
     } else if (["bcast", "mcast", "mcast6"].includes(directive)) {
-      note("each node's own address on this network belongs into its links");
+      note("add each node's own address on this network to its links");
     } else if (directive === "ping" || directive === "ping_group") {
       const targets = directive === "ping" ? values : values.slice(1);
       for (const target of targets) addPing(target, draft, note);
-      if (directive === "ping_group") note("each target counts by itself");
+      if (directive === "ping_group") note("each target is counted separately");
     } else if (directive === "watchdog" && values[0]?.startsWith("/")) {
       cluster.watchdog = values[0];
     } else if (directive === "auto_failback") {
@@ -95,10 +94,10 @@ export function importHeartbeat(file: SourceFile, draft: Draft): void {
       continue;
     } else if (directive === "respawn" && /ipfail/.test(values.join(" "))) {
       if (cluster.ping.length === 0 && !/^\s*ping/m.test(file.text)) {
-        note("it needs ping targets; write them as ping");
+        note("ipfail needs ping targets; list them as ping in [cluster]");
       }
     } else {
-      note(WHY_NOT[directive] ?? "has no counterpart");
+      note(WHY_NOT[directive] ?? "has no equivalent in bascule");
     }
   }
   // Heartbeat's default, "legacy", fails back.
@@ -112,6 +111,6 @@ function isNo(value = ""): boolean {
 /** A ping target, if it is an address. */
 export function addPing(target: string, draft: Draft, note: (why: string) => void): void {
   const ip = parseIp(target);
-  if (ip === undefined) note(`names are not looked up; add the address of ${target} to ping`);
+  if (ip === undefined) note(`host names are not resolved; add the address of ${target} to ping`);
   else if (!draft.cluster.ping.includes(ip.text)) draft.cluster.ping.push(ip.text);
 }

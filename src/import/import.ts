@@ -1,7 +1,9 @@
 /**
- * What people have today, as one `bascule.toml`: text in, text out. Each old format has a file here that
- * reads it into a {@link Draft}; `write.ts` writes that down. Whatever has no counterpart becomes a comment
- * at its place that says why, and the top of the result names what it still lacks.
+ * Converts the configuration files of other cluster software into the text of one `bascule.toml`.
+ *
+ * Each old format has a file in this folder that reads it into a {@link Draft}, and `write.ts`
+ * writes the draft as TOML. A setting without an equivalent becomes a comment that gives the
+ * reason. The top of the result lists the information that is still missing.
  *
  * @module
  */
@@ -33,7 +35,9 @@ const READERS: Readonly<Record<Format, (files: readonly SourceFile[], draft: Dra
   haresources: each(importHaresources),
   pacemaker: each(importPacemaker),
   authkeys: each(({ name }, draft) => {
-    draft.cluster.notes.push(`${name}: the cluster gets a new key, by bascule config key`);
+    draft.cluster.notes.push(
+      `${name}: keys are not imported; create a new cluster key with "bascule config key"`,
+    );
   }),
 };
 
@@ -71,7 +75,7 @@ export function importConfiguration(
   const draft = new Draft(surroundings);
   const full = files.filter((file) => !isEmpty(file));
   for (const { name } of files.filter(isEmpty)) {
-    draft.cluster.notes.push(`${name}: there is nothing in it`);
+    draft.cluster.notes.push(`${name}: the file contains no settings`);
   }
   // One that is alone has to say something.
   const formats = (full.length > 0 ? full : files).map(formatOf);

@@ -1,6 +1,6 @@
 /**
- * `keepalived.conf`: each VRRP instance, or each group of instances that move together, becomes a group.
- * The file differs from node to node; given together, the files tell the priorities.
+ * Imports `keepalived.conf`. Each VRRP instance, or each sync group of instances, becomes a group.
+ * Every node has a different file, so the files of all nodes are needed to compare priorities.
  *
  * @module
  */
@@ -25,15 +25,18 @@ import { configIds, linesFor } from "./keepalived_lines.ts";
 import { addressResource } from "./services.ts";
 
 const WHY_NOT: Readonly<Record<string, string>> = {
-  authentication: "every message is authenticated by the cluster's key",
-  virtual_router_id: "addresses keep the interface's own MAC address; no router id is needed",
-  smtp_alert: "write a command that sends mail as alert in [cluster]",
+  authentication: "every message is authenticated with the cluster key",
+  virtual_router_id:
+    "virtual IP addresses use the interface's own MAC address, so no router id is needed",
+  smtp_alert: "set alert in [cluster] to a command that sends mail",
   track_interface:
-    "a node that reaches fewer ping targets gives its groups away; write them as ping",
-  notify_fault: "bascule events --follow tells of failures",
+    "list ping targets as ping in [cluster]; groups move away from a node that reaches fewer " +
+    "of them",
+  notify_fault: '"bascule events --follow" reports failures',
   virtual_routes: "write a resource of kind command that adds the route",
   virtual_rules: "write a resource of kind command that adds the rule",
-  use_vmac: "addresses keep the interface's own MAC address, and are announced",
+  use_vmac:
+    "virtual IP addresses use the interface's own MAC address and are announced after a failover",
 };
 /** What is read elsewhere. */
 const READ = new Set(
@@ -102,7 +105,7 @@ function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Side[] {
     const isOwn = id !== undefined && isHostName(id) && ids.indexOf(id) === ids.lastIndexOf(id);
     if (!isOwn) {
       draft.open.push(
-        `${each.name} does not name its node: put its host name for node${index + 1}`,
+        `${each.name} does not name its node: replace node${index + 1} with the host name`,
       );
     }
     return { ...each, node: draft.node(isOwn ? id : `node${index + 1}`) };
@@ -110,7 +113,8 @@ function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Side[] {
   if (sides.length === 1) {
     draft.node("node2");
     draft.open.push(
-      "node2 stands for the other node: import the keepalived.conf of both, or name it",
+      "node2 is a placeholder for the other node: import the keepalived.conf of both nodes, or " +
+        "replace node2 with the host name",
     );
   }
   return sides;
@@ -122,10 +126,12 @@ function noteDifferences(first: Side, others: readonly Side[], draft: Draft): vo
     for (const { within, statement } of differences(first.statements, statements)) {
       const { file, line, words } = statement;
       draft.open.push(
-        `${within} differs, and is taken from ${first.node.name}: only ${node.name} has ` +
+        `${within} differs between the nodes, and the version of ${first.node.name} was ` +
+          `imported: only ${node.name} has ` +
           quoted(file, line, words) + (words[0] === "interface"
-            ? "; leave interface out where the names differ, an address finds it by its network"
-            : "; add it if it is to hold"),
+            ? "; if the interface names differ, omit interface, and bascule selects the " +
+              "interface by the network of the address"
+            : "; add it manually if it should apply"),
       );
     }
   }
@@ -135,7 +141,9 @@ function noteDifferences(first: Side, others: readonly Side[], draft: Draft): vo
 function noteOtherBlocks({ statements }: Side, draft: Draft): void {
   for (const { words, line, file } of bodyOf(statements, "global_defs")) {
     if (words[0] === "router_id") continue;
-    const why = /mail|smtp/.test(words[0] ?? "") ? WHY_NOT.smtp_alert : "has no counterpart";
+    const why = /mail|smtp/.test(words[0] ?? "")
+      ? WHY_NOT.smtp_alert
+      : "has no equivalent in bascule";
     draft.cluster.notes.push(`${quoted(file, line, words)}: ${why}`);
   }
   for (const { words, line, file } of statements) {
@@ -143,9 +151,10 @@ function noteOtherBlocks({ statements }: Side, draft: Draft): void {
       continue;
     }
     const why = /^(virtual_server|real_server)/.test(words[0] ?? "")
-      ? "bascule balances no load: let keepalived, HAProxy or nginx go on with that, as a resource; " +
-        "take its vrrp_instance sections out first, or it takes the addresses, too"
-      : "has no counterpart";
+      ? "bascule is not a load balancer; run keepalived, HAProxy or nginx as a resource for " +
+        "that. If you keep keepalived, first remove its vrrp_instance sections, or it will " +
+        "also manage the virtual IP addresses"
+      : "has no equivalent in bascule";
     draft.cluster.notes.push(`${quoted(file, line, words)}: ${why}`);
   }
 }
@@ -203,11 +212,12 @@ function addGroup(
       resources.push(checked(script, `${wanted}-${name}`));
       if (weightOf(script, checks) !== 0) {
         draft.open.push(
-          `check ${wanted}: it has a weight, so keepalived kept the addresses where it failed on all nodes. ` +
-            "Here they go then: take the check out where that is wrong",
+          `check ${wanted} has a weight, so keepalived kept the addresses even if the check ` +
+            "failed on all nodes. In that case bascule removes the addresses; delete the check " +
+            "if you do not want that",
         );
       }
-    } else notes.push(`${first} names no vrrp_script ${wanted}`);
+    } else notes.push(`${first} does not define vrrp_script ${wanted}`);
   }
   for (const each of instances) {
     resources.push(...notify("INSTANCE", each.words[1] ?? name, each.body ?? []));
@@ -216,7 +226,9 @@ function addGroup(
   for (const { words, line, file } of [...body, ...group]) {
     if (READ.has(words[0] ?? "")) continue;
     // Passwords stay where they are.
-    notes.push(`${quoted(file, line, words)}: ${WHY_NOT[words[0] ?? ""] ?? "has no counterpart"}`);
+    notes.push(
+      `${quoted(file, line, words)}: ${WHY_NOT[words[0] ?? ""] ?? "has no equivalent in bascule"}`,
+    );
   }
   const delay = Number(valueOf(body, "preempt_delay") ?? 0);
   const stays = named(body, "nopreempt").length > 0;
@@ -262,7 +274,7 @@ function addresses({ body = [] }: Statement, draft: Draft): ResourceDraft[] {
   return all.flatMap(({ words, line, file }) => {
     const [address = "", prefix = ""] = words[0]!.split("/");
     if (parseIp(address) === undefined) {
-      draft.open.push(`${quoted(file, line, words)}: this is no address`);
+      draft.open.push(`${quoted(file, line, words)}: this is not an IP address`);
       return [];
     }
     const device = words.includes("dev") ? words[words.indexOf("dev") + 1] : card;
@@ -270,7 +282,10 @@ function addresses({ body = [] }: Statement, draft: Draft): ResourceDraft[] {
     const found = addressResource(draft, address, { prefix, ...(device && { device }) });
     const rest = words.slice(1).filter((word, index) => word !== "dev" && words[index] !== "dev");
     if (rest.length === 0) return [found];
-    return [{ ...found, notes: [...found.notes, `${rest.join(" ")}: has no counterpart`] }];
+    return [{
+      ...found,
+      notes: [...found.notes, `${rest.join(" ")}: has no equivalent in bascule`],
+    }];
   });
 }
 
@@ -296,9 +311,9 @@ function checked({ body = [] }: Statement, name: string): ResourceDraft {
       ...body.filter(({ words }) => !CHECK.has(words[0] ?? ""))
         .map((
           { words },
-        ) => `${words.join(" ")}: has no counterpart`),
-      'better have bascule run the service that this looks at: a line such as "systemd:haproxy" ' +
-      "starts it, watches it and restarts it",
+        ) => `${words.join(" ")}: has no equivalent in bascule`),
+      "consider letting bascule manage the service that this script checks: a resource such as " +
+      '"systemd:haproxy" starts, monitors and restarts it',
     ],
   };
 }
@@ -318,7 +333,7 @@ function notify(
   const stop = command("notify_backup") ?? command("notify_stop") ?? say("BACKUP");
   if (start === undefined && stop === undefined) return [];
   const users = body.filter(({ words }) => /^notify/.test(words[0] ?? "") && words.length > 2)
-    .map(({ words }) => `${words[0]} ran as ${words.slice(2).join(":")}; here it runs as root`);
+    .map(({ words }) => `${words[0]} ran as ${words.slice(2).join(":")}; bascule runs it as root`);
   return [{
     toml: tomlTable([
       ["kind", tomlText("command")],
@@ -327,7 +342,7 @@ function notify(
       ["stop", tomlArray(argv(stop ?? "/bin/true"))],
     ]),
     notes: [
-      "the scripts run when the group starts and stops on a node, and must succeed",
+      "these scripts run when the group starts and stops on a node, and they must succeed",
       ...users,
     ],
   }];

@@ -1,6 +1,6 @@
 /**
- * Where the `keepalived.conf` of one node says more than that of another: one configuration holds for all
- * nodes here, so a person has to choose.
+ * Finds settings that appear in the `keepalived.conf` of one node but not in that of another.
+ * bascule uses one configuration for all nodes, so the administrator has to choose between them.
  *
  * @module
  */

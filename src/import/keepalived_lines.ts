@@ -1,7 +1,7 @@
 /**
- * What keepalived does to the lines of its file before it reads them: `$NAME=value` defines a text, and
- * `@main` begins a line for the node that was started with `--config-id=main`. So one file can be that of
- * all nodes.
+ * Applies keepalived's preprocessing, which lets all nodes share one file. `$NAME=value` defines a
+ * substitution, and a line that begins with `@main` applies only to the node that was started with
+ * `--config-id=main`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Pacemaker's configuration, the CIB, as `cibadmin --query` writes it. What its colocations keep
- * together becomes a group, in the order that its orders ask for.
+ * Imports Pacemaker's configuration (the CIB) from the output of `cibadmin --query`. Colocated
+ * resources become one group, sorted according to the ordering constraints.
  *
  * @module
  */
@@ -17,46 +17,16 @@ import {
 import { milliseconds } from "./duration.ts";
 import { addPing } from "./heartbeat.ts";
 import { plainLocation } from "./pacemaker_locations.ts";
+import { META, NOT_READ, ON_FAIL, PROPERTIES } from "./pacemaker_notes.ts";
 import { readPrimitive } from "./pacemaker_primitive.ts";
 import { descendants, type Element, readXml } from "./xml.ts";
 
 /** Scores of Pacemaker's; beyond a million they are infinite. */
 const INFINITY = 1_000_000;
 
-const PROPERTIES: Readonly<Record<string, string>> = {
-  "have-watchdog": "",
-  "dc-version": "",
-  "cluster-infrastructure": "",
-  "cluster-name": "",
-  "last-lrm-refresh": "",
-  "default-resource-stickiness": "",
-  "stonith-enabled": 'to switch nodes off, write fence commands and quorum = "fencing"; with a ' +
-    "majority nobody needs it",
-  "stonith-watchdog-timeout": "nobody waits for a node to reset itself; see watchdog in [cluster]",
-  "no-quorum-policy": "without a majority I/O freezes and addresses go",
-  "maintenance-mode": "bascule maintenance on, once it runs",
-};
-
-/** Parts of the configuration that are not read, and why. */
-const NOT_READ: Readonly<Record<string, string>> = {
-  op_defaults: "write start_timeout, stop_timeout or monitor_timeout in the resources",
-  "fencing-topology": "a node's fence may be several commands in an array, tried in order",
-  alerts: "write the command as alert in [cluster]",
-  acls: "who may use the agent's socket decides its file mode",
-};
-
 /** Taken over, or what a volume does by itself. */
 const TAKEN_META =
   /^(resource-stickiness|failure-timeout|promotable|notify|interleave|ordered|clone-|master-|promoted-)/;
-const META: Readonly<Record<string, string>> = {
-  "target-role": "a group that is in the file runs",
-  "is-managed": "bascule maintenance on keeps the hands off everything",
-  "migration-threshold": "write restarts in the resource; the default is 3 in 5 minutes",
-};
-
-const ON_FAIL =
-  "what fails is restarted, then the group goes elsewhere; what does not stop waits " +
-  'for a cleanup, or has the node reset with on_stop_failure = "self-fence"';
 
 /** What is placed as one: a primitive, a group, or a clone. */
 interface Unit {
@@ -73,7 +43,9 @@ export function importPacemaker(file: SourceFile, draft: Draft): void {
   for (const node of descendants(root, "node").filter(({ attributes }) => attributes.uname)) {
     const its = draft.node(node.attributes.uname!);
     if (pairs(node).standby === "on") {
-      its.notes.push(`it was in standby: bascule standby ${its.name}`);
+      its.notes.push(
+        `this node was in standby mode; to restore that, run "bascule standby ${its.name}"`,
+      );
     }
   }
   readProperties(root, draft, note);
@@ -108,8 +80,8 @@ export function importPacemaker(file: SourceFile, draft: Draft): void {
       const { node = "", id } = each.attributes;
       if (!mayRun(group, node, draft)) continue;
       draft.open.push(
-        `${group.name} may run on ${node}, too, which ${id} forbade: install there what it needs, or make ` +
-          `${node} a witness if it is to run nothing`,
+        `${group.name} can now also run on ${node}, which ${id} prohibited: install the ` +
+          `group's software on ${node}, or make ${node} a witness if it must not run any group`,
       );
     }
   }
@@ -119,10 +91,10 @@ export function importPacemaker(file: SourceFile, draft: Draft): void {
   }
   for (const [name, value] of Object.entries(defaults)) {
     if (["resource-stickiness", "failure-timeout"].includes(name)) continue;
-    const restarts = "write restarts in the resources; the default is 3 in 5 minutes";
+    const restarts = "set restarts on each resource; the default is 3 in 5 minutes";
     note(
       `default ${name}=${value}: ${
-        name === "migration-threshold" ? restarts : "has no counterpart"
+        name === "migration-threshold" ? restarts : "has no equivalent in bascule"
       }`,
     );
   }
@@ -135,7 +107,7 @@ function readProperties(root: Element, draft: Draft, note: (text: string) => voi
     if (name === "cluster-name" && plainName(value) !== "") draft.cluster.name ??= plainName(value);
     // It says that sbd feeds one, whose path is in a file of its own.
     if (name === "have-watchdog" && value === "true") draft.cluster.watchdog = "/dev/watchdog";
-    const why = PROPERTIES[name] ?? "has no counterpart";
+    const why = PROPERTIES[name] ?? "has no equivalent in bascule";
     if (why !== "") note(`property ${name}=${value}: ${why}`);
   }
 }
@@ -211,11 +183,11 @@ function isPromotable(element: Element): boolean {
 function whyNoUnit(element: Element, draft: Draft): string | undefined {
   const primitives = primitivesOf(element);
   const [first] = primitives;
-  if (first === undefined) return "has no counterpart";
+  if (first === undefined) return "has no equivalent in bascule";
   const { class: kind, type = "" } = first.attributes;
   if (kind === "stonith") {
-    return `to have nodes switched off, write quorum = "fencing", and as fence of each node a command ` +
-      `that does what ${type} did`;
+    return 'for fencing, set quorum = "fencing" and give each node a fence command that does ' +
+      `what ${type} did`;
   }
   if (primitives.every(isPing)) return "";
   if (element.name === "primitive" || element.name === "group" || type === "drbd") return undefined;
@@ -224,12 +196,13 @@ function whyNoUnit(element: Element, draft: Draft): string | undefined {
   }
   if (isPromotable(element)) {
     draft.open.push(
-      `${element.attributes.id}: one copy of ${type} was promoted, which is done to volumes only. Put its ` +
-        "data on a volume and run it once, in the group that has its address; never start it on both nodes",
+      `${element.attributes.id} is a promotable clone of ${type}, but bascule promotes only ` +
+        "volumes. Put its data on a volume and run a single instance in the group that has its " +
+        "virtual IP address; never start it on both nodes",
     );
     return "see the top of this file";
   }
-  return "it ran on every node: let systemd start it at boot";
+  return "this resource ran on every node; let systemd start it at boot";
 }
 
 /** The parts of the resources that run on one node, in the order of the file. */
@@ -308,7 +281,10 @@ function groupOf(
     for (const each of [element, ...descendants(element, "primitive")]) {
       const role = metaOf(each).flatMap(settingsOf).findLast(([name]) => name === "target-role");
       if (!/^stopped$/i.test(role?.[1] ?? "")) continue;
-      draft.open.push(`${each.attributes.id} was stopped, and would be started: take it out`);
+      draft.open.push(
+        `${each.attributes.id} was stopped, but bascule would start it: remove it ` +
+          "if it must stay stopped",
+      );
     }
   }
   const named = units.find(({ element }) => element.name === "group") ??
@@ -346,7 +322,7 @@ function metaNotes(element: Element): string[] {
   return [
     ...(element.name !== "op" || then === "restart" ? [] : [`${id}, on-fail=${then}: ${ON_FAIL}`]),
     ...own.map(([name, value]) =>
-      `${element.attributes.id}, ${name}=${value}: ${META[name] ?? "has no counterpart"}`
+      `${element.attributes.id}, ${name}=${value}: ${META[name] ?? "has no equivalent in bascule"}`
     ),
     ...element.children.flatMap(metaNotes),
   ];
@@ -388,28 +364,30 @@ function whyNotTaken(constraint: Element, parts: readonly Unit[][]): string | un
   if (name === "rsc_order") {
     return touched.length === 1
       ? undefined
-      : `give the later group after = […], with the group of ${ids[0]}`;
+      : `add after = […] to the later group, listing the group of ${ids[0]}`;
   }
   if (name === "rsc_colocation") {
     const absent = ids.filter((id) => !units.some((unit) => unit.ids.has(id)));
-    if (absent.length > 0) return `${absent.join(", ")} is in no group`;
+    if (absent.length > 0) return `${absent.join(", ")} is not in any group`;
     if (isWithSecondary(constraint)) {
-      return "a group runs where its volumes are Primary; nothing is run beside a Secondary";
+      return "a group runs where its volumes are Primary; colocation with a Secondary is not " +
+        "supported";
     }
     const score = scoreOf(constraint);
     if (score >= INFINITY) return undefined;
     return score < 0
-      ? "give the group that yields never_with = […], or both different nodes in prefer"
-      : "a preference for one node together; give the groups the same prefer";
+      ? "add never_with = […] to the less important group, or list different nodes in each " +
+        "group's prefer"
+      : "optional colocation is not supported; give the groups the same prefer list";
   }
-  if (name !== "rsc_location") return "has no counterpart";
+  if (name !== "rsc_location") return "has no equivalent in bascule";
   if (isPreference(constraint) && scoreOf(constraint) > 0) return undefined;
   const rule = descendants(constraint, "expression").map((each) => each.attributes.attribute)
     .join();
   if (/ping/.test(rule)) return undefined;
   if (attributes.node !== undefined && /^cli-ban/.test(attributes.id ?? "")) {
-    return "left over from a move; nothing is needed";
+    return "this constraint is left over from a move and is not needed";
   }
-  return "any node that holds a replica of the group's volumes may run it; bascule standby keeps a " +
-    "node empty";
+  return `any node with replicas of the group's volumes can run the group; "bascule standby ` +
+    'NODE" keeps all groups off a node';
 }

@@ -1,5 +1,5 @@
 /**
- * Pacemaker's location constraints, which have many ways to name a node.
+ * Normalizes Pacemaker's location constraints, which can specify a node in several ways.
  *
  * @module
  */

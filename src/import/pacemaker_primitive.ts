@@ -1,5 +1,5 @@
 /**
- * One resource of Pacemaker's, with the times of its operations.
+ * Imports one Pacemaker primitive, including the timeouts and intervals of its operations.
  *
  * @module
  */
@@ -80,7 +80,7 @@ function withoutAgent(
   /** With a note of the parameters that are not among these. */
   const noting = (resource: ResourceDraft, ...taken: string[]): ResourceDraft => {
     const rest = Object.entries(parameters).filter(([key]) => !taken.includes(key));
-    const more = rest.map(([key, value]) => `${id}, ${key}=${value}: has no counterpart`);
+    const more = rest.map(([key, value]) => `${id}, ${key}=${value}: has no equivalent in bascule`);
     return { ...resource, notes: [...resource.notes, ...more] };
   };
   switch (type) {
@@ -107,7 +107,9 @@ function withoutAgent(
       const resource = parameters.drbd_resource ?? "";
       const volumes = draft.volumesOf(resource);
       if (volumes.length > 0) return volumeResources(volumes, before);
-      draft.open.push(`resource ${resource} of DRBD: import its configuration, too`);
+      draft.open.push(
+        `DRBD resource ${resource} is not defined: import the DRBD configuration as well`,
+      );
       return [];
     }
     default:

@@ -1,5 +1,6 @@
 /**
- * Resources that several of the old systems have: addresses, file systems, volumes.
+ * Builds the resources that several old formats have in common: virtual IP addresses, file systems
+ * and volumes.
  *
  * @module
  */
@@ -42,7 +43,7 @@ export function addressResource(
   const whole = `${address}/${bits}`;
   const notes: string[] = [];
   if (isGuess) {
-    notes.push(`the prefix length /${bits} is a guess; "ip address" shows that of the network`);
+    notes.push(`the prefix length /${bits} is a guess; check it with "ip address"`);
     draft.open.push(`the prefix length of ${whole} is a guess`);
   }
   const read = parsePrefix(whole);
@@ -86,8 +87,8 @@ export function mountResource(
     ...settings,
   ];
   const notes = volume !== undefined ? [] : [
-    `${device} is no volume of bascule: unless it is on one, nothing keeps the other node from mounting ` +
-    "it, too, and nothing copies it",
+    `${device} is not a bascule volume: unless it is stored on one, it is not replicated, and ` +
+    "nothing prevents the other node from mounting it at the same time",
   ];
   return { toml: tomlTable(entries), notes };
 }

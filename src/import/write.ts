@@ -18,15 +18,18 @@ export function writeConfiguration(draft: Draft, files: readonly string[]): stri
   // DRBD goes last: others use it.
   const units = [...oldUnits].sort((a, b) => Number(a === "drbd") - Number(b === "drbd"));
   const lines = [
-    ...comment(`Imported from ${files.join(", ")}. Check it with: bascule check -c FILE`),
-    ...comment("The same file goes to every node, as does the key: bascule config key"),
+    ...comment(`Imported from ${files.join(", ")}.`),
+    ...comment('Check this file with "bascule check -c FILE".'),
     ...comment(
-      "Before bascule runs anywhere, end the old system on every node, also for the next boot: " +
-        `systemctl disable --now ${units.join(" ")}`,
+      'Create the cluster key with "bascule config key". Copy the key and this file to every node.',
+    ),
+    ...comment(
+      "Before you start bascule on any node, stop and disable the old cluster software on " +
+        `every node: systemctl disable --now ${units.join(" ")}`,
     ),
     "#",
     ...(open.length === 0
-      ? comment("Nothing is missing. What was not taken over is said where it would stand.")
+      ? comment("Nothing is missing. The comments below explain which settings were not imported.")
       : [...comment("STILL TO DO"), ...[...new Set(open)].flatMap((text) => comment(text, "- "))]),
     ...clusterLines(draft),
     ...[...nodes.values()].flatMap(nodeLines),
@@ -67,12 +70,14 @@ function clusterLines({ cluster }: Draft): string[] {
   return [
     "",
     "[cluster]",
-    ...(name === undefined ? comment("Clusters on one network need different names.") : []),
+    ...(name === undefined
+      ? comment("Clusters on the same network must have different names.")
+      : []),
     `name = ${tomlText(name ?? "cluster")}`,
     `key_file = "/etc/bascule/key"`,
     ...(deadtime > 5000
       ? comment(
-        "Shorter times are safe here, too, and make takeovers faster: 200ms and 1s are usual.",
+        "Shorter timeouts are safe and make failover faster. Typical values are 200ms and 1s.",
       )
       : []),
     ...duration("keepalive", keepalive),
@@ -112,7 +117,10 @@ function witnessLines(links: number): string[] {
   const examples = Array.from({ length: Math.max(1, links) }, () => "udp://ADDRESS:6940");
   return [
     "",
-    ...comment("A third machine that votes and holds no data: put its host name for witness."),
+    ...comment(
+      "The witness is a third machine that votes but stores no data. Use its host name " +
+        "as the node name.",
+    ),
     "# [nodes.witness]",
     "# witness = true",
     `# links = ${tomlArray(examples)}`,
@@ -126,11 +134,13 @@ function volumeLines(volume: VolumeDraft): string[] {
   return [
     "",
     ...comment(
-      `${oldDevice} of DRBD's resource ${resource}. To keep its data, on all nodes: unmount it, ` +
-        `"drbdadm down ${resource}", and never start DRBD on it again. Then, on the node whose data are ` +
-        `the newest (${first}?): "bascule volume create ${name} --keep-data"` +
-        (second === undefined ? "" : `; on the other: "bascule volume create ${name} --force"`) +
-        ". The metadata are in a file of their own, since the data take the whole disk.",
+      `This volume replaces ${oldDevice} of DRBD resource ${resource}. To keep its data, first ` +
+        `unmount it and run "drbdadm down ${resource}" on all nodes, and do not start DRBD on ` +
+        `it again. Then, on the node with the newest data (check whether that is ${first}), ` +
+        `run "bascule volume create ${name} --keep-data".` +
+        (second === undefined ? "" : ` On the other node, run "bascule volume create ${name} ` +
+          '--force". The data on that node will be OVERWRITTEN by the first resync.') +
+        " The metadata is stored in a separate file, because the data fills the whole disk.",
     ),
     ...notes(its),
     `[volumes.${tomlKey(name)}]`,

@@ -1,5 +1,5 @@
 /**
- * As much of XML as Pacemaker writes: elements and attributes, no text between them that counts.
+ * Parses the subset of XML that Pacemaker writes. Text between elements is ignored.
  *
  * @module
  */
@@ -29,11 +29,13 @@ export function readXml({ name: file, text }: SourceFile): Element {
   const tag = /<(\/?)([\w:.-]+)((?:\s+[\w:.-]+\s*=\s*(?:"[^"]*"|'[^']*'))*)\s*(\/?)>|</g;
   for (const [whole, closing, name, attributes = "", empty] of plain.matchAll(tag)) {
     if (name === undefined) {
-      throw new ImportError(`${file}: ${JSON.stringify(whole)} begins no element`);
+      throw new ImportError(`${file}: ${JSON.stringify(whole)} does not begin a valid XML element`);
     }
     if (closing) {
       if (open.length < 2 || open.pop()!.name !== name) {
-        throw new ImportError(`${file}: </${name}> closes another element; is the file whole?`);
+        throw new ImportError(
+          `${file}: </${name}> does not match the open element; is the file complete?`,
+        );
       }
       continue;
     }
@@ -47,7 +49,7 @@ export function readXml({ name: file, text }: SourceFile): Element {
     if (!empty) open.push(element);
   }
   if (open.length === 1) return root;
-  throw new ImportError(`${file}: <${open.at(-1)!.name}> is not closed; is the file whole?`);
+  throw new ImportError(`${file}: <${open.at(-1)!.name}> is not closed; is the file complete?`);
 }
 
 function unescape(text: string): string {

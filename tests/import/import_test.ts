@@ -82,12 +82,12 @@ Deno.test("import: whose address is whose is a guess only where no file says it"
   const cf = "node a b\nucast eth0 10.0.0.2\nucast eth0 10.0.0.1\n";
   assert.match(
     importTexts(cf).replaceAll("\n#  ", ""),
-    /10\.0\.0\.2 was taken for a, 10\.0\.0\.1 was taken for b/,
+    /10\.0\.0\.2 was assigned to a, 10\.0\.0\.1 was assigned to b/,
   );
   const drbd = `resource r { on a { disk /dev/x; address 10.0.0.1:7788; }
     on b { disk /dev/x; address 10.0.0.2:7788; } }`;
   const told = importTexts(cf, drbd);
-  assert.doesNotMatch(told, /was taken for/);
+  assert.doesNotMatch(told, /was assigned to/);
   assert.match(told, /\[nodes\.a\]\nlinks = \["udp:\/\/10\.0\.0\.1:6940"\]/);
 });
 
@@ -110,13 +110,13 @@ Deno.test("import: two mounts on two volumes keep their devices apart", () => {
 
 Deno.test("import: what is no configuration, or half of one, says where and why", () => {
   const refused: [string, RegExp][] = [
-    ["", /^0: this is no configuration that can be imported; give ha\.cf/],
+    ["", /^0: the file format is not recognized; specify ha\.cf/],
     ["resource r {\n  on a {\n", /^0:2: the section that begins here is not closed/],
-    ["resorce r {\n  device /dev/drbd0;\n}\n", /^0: this is no configuration that can be/],
-    ["resource r { }\n}", /^0:2: this } closes nothing/],
+    ["resorce r {\n  device /dev/drbd0;\n}\n", /^0: the file format is not recognized/],
+    ["resource r { }\n}", /^0:2: this } has no matching {/],
     ['resource r {\n  disk "/dev/x;\n}', /^0:2: this quotation mark is never closed/],
-    ["primitive ip IPaddr2 params ip=10.0.0.1\n", /import that of cibadmin --query/],
-    ["<cib><configuration></cib>", /<\/cib> closes another element/],
+    ["primitive ip IPaddr2 params ip=10.0.0.1\n", /import the output of "cibadmin --query"/],
+    ["<cib><configuration></cib>", /<\/cib> does not match the open element/],
   ];
   for (const [text, why] of refused) {
     assert.throws(
@@ -131,7 +131,7 @@ Deno.test("import: what the old files have wrong themselves is said at the top",
   const text = importTexts("a 10.0.0.3/24 httpd\na 10.0.0.3/24 ftpd\n");
   assert.match(
     text.slice(0, text.indexOf("[cluster]")).replaceAll("\n#  ", ""),
-    /- groups\.ftpd\.resources\[0\]: floating address 10\.0\.0\.3 is already used by groups\.httpd/,
+    /- groups\.ftpd\.resources\[0\]: virtual IP address 10\.0\.0\.3 is already used by groups\.httpd/,
   );
 });
 

@@ -44,23 +44,23 @@ Deno.test("import: a service with one promoted copy is not to be started on both
     const text = imported(
       cib(clone + unit("x"), `<rsc_colocation id="c" rsc="x" with-rsc="m" score="INFINITY"/>`),
     );
-    assert.match(text, /- m: one copy of pgsql was promoted.*never start it on both nodes/);
+    assert.match(text, /- m is a promotable clone of pgsql.*never start it on both nodes/);
     assert.doesNotMatch(text, /let systemd start it at boot/);
-    assert.match(text, /rsc_colocation c: m is in no group/);
+    assert.match(text, /rsc_colocation c: m is not in any group/);
   }
 });
 
 Deno.test("import: a cluster keeps the name that Pacemaker has for it", () => {
   const properties = `<cluster_property_set>${pair("cluster-name", "shop")}</cluster_property_set>`;
   assert.match(imported(cib(unit("x"), "", properties)), /\[cluster\]\nname = "shop"/);
-  assert.match(imported(cib(unit("x"))), /need different names\.\nname = "cluster"/);
+  assert.match(imported(cib(unit("x"))), /must have different names\.\nname = "cluster"/);
 });
 
 Deno.test("import: members of an old corosync.conf become links", () => {
   const member = (address: string) => `    member {\n      memberaddr: ${address}\n    }\n`;
   const conf = `totem {\n  interface {\n${member("10.0.0.1")}${member("10.0.0.2")}  }\n}\n`;
   const text = imported(cib(unit("x")), conf);
-  assert.match(text, /- which node has which address on ring 0/);
+  assert.match(text, /- check the addresses on ring 0/);
   assert.match(text, /\[nodes\.b\]\nlinks = \["udp:\/\/10\.0\.0\.2:6940"\]/);
 });
 
@@ -82,8 +82,8 @@ Deno.test("import: what ran beside the Secondary, or only after another group, i
     <rsc_order id="o" first="backup" then="web"/>`;
   const text = imported(cib(drbd + unit("backup") + unit("web"), constraints), DRBD);
   assert.match(text, /\[groups\.backup\][^[]*resources = \[\n {2}"systemd:backup",\n\]/);
-  assert.match(text, /rsc_colocation c: .*nothing is run beside a Secondary/);
-  assert.match(text, /rsc_order o: give the later group after =/);
+  assert.match(text, /rsc_colocation c: .*colocation with a Secondary is not supported/);
+  assert.match(text, /rsc_order o: add after = .* to the later group/);
 });
 
 Deno.test("import: what was stopped is named at the top, and lost options at their place", () => {
@@ -99,7 +99,7 @@ Deno.test("import: what was stopped is named at the top, and lost options at the
     ),
   );
   const [top = ""] = text.split("[cluster]");
-  assert.match(top, /- old was stopped, and would be started: take it out/);
+  assert.match(top, /- old was stopped, but bascule would start it: remove it/);
   assert.doesNotMatch(top, /- new/);
   for (const lost of [/Stopped-monitor, on-fail=block/, /, op_defaults: /, /, alerts: /]) {
     assert.match(text, lost);
@@ -121,7 +121,7 @@ Deno.test("import: a stacked resource of DRBD's leaves its data on the volume be
   const text = imported(upper, DRBD, line);
   assert.match(
     text,
-    /- 0:1: a volume has two replicas, those of r0; the stacked one on far is left/,
+    /- 0:1: a volume has at most two replicas, so only those of r0 .* replica on far is left/,
   );
   assert.doesNotMatch(text, /\[volumes\.up\]|\[nodes\.far\]/);
   assert.match(text, /resources = \[\n {2}"volume:r0",\n {2}"mount:\/srv",\n\]/);
@@ -174,7 +174,7 @@ vrrp_instance V {
   assert.match(text, /\[nodes\.lb2\]\nlinks = \["udp:\/\/10\.0\.0\.2:6940"\]/);
   assert.match(text, /prefer = \["lb2", "lb1"\]/);
   assert.match(text, /"ip:10\.0\.0\.5\/24"/);
-  assert.match(text, /- 0:11, "\$UNKNOWN": this is no address/);
+  assert.match(text, /- 0:11, "\$UNKNOWN": this is not an IP address/);
 });
 
 Deno.test("import: each script that keepalived told of a change is told, by its own user", () => {
@@ -197,7 +197,7 @@ Deno.test("import: a check that only weighed is said to take the addresses away"
     imported(`vrrp_script c {\n  script /bin/c\n  ${script}\n}
 vrrp_instance V {\n  virtual_ipaddress {\n    10.0.0.5/24\n  }\n  track_script {\n    c ${track}\n  }\n}\n`);
   for (const weighs of [check("weight -4", ""), check("fall 3", "weight 5")]) {
-    assert.match(weighs, /- check c: it has a weight, so keepalived kept the addresses/);
+    assert.match(weighs, /- check c has a weight, so keepalived kept the addresses/);
   }
   const strict = check("fall 3", "");
   assert.doesNotMatch(strict, /weight/);
@@ -205,8 +205,11 @@ vrrp_instance V {\n  virtual_ipaddress {\n    10.0.0.5/24\n  }\n  track_script {
 });
 
 Deno.test("import: a file with comments only is no obstacle", () => {
-  assert.match(imported("node a b\n", "# Pacemaker does it\n"), / 1: there is nothing in it/);
-  assert.throws(() => imported("# nothing\n"), /this is no configuration/);
+  assert.match(
+    imported("node a b\n", "# Pacemaker does it\n"),
+    / 1: the file contains no settings/,
+  );
+  assert.throws(() => imported("# nothing\n"), /the file format is not recognized/);
 });
 
 Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => {
@@ -214,7 +217,7 @@ Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => 
   assert.match(cf("nice_failback on"), /failback = "never"/);
   assert.match(cf("nice_failback off"), /failback = "now"/);
   assert.doesNotMatch(cf("crm off"), /cibadmin/);
-  assert.match(cf("ping_group g 10.0.0.1 10.0.0.2"), /each target counts by itself/);
+  assert.match(cf("ping_group g 10.0.0.1 10.0.0.2"), /each target is counted separately/);
   // A node without resources has no group.
   assert.equal([...cf("").matchAll(/^\[groups/gm)].length, 1);
   const mounts = imported("a Filesystem::LABEL=srv::/srv Filesystem::-U12-ab::/var/x\n");
@@ -244,7 +247,7 @@ Deno.test("import: a file system of the network stays with its agent", () => {
 Deno.test("import: the old system is to be ended for good before two serve the same", () => {
   assert.match(
     imported(DRBD, "a drbddisk::r0\n").slice(0, 500),
-    /on every node, also for the next boot: systemctl disable --now heartbeat drbd/,
+    /disable the old cluster software on every node: systemctl disable --now heartbeat drbd/,
   );
 });
 
@@ -274,9 +277,9 @@ vrrp_instance W {\n  track_script {\n    c\n  }\n}\n`;
   const [top = ""] = text.split("[cluster]");
   assert.match(
     top,
-    /- V differs, and is taken from a: only b has 1:\d+, "10\.0\.0\.6\/24"; add it/,
+    /- V differs between .* version of a was imported: only b has 1:\d+, "10\.0\.0\.6\/24"; add it manually/,
   );
-  assert.match(top, /only b has 1:\d+, "interface ens33"; leave interface out/);
+  assert.match(top, /only b has 1:\d+, "interface ens33"; .* omit interface/);
   assert.doesNotMatch(top, /priority/);
   assert.match(text, /name = "c-W".*status = \["\/bin\/c"\]/);
 });
@@ -309,14 +312,14 @@ Deno.test("import: Pacemaker's rules and patterns prefer and forbid nodes as pla
   for (const constraint of forbidden) {
     assert.match(
       imported(cib(unit("web"), constraint)),
-      /- web may run on b, too, which l forbade/,
+      /- web can now also run on b, which l prohibited/,
     );
   }
   assert.doesNotMatch(
     imported(
       cib(unit("web"), `<rsc_location id="cli-ban-x" rsc="web" node="b" score="-INFINITY"/>`),
     ),
-    /may run on b/,
+    /can now also run on b/,
   );
 });
 
@@ -338,10 +341,10 @@ Deno.test("import: a text of words in lines is no haresources", () => {
   const refused: [string, RegExp][] = [
     [
       "Cluster Name: shop\n\nResources:\n Group: web\n",
-      /output of pcs config; import that of cibadmin/,
+      /output of "pcs config", .* import the output of "cibadmin/,
     ],
-    ["127.0.0.1 localhost\n10.0.0.1 a\n", /this is no configuration/],
-    ['[cluster]\nname = "web"\nkeepalive = "1s"\n', /this is no configuration/],
+    ["127.0.0.1 localhost\n10.0.0.1 a\n", /the file format is not recognized/],
+    ['[cluster]\nname = "web"\nkeepalive = "1s"\n', /the file format is not recognized/],
   ];
   for (const [text, why] of refused) assert.throws(() => imported(text), why);
 });
@@ -351,7 +354,7 @@ Deno.test("import: a node is one, in whatever case the files write its name", ()
   const second = DRBD.replace("r0", "r1").replace("drbd0", "drbd1").replace("on a", "on A");
   const text = imported(`${DRBD}\n${second}`, "node A B", "A 10.0.0.9/24 drbddisk::r0");
   assert.deepEqual(text.match(/^\[nodes\..*/gm), ["[nodes.a]", "[nodes.b]"]);
-  assert.match(text, /- a witness: /);
+  assert.match(text, /- add a witness: /);
   assert.doesNotMatch(text, /^A = |"A"/m);
 });
 

@@ -50,7 +50,7 @@ function ofHeartbeat(doc: string): void {
 function ofDrbd(path: string): void {
   const text = imported([path]);
   assert.match(text, /^wurzel = \{ disk = "\/dev\/vg_wurzel\/lg_example", .*"192.168.47.1:7780"/m);
-  assert.match(text, /drbd.conf.example:\d+: a volume has two replicas/);
+  assert.match(text, /drbd.conf.example:\d+: a volume has at most two replicas/);
 }
 
 function ofKeepalived(folder: string): void {
