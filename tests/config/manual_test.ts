@@ -96,7 +96,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],
   ["resync", "volumes data resync", {}],
   ["[groups.NAME]", "groups web", {}],
-  ["Every kind", "process", {}],
+  ["Common keys", "process", {}],
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
 ];
 
@@ -121,7 +121,7 @@ function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value
 }
 
 /** Keys with their examples, for each table of keys. */
-const TABLES = [...MANUAL.matchAll(/^\| key \| .*\n.*\n((?:\|.*\n)+)/gm)].map((found) => {
+const TABLES = [...MANUAL.matchAll(/^\| Key \| .*\n.*\n((?:\|.*\n)+)/gm)].map((found) => {
   const heading = MANUAL.slice(0, found.index).match(/^#+ .*$/gm)!.at(-1)!;
   const rows = found[1]!.matchAll(/^\| `(\w+)` \| .* \| .* \| `(.*)` \|$/gm);
   return {
@@ -133,14 +133,14 @@ const TABLES = [...MANUAL.matchAll(/^\| key \| .*\n.*\n((?:\|.*\n)+)/gm)].map((f
 
 Deno.test("each table of the manual has the keys that the program takes there, and no others", () => {
   assert.deepEqual(TABLES.map(({ heading }) => heading), PLACES.map(([heading]) => heading));
-  const common = TABLES.find(({ heading }) => heading === "Every kind")!.examples;
+  const common = TABLES.find(({ heading }) => heading === "Common keys")!.examples;
   for (const [index, { heading, examples, lines }] of TABLES.entries()) {
     assert.equal(examples.size, lines, `${heading}: each row has a key and an example`);
     const [why = ""] = errorsWith(PLACES[index]!, { no_such_key_anywhere: "1" });
-    const taken = /^unknown key; the keys here are (.*)$/.exec(why)?.[1]?.split(", ");
+    const taken = /^unknown key; the valid keys are (.*)$/.exec(why)?.[1]?.split(", ");
     assert.ok(taken, `${heading}: ${why}`);
     const isKind = heading in RESOURCES;
-    const own = heading === "Every kind"
+    const own = heading === "Common keys"
       ? taken.filter((key) => !TABLES.find((each) => each.heading === "process")!.examples.has(key))
       : taken.filter((key) => !isKind || !common.has(key));
     assert.deepEqual([...examples.keys()].sort(), own.sort(), heading);
