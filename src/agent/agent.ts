@@ -1,11 +1,14 @@
 /**
- * The agent: runs the pure parts on the operating system.
+ * The agent, which runs the pure parts of the program on the operating system. This file connects
+ * the following parts and makes no decisions itself.
  *
- * `cluster_shell.ts` steps the cluster core; `links/` carries its frames, sealed with the cluster's keys;
- * `voter_store.ts` keeps what it promised, and `recovery.ts` begins with that; `volumes/` drives the
- * data-plane Workers; `groups.ts` starts and stops resources; `pinger.ts` measures the connection;
- * `config_file.ts` watches the configuration; `watchdog.ts` has a dead agent's machine reset;
- * `status_document.ts` answers questions. This file ties them together and holds no rule of its own.
+ * - `cluster_shell.ts` drives the cluster core.
+ * - `links/` carries heartbeats and votes, authenticated with the cluster's keys.
+ * - `state/` stores the voter's state and restores it at startup.
+ * - `volumes/` controls the data-plane Workers, and `groups/` starts and stops resources.
+ * - `network/` checks ping targets, and `fencing/` runs fence commands and feeds the watchdog.
+ * - `restart/` restarts the agent in place, and `config_file.ts` watches the configuration file.
+ * - `requests.ts` and `status_document.ts` serve the API.
  *
  * @module
  */
@@ -35,7 +38,7 @@ import { Readiness } from "./groups/readiness.ts";
 import { Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
-import { SelfFences } from "./fencing/self_fences.ts";
+import { SelfFences, selfFenceTexts } from "./fencing/self_fences.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { type VolumeEvents } from "./volumes/volume_ports.ts";
@@ -106,7 +109,8 @@ export class Agent {
     const { config, node, keys } = init;
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
-    this.#stateWatch = new StateWatch(config.paths.state, (...said) => this.#note(...said));
+    const reporter = { node: node.name, note: this.#note.bind(this) };
+    this.#stateWatch = new StateWatch(node.name, config.paths.state, reporter.note);
     this.#files = new KnownFiles(config.paths.state);
     this.#pushes = new PushWatch(
       (it) => this.#requests.pushWaits(it, this.#file.state.differences.restart),
@@ -123,15 +127,13 @@ export class Agent {
       this.#watchdog = new WatchdogKeeper(runsGroups ? config.cluster.watchdog : undefined, {
         active: () => this.#groups.active,
         unfit: (reason) => this.#dispatch({ type: "unfit", reason }),
-        note: (level, rule, text) => this.#note(level, rule, text),
+        ...reporter,
       }, new WatchdogMark(config.paths.runtime));
       this.#groups = new Groups(config, node.name, this.#groupsPorts(), this.#watchdog.inherited);
       const state = recoverState(init, this.#seenVotes, this.#groups.left);
       this.#shell = new ClusterShell(state, this.#ports(), boottimeMs);
-      this.#keys = new KeyRing(config.cluster, keys, {
-        changed: () => this.#volumes.rekey(),
-        note: (level, rule, text) => this.#note(level, rule, text),
-      });
+      const changed = () => this.#volumes.rekey();
+      this.#keys = new KeyRing(config.cluster, keys, { changed, ...reporter });
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, this.#volumeEvents());
@@ -142,7 +144,7 @@ export class Agent {
       });
       this.#network = new NetworkWatch({
         event: (event) => this.#dispatch(event),
-        note: (level, rule, text) => this.#note(level, rule, text),
+        ...reporter,
       });
       this.#network.follow(config);
       this.#port = new StatusPort({
@@ -189,7 +191,7 @@ export class Agent {
     const { quorum, bootAlone } = config.cluster;
     if (quorum === "survivor") agent.#note("warning", "survivor-mode", SURVIVOR_RISK);
     if (bootAlone) agent.#note("warning", "boot-alone", BOOT_ALONE_RISK);
-    const started = `agent of ${node.name} started, cluster ${config.cluster.name}`;
+    const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);
     return agent;
   }
@@ -382,7 +384,8 @@ export class Agent {
   /** Others take over soon: what runs here must not go on beside what they start. */
   async #abandon(error: unknown): Promise<void> {
     const reason = error instanceof Error ? error.message : String(error);
-    this.#note("error", "agent-failed", `the agent stops what runs here, and ends: ${reason}`);
+    const text = `The agent on ${this.#init.node.name} failed and is shutting down: ${reason}`;
+    this.#note("error", "agent-failed", text);
     await this.#groups.abandon();
     this.#watchdog.close();
     this.#ended.reject(error);
@@ -401,22 +404,19 @@ export class Agent {
   async #selfFence(group: string, left: string): Promise<void> {
     const { journal, node, note } = this.#init;
     const said = { level: "error", group, node: node.name, known: { left } } as const;
-    const reason = `${left} of ${group} withstood every way to stop it`;
-    const text =
-      `${reason}: this machine is reset now, so that another node can run ${group} alone`;
+    const { reason, text, unfit, failed } = selfFenceTexts(node.name, group, left);
     note({ ...said, rule: "self-fence", text });
     journal.flush();
     const cleanups = this.#groups.cleanups(group);
     new SelfFences(this.#init.config.paths.state).add(group, reason, cleanups);
-    this.#dispatch({ type: "unfit", reason: `${reason}, so it resets itself` });
+    this.#dispatch({ type: "unfit", reason: unfit });
     await this.#watchdog.reset(boottimeMs());
-    const failed = `${reason}, and this machine was not reset: look after ${left} yourself`;
     note({ ...said, rule: "self-fence-failed", text: failed });
     this.#dispatch({ type: "unfit", reason: null });
   }
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
-    const news = newsOf(this.#init.config.file, { found, problem });
+    const news = newsOf(this.#init.node.name, this.#init.config.file, { found, problem });
     if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
     const live = restart.length === 0 && refused.length === 0;
     this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });
@@ -426,7 +426,9 @@ export class Agent {
     const lineage = lineageOf(this.#shell.state, record);
     const entry = record.volumes[volume];
     if (entry === undefined) {
-      return Promise.reject(new Error(`volume ${volume}: the group's record does not name it`));
+      return Promise.reject(
+        new Error(`volume ${volume} is missing from the group's cluster state`),
+      );
     }
     return this.#volumes.promote(volume, record, lineage, entry);
   }
@@ -436,9 +438,10 @@ export class Agent {
   }
 
   #linkState(link: number, error: string | null): void {
-    const address = this.#init.node.links[link]?.address ?? `link ${link}`;
-    if (error === null) this.#note("info", "link-bound", `link ${address} is bound`);
-    else this.#note("warning", "link-unbound", `link ${address}: ${error}; trying again`);
+    const { name, links } = this.#init.node;
+    const what = `Heartbeat link ${links[link]?.address ?? link} on ${name}`;
+    if (error === null) this.#note("info", "link-bound", `${what} is open`);
+    else this.#note("warning", "link-unbound", `${what} is unusable: ${error}. Retrying`);
   }
 
   #note(level: Note["level"], rule: Rule, text: string): void {
@@ -461,7 +464,7 @@ export class Agent {
     await Promise.all(parts.map((part) => part.close()));
     this.#links.close();
     this.#store.close();
-    this.#note("info", "agent-ended", `agent of ${this.#init.node.name} ended`);
+    this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);
     this.#ended.resolve("stopped");
   }
 }

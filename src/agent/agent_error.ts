@@ -1,11 +1,11 @@
-/** Why an agent cannot start or go on, told to an operator: what, where and the mend; no stack. */
+/** Explains to an administrator why the agent cannot start or continue. No stack is printed. */
 export class AgentError extends Error {
   override readonly name = "AgentError";
 }
 
 /**
  * Runs what needs files in a directory. What the operating system refuses becomes an
- * {@linkcode AgentError} that names the directory and the mend; other errors pass as they are.
+ * {@linkcode AgentError} that names the directory and the fix; other errors pass as they are.
  *
  * @param what what the directory is for, e.g. `the agent's state`
  * @param option the option that names another one
@@ -18,8 +18,8 @@ export function inDirectory<T>(directory: string, what: string, option: string, 
       throw error;
     }
     throw new AgentError(
-      `${directory} cannot hold ${what} (${error.message}): run this as root, free space or mend ` +
-        `the disk, or name another directory with ${option}`,
+      `cannot store ${what} in ${directory} (${error.message}). Run the agent as root, free ` +
+        `disk space or repair the disk, or select a different directory with ${option}`,
       { cause: error },
     );
   }

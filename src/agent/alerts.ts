@@ -1,9 +1,10 @@
 /**
- * Tells people what they should know: runs a command of theirs with the journal's lines on its standard input.
+ * Sends alerts by running the configured alert command with lines of the event log on its standard
+ * input.
  *
- * One command for all that belongs together: a takeover is a dozen lines within a second or two. While trouble
- * goes on the pauses between two commands grow. What could not be told, perhaps because the network is the
- * trouble, is kept and told with what comes later.
+ * Related events are batched, because a failover produces a dozen lines within a second or two.
+ * While problems continue, the interval between two alerts grows. If the command fails, for example
+ * because the network is down, its lines are kept and sent with the next alert.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { BoundedCommand, Config } from "../config/types.ts";
@@ -83,7 +84,7 @@ export class Alerts {
   async close(end: End = "in order"): Promise<void> {
     clearTimeout(this.#timer);
     const patience = end === "in order" ? FAREWELL : HASTE;
-    const timer = setTimeout(() => this.#closing.abort("the agent ends"), patience);
+    const timer = setTimeout(() => this.#closing.abort("the agent is shutting down"), patience);
     await this.#running;
     const tells = end !== "failed" && this.#lines.length > 0;
     if (tells && !this.#closing.signal.aborted) await this.#tell();
@@ -150,7 +151,9 @@ export class Alerts {
     dropped: number,
   ): Promise<string | null> {
     const late = AbortSignal.timeout(timeout);
-    const more = dropped === 0 ? [] : [`and ${dropped} more: see "bascule events"`];
+    const more = dropped === 0
+      ? []
+      : [`${dropped} more events were omitted. To see them, run "bascule events" on ${this.#node}`];
     try {
       const { code, text } = await runCommand({
         command,
@@ -175,8 +178,15 @@ export class Alerts {
 
   #say(reason: string | null): void {
     const [level, text] = reason === null
-      ? ["info", "the alert command works again, and has told what it had missed"] as const
-      : ["warning", `nobody was alerted: ${reason}; it is tried again`] as const;
+      ? [
+        "info",
+        `The alert command on ${this.#node} works again, and the delayed alerts have been sent`,
+      ] as const
+      : [
+        "warning",
+        `The alert command failed on ${this.#node}: ${reason}. The alert was not sent and will ` +
+        "be retried",
+      ] as const;
     this.#note({ level, rule: "alert-failed", node: this.#node, text, known: {} });
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Runs the pure cluster core: events go in one at a time, its effects are carried out in order.
- *
- * The order matters, so an effect that throws stops the agent rather than be skipped.
+ * Runs the pure cluster core. Events are passed in one at a time, and the resulting effects are
+ * carried out in order. Because the order matters, an effect that throws stops the agent instead of
+ * being skipped.
  *
  * @module
  */
@@ -148,7 +148,8 @@ export class ClusterShell {
     const seconds = Math.round(this.waitsFor / 1000);
     const { paths } = this.state.config;
     throw new AgentError(
-      `the disk of ${paths.state} has not ended a vote for ${seconds} s: it seems to hang; see the kernel's log`,
+      `a vote has been waiting to be written to ${paths.state} for ${seconds} s. The disk ` +
+        "seems to hang. Check the kernel log",
     );
   }
 
@@ -173,7 +174,8 @@ export class ClusterShell {
       level: "warning",
       rule: "slow-effect",
       node: this.state.self.node,
-      text: `"${effect.type}" took ${ms} ms, in which this agent did nothing else`,
+      text: `The agent on ${this.state.self.node} was blocked for ${ms} ms, which delayed its ` +
+        "heartbeats",
       known: { effect: effect.type, tookMs: took },
     });
   }

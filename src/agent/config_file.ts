@@ -1,6 +1,6 @@
 /**
- * Watches the configuration file of a running agent. What it holds changes nothing by itself: it is
- * what a push may bring into force, see `cluster/voters/config_push.ts`.
+ * Watches the configuration file of a running agent. A change to the file has no effect until it is
+ * pushed (see `cluster/voters/config_push.ts`).
  *
  * @module
  */
@@ -87,10 +87,15 @@ export class ConfigFile {
 
 /** What a person is told when the file has changed; null: it holds what runs. */
 export function newsOf(
+  node: string,
   file: string,
   { found, problem }: Omit<FileState, "differences">,
 ): string | null {
-  if (problem !== null) return `the configuration file is not good any more: ${problem}`;
-  return found && `${file} holds another configuration (${found.hash.slice(0, 12)}) than the one ` +
-      `that runs; "bascule config push" brings it into force`;
+  if (problem !== null) {
+    return `The configuration file on ${node} is invalid, and the running configuration remains in ` +
+      `effect: ${problem}`;
+  }
+  return found &&
+    `${file} on ${node} has changed (hash ${found.hash.slice(0, 12)}) and differs from the ` +
+      'running configuration. To apply it, run "bascule config push"';
 }

@@ -1,5 +1,5 @@
 /**
- * The agent as a process: its log and journal, its signals, its word to systemd.
+ * The agent as a process: sets up the log and the event log, handles signals and notifies systemd.
  *
  * @module
  */
@@ -128,8 +128,8 @@ function tell({ notify }: ServiceManager, state: string, complains = true): bool
     const reason = error instanceof Error ? error.message : String(error);
     logText(
       "warning",
-      `systemd was not told ${state}: ${reason}; this agent goes on, but a unit with Type=notify or ` +
-        "WatchdogSec ends it unless that socket is served",
+      `Cannot send ${state} to systemd: ${reason}. The agent continues, but systemd will ` +
+        "terminate it if the unit has Type=notify or WatchdogSec",
     );
     return false;
   }
@@ -147,8 +147,8 @@ function stayResidentIfDisk(config: Config, node: string, note: (entry: Note) =>
     ? "lower its oom_score_adj"
     : `lock its program in memory (${refused})`;
   const text =
-    `the kernel does not let this agent ${what}; when memory runs short it may lose its ` +
-    "groups: give it CAP_IPC_LOCK and CAP_SYS_RESOURCE";
+    `The agent on ${node} is not permitted to ${what}, so ${node} may lose its groups when ` +
+    "memory is low. Give the agent CAP_IPC_LOCK and CAP_SYS_RESOURCE";
   note({ level: "warning", rule: "scheduling", node, text, known: {} });
 }
 
@@ -161,9 +161,10 @@ function urgentIf(
   const refused = wanted ? runInRealTime() : null;
   if (wanted && refused === null) return "real-time";
   const text = wanted
-    ? `the kernel does not let this agent run in real time (${refused}); on a busy machine a short ` +
-      `deadtime may take it for dead: run it as root, with CAP_SYS_NICE, or write realtime = false`
-    : "this agent is scheduled as any other process, as the configuration says";
+    ? `The agent on ${node} cannot use real-time scheduling (${refused}). Under heavy load ` +
+      `with a short deadtime, ${node} may be declared down. Run the agent as root or with ` +
+      "CAP_SYS_NICE, or set realtime = false"
+    : `The agent on ${node} uses normal scheduling (realtime = false)`;
   note({ level: wanted ? "warning" : "info", rule: "scheduling", node, text, known: {} });
   return "ordinary";
 }

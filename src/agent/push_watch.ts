@@ -1,4 +1,4 @@
-/** Tells the agent of a pushed configuration that waits for its restart. */
+/** Notifies the agent of a pushed configuration that requires a restart. */
 import type { ClusterState } from "../cluster/cluster.ts";
 import { pushedConfig } from "../cluster/groups/missed_push.ts";
 import type { Config } from "../config/types.ts";

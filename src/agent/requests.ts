@@ -1,4 +1,4 @@
-/** What operators ask of a running agent, each brought to the part that does it. */
+/** Routes each administrator's command to the part of the agent that carries it out. */
 import type { ClusterEvent } from "../cluster/protocol/events.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
@@ -59,7 +59,8 @@ export class Requests {
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;
-      note("info", "command", `An operator asks: restart ${resource ?? group ?? "the agent"}`);
+      const what = resource ?? group ?? "the agent";
+      note("info", "command", `Command received: restart ${what} on ${state.self.node}`);
       return group === undefined
         ? this.#restart(disconnect)
         : restartGroup(state, groups, group, resource);
@@ -68,12 +69,15 @@ export class Requests {
       const { found, problem, differences: { refused, restart } } = file();
       if (problem !== null) return problem;
       if (found?.hash === command.hash && refused.length > 0) {
-        return `nothing is pushed: ${refused.join("\n")}`;
+        return `the configuration was not pushed: ${refused.join("\n")}`;
       }
       const lack = found?.hash === command.hash && restart.length === 0
         ? await this.#newLack(found)
         : null;
-      if (lack !== null) return `nothing is pushed, as a service would be stopped in vain: ${lack}`;
+      if (lack !== null) {
+        return "the configuration was not pushed, because a changed resource could not start on " +
+          `${state.self.node}: ${lack}`;
+      }
     }
     return await this.#askCore(command);
   }
@@ -94,7 +98,8 @@ export class Requests {
     note(
       "warning",
       "config-file",
-      `the pushed configuration needs a restart of this agent, and ${refusal}`,
+      `The pushed configuration requires a restart of the agent on ${state.self.node}, but ` +
+        `the automatic restart failed: ${refusal}`,
     );
   }
 

@@ -1,5 +1,5 @@
 /**
- * How this program starts itself again, for children that are part of it.
+ * Builds the command line with which this program starts a copy of itself as a child process.
  *
  * @module
  */

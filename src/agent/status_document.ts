@@ -1,5 +1,6 @@
 /**
- * Puts together what `status` shows: the cluster core's view, the volumes' reports, the resources.
+ * Builds the status document from the cluster core's view, the volumes' reports and the states of
+ * the resources.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** What the program's main module does in a Worker: the Worker's name tells what it is for. */
+/** The entry point of the program in a Worker. The Worker's name selects its function. */
 import { JOURNAL_PAGES, serveJournalPages } from "../status/journal_pages.ts";
 import { STATUS_PORT } from "../status/web/messages.ts";
 import { TLS_RELAY } from "./tls/tls_relay_messages.ts";

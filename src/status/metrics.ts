@@ -16,13 +16,37 @@ const BUCKETS = 27;
 /** How the format is named to those who collect. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
+/** The type and the HELP text of each metric, by its name without the prefix `bascule_`. */
+export const METRICS = {
+  quorum: ["gauge", "1 if the scraped node has quorum, otherwise 0."],
+  node_online: ["gauge", "1 if the node is online or in standby mode, 0 if it is late or offline."],
+  group_running: [
+    "gauge",
+    "1 if the group is running, otherwise 0. The owner label names the active node.",
+  ],
+  volume_primary: ["gauge", "1 if the replica on the scraped node is Primary, otherwise 0."],
+  volume_up_to_date: ["gauge", "1 if the replica on the scraped node is UpToDate, otherwise 0."],
+  volume_frozen: ["gauge", "1 if I/O on the volume is frozen on the scraped node, otherwise 0."],
+  volume_clients: ["gauge", "Number of NBD clients connected to the scraped node."],
+  volume_out_of_sync_bytes: ["gauge", "Bytes that may be out of sync on the peer's replica."],
+  requests_total: ["counter", "Number of completed I/O requests."],
+  request_errors_total: ["counter", "Number of I/O requests that failed."],
+  request_bytes_total: ["counter", "Bytes covered by successful I/O requests."],
+  request_duration_seconds: [
+    "histogram",
+    "Duration of I/O requests by phase: total, queue, disk or replica.",
+  ],
+} as const;
+
+type MetricName = keyof typeof METRICS;
+
 /** The whole answer of `GET /v1/metrics`. */
 export function metricsText(document: StatusDocument): string {
   const { quorum, nodes, groups, volumes } = document;
   const lines: string[] = [];
-  const tell = (name: string, type: string, help: string, samples: readonly Sample[]) => {
+  const tell = (name: MetricName, samples: readonly Sample[]) => {
     if (samples.length === 0) return;
-    lines.push(`# HELP bascule_${name} ${help}`, `# TYPE bascule_${name} ${type}`);
+    lines.push(...header(name));
     for (const [labels, value] of samples) lines.push(sample(name, labels, Number(value)));
   };
   const ofVolumes = (value: (volume: VolumeStatus) => number | boolean | undefined) =>
@@ -33,49 +57,28 @@ export function metricsText(document: StatusDocument): string {
   const ofRequests = (value: (io: IoStatus) => number) =>
     kinds(volumes).map(([labels, io]): Sample => [labels, value(io)]);
 
-  tell("quorum", "gauge", "1 if the scraped node has quorum, otherwise 0.", [[{}, quorum.have]]);
+  tell("quorum", [[{}, quorum.have]]);
   tell(
     "node_online",
-    "gauge",
-    "1 if the node is online or in standby mode, 0 if it is late or offline.",
     nodes.map(({ name, state }) => [{ node: name }, state === "online" || state === "standby"]),
   );
   tell(
     "group_running",
-    "gauge",
-    "1 if the group is running, otherwise 0. The owner label names the active node.",
     groups.map(({ name, owner, state }) => [
       { group: name, owner: owner ?? "" },
       state === "running",
     ]),
   );
-  tell("volume_primary", "gauge", "1 if the replica on the scraped node is Primary, otherwise 0.", [
+  tell("volume_primary", [
     ...ofVolumes(({ role }) => role === "Primary"),
   ]);
-  tell(
-    "volume_up_to_date",
-    "gauge",
-    "1 if the replica on the scraped node is UpToDate, otherwise 0.",
-    [
-      ...ofVolumes(({ disk }) => disk === "UpToDate"),
-    ],
-  );
-  tell(
-    "volume_frozen",
-    "gauge",
-    "1 if I/O on the volume is frozen on the scraped node, otherwise 0.",
-    ofVolumes(({ frozen }) => frozen),
-  );
-  tell(
-    "volume_clients",
-    "gauge",
-    "Number of NBD clients connected to the scraped node.",
-    ofVolumes((one) => one.clients),
-  );
+  tell("volume_up_to_date", [
+    ...ofVolumes(({ disk }) => disk === "UpToDate"),
+  ]);
+  tell("volume_frozen", ofVolumes(({ frozen }) => frozen));
+  tell("volume_clients", ofVolumes((one) => one.clients));
   tell(
     "volume_out_of_sync_bytes",
-    "gauge",
-    "Bytes that may be out of sync on the peer's replica.",
     volumes.flatMap(({ name, peers }) =>
       peers.map(({ node, outOfSyncBytes }): Sample => [
         { volume: name, peer: node },
@@ -83,30 +86,14 @@ export function metricsText(document: StatusDocument): string {
       ])
     ),
   );
-  tell(
-    "requests_total",
-    "counter",
-    "Number of completed I/O requests.",
-    ofRequests((io) => io.requests),
-  );
-  tell(
-    "request_errors_total",
-    "counter",
-    "Number of I/O requests that failed.",
-    ofRequests((io) => io.errors),
-  );
-  tell(
-    "request_bytes_total",
-    "counter",
-    "Bytes covered by successful I/O requests.",
-    ofRequests((io) => io.bytes),
-  );
+  tell("requests_total", ofRequests((io) => io.requests));
+  tell("request_errors_total", ofRequests((io) => io.errors));
+  tell("request_bytes_total", ofRequests((io) => io.bytes));
 
   const timed = kinds(volumes);
   if (timed.length > 0) {
     const name = "request_duration_seconds";
-    const help = "Duration of I/O requests by phase: total, queue, disk or replica.";
-    lines.push(`# HELP bascule_${name} ${help}`, `# TYPE bascule_${name} histogram`);
+    lines.push(...header(name));
     for (const [labels, io] of timed) {
       for (const [phase, latency] of Object.entries(io.latency)) {
         lines.push(...histogram(name, { ...labels, phase }, latency));
@@ -114,6 +101,11 @@ export function metricsText(document: StatusDocument): string {
     }
   }
   return `${lines.join("\n")}\n`;
+}
+
+function header(name: MetricName): string[] {
+  const [type, help] = METRICS[name];
+  return [`# HELP bascule_${name} ${help}`, `# TYPE bascule_${name} ${type}`];
 }
 
 function kinds(volumes: readonly VolumeStatus[]): [Labels, IoStatus][] {

@@ -57,10 +57,10 @@ Deno.test("a command that reads nothing, as a program that sends a text message,
 
 Deno.test("who cannot be alerted is named in the journal, and that alerts nobody", async () => {
   const failing = await alert("echo no route to the mail server; exit 75", TAKEOVER);
-  assert.match(failing.said[0]!.text, /nobody was alerted: .*exited with code 75: no route/);
+  assert.match(failing.said[0]!.text, /alert command failed on a: .*exited with code 75: no route/);
   assert.equal(failing.said.length, 1);
   const hanging = await alert("sleep 60", TAKEOVER, 200);
-  assert.match(hanging.said[0]!.text, /nobody was alerted: .*killed after/);
+  assert.match(hanging.said[0]!.text, /alert command failed on a: .*killed after/);
 });
 
 Deno.test("peers that an agent hears when it starts are no news, those that were away are", async () => {

@@ -160,5 +160,5 @@ Deno.test("who owns a group ends when its disk hangs, and who owns none waits", 
   witness.ask(10);
   witness.pass(10 * DEADTIME);
   witness.own("web");
-  assert.throws(() => witness.pass(100), /the disk of .* has not ended a vote for \d+ s/);
+  assert.throws(() => witness.pass(100), /a vote has been waiting to be written to .* for \d+ s/);
 });

@@ -22,6 +22,7 @@ class Pair {
         { ...CLUSTER, keyFile: `${directory}/${node}` },
         loadKeys(`${directory}/${node}`),
         {
+          node,
           changed: () => void this.changes++,
           note: (level, _rule, text) => void this.notes.push(`${node} ${level} ${text}`),
         },
@@ -65,7 +66,7 @@ withDirectory("a key is changed while nodes go on hearing each other", async (di
   b.read();
   for (let i = 0; i < 3; i++) assert.ok(pair.beat());
   assert.deepEqual([a.keysFor("b").active, b.keysFor("a").active], [2, 2]);
-  assert.ok(pair.notes.includes("a info key 2 seals what goes to b from now on"));
+  assert.ok(pair.notes.includes("a info a now uses key 2 for messages to b"));
 
   const text = await Deno.readTextFile(`${directory}/a`);
   for (const [index, node] of ["a", "b"].entries()) {
@@ -118,13 +119,13 @@ withDirectory(
     assert.deepEqual(pair.held(0), [2, 1]);
     assert.match(
       pair.notes.at(-1)!,
-      /^a warning the keys of before go on: .*a:1:1: the key has 2 bytes/,
+      /^a warning a did not reload its key file and keeps its current keys: .*a:1:1: the key has 2 bytes/,
     );
     await Deno.writeTextFile(`${directory}/a`, `1 ${"ab".repeat(32)}\n`);
     a.read();
     assert.match(
       pair.notes.at(-1)!,
-      /key 1 is not the one that is in use; give a new key a number of/,
+      /key 1 in .* differs from the key 1 in use\. .*"bascule config key --add"/,
     );
     assert.deepEqual(pair.held(0), [2, 1]);
     assert.equal(pair.changes, 1);

@@ -130,9 +130,9 @@ withDirectory(
 );
 
 withDirectory(
-  "after a refused append the message names the mend, and nothing is appended",
+  "after a refused append the message names the fix, and nothing is appended",
   async (dir) => {
-    const mend = /mend the disk or free space on it, then start the agent again/;
+    const fix = /Repair the disk or free space on it, then start the agent again/;
     const opening = new CrashDisk(`${dir}/state`);
     await opening.watch(() => VoterStore.open(`${dir}/state`).store.close());
     for (let step = 0; step < 4; step++) {
@@ -140,8 +140,8 @@ withDirectory(
       await new CrashDisk(`${dir}/state`).watch(async () => {
         const { store } = VoterStore.open(`${dir}/state`);
         try {
-          await assert.rejects(store.append(promise(1)), mend);
-          await assert.rejects(store.append(promise(2)), mend);
+          await assert.rejects(store.append(promise(1)), fix);
+          await assert.rejects(store.append(promise(2)), fix);
         } finally {
           store.close();
         }
@@ -187,9 +187,12 @@ withDirectory("an incarnation is not given if the disk refuses any step of it", 
   }
 });
 
-withDirectory("an unreadable incarnation is refused with the mend, never guessed", (dir) => {
+withDirectory("an unreadable incarnation is refused with the fix, never guessed", (dir) => {
   for (const text of ["", "x\n", "-3\n", "1e999\n", "0\n"]) {
     Deno.writeTextFileSync(`${dir}/state/incarnation`, text);
-    assert.throws(() => raiseIncarnation(`${dir}/state`, 5), /is no incarnation; remove the file/);
+    assert.throws(
+      () => raiseIncarnation(`${dir}/state`, 5),
+      /is not a valid incarnation number\. Remove the file/,
+    );
   }
 });

@@ -10,7 +10,7 @@ async function watched(
 ): Promise<void> {
   const notes: string[] = [];
   let waiting: (() => void) | null = null;
-  const watch = new StateWatch(directory, (level, rule, text) => {
+  const watch = new StateWatch("node1", directory, (level, rule, text) => {
     notes.push(`${level} ${rule} ${text}`);
     waiting?.();
   }, 5);
@@ -33,8 +33,8 @@ Deno.test("a state directory that is deleted under its agent is told, and that i
   try {
     await watched(directory, async (watch, next) => {
       Deno.renameSync(directory, away);
-      assert.match(await next(), /^error state-directory the state in .* was DELETED/);
-      assert.match(watch.problem!, /restart the agent while all others run/);
+      assert.match(await next(), /^error state-directory The state in .* was DELETED/);
+      assert.match(watch.problem!, /While all other nodes are online, restart the agent on node1/);
       Deno.renameSync(away, directory);
       assert.match(await next(), /^info state-directory-good /);
       assert.equal(watch.problem, null);
@@ -59,7 +59,7 @@ e2eTest("a full disk under the state is told", ["mount"], async () => {
           // It is full.
         }
       }, 1);
-      assert.match(await next(), /^error state-directory the disk of .* IS FULL/);
+      assert.match(await next(), /^error state-directory The disk of .* IS FULL/);
       clearInterval(fill);
       filler.close();
       Deno.removeSync(`${directory}/filler`);

@@ -172,7 +172,7 @@ withDirectory("a log grows into zeros, and its file does not while they last", a
 withDirectory("two agents cannot keep one state", (dir) => {
   const { store } = VoterStore.open(dir);
   try {
-    assert.throws(() => VoterStore.open(dir), /held by another process/);
+    assert.throws(() => VoterStore.open(dir), /locked by another process/);
   } finally {
     store.close();
   }
@@ -183,7 +183,10 @@ withDirectory("after a failed write nothing more is appended", async (dir) => {
   const { store } = VoterStore.open(dir, { rewriteAbove: 1 });
   await store.append(IDENTITY);
   Deno.removeSync(dir, { recursive: true });
-  await assert.rejects(store.append(promise(1)), /cannot be written .*start the agent again/s);
+  await assert.rejects(
+    store.append(promise(1)),
+    /cannot write the voter's log .*start the agent again/s,
+  );
   Deno.mkdirSync(dir);
   await assert.rejects(store.append(promise(1)), /start the agent again/);
   store.close();

@@ -54,6 +54,7 @@ class Stand {
     return new WatchdogKeeper(
       { ...CONFIG, ...this.#config },
       {
+        node: "node1",
         active: () => this.active,
         unfit: (reason) => this.unfit.push(reason),
         note: (_level, rule) => this.rules.push(rule),

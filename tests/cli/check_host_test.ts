@@ -21,7 +21,10 @@ withDirectory("check names ports that are in use, unless an agent runs", async (
     );
     const [code, , err] = await check(dir, text);
     assert.equal(code, 0, err);
-    assert.match(err, /warning: nodes\.a\.links\[0\]: UDP port \d+ of 127\.0\.0\.1 is in use/);
+    assert.match(
+      err,
+      /warning: nodes\.a\.links\[0\]: UDP port \d+ on 127\.0\.0\.1 is already in use/,
+    );
     assert.match(err, /warning: volumes\.data\.replicas\.a: TCP port/);
     using _agent = Deno.listen({ transport: "unix", path: `${dir}/agent.sock` });
     assert.doesNotMatch((await check(dir, text))[2], /in use/);

@@ -199,7 +199,7 @@ test("check warns of serial lines that this node lacks", async (directory) => {
     ));
   const { code, err } = await bascule("check", "-c", file, "--node", "a");
   assert.equal(code, 0, err);
-  assert.match(err, /link serial:\/dev\/ttyNONE: there is no such device on this machine/);
+  assert.match(err, /link serial:\/dev\/ttyNONE: the device does not exist/);
   assert.ok(!(await bascule("check", "-c", file, "--node", "b")).err.includes("link serial"));
 });
 
@@ -417,12 +417,15 @@ test("an agent that cannot start says in one line why, and the mend", async (dir
   // Not even root can make a directory below a file.
   assert.match(
     await run(`${file}/state`, `${directory}/run`),
-    /^bascule: .*\/state cannot hold the agent's state .*--state-dir$/,
+    /^bascule: cannot store the agent's state in .*\/state .*--state-dir$/,
   );
   assert.match(
     await run(state, `${file}/run`),
-    /^bascule: .*\/run cannot hold the agent's socket .*--runtime-dir$/,
+    /^bascule: cannot store the agent's socket in .*\/run .*--runtime-dir$/,
   );
   await Deno.writeTextFile(`${state}/incarnation`, "x");
-  assert.match(await run(state, `${directory}/run`), /incarnation: "x" is no incarnation; remove/);
+  assert.match(
+    await run(state, `${directory}/run`),
+    /incarnation is damaged: "x" is not a valid incarnation number\. Remove/,
+  );
 });

@@ -188,7 +188,7 @@ e2eTest(
         await cluster.until("the agent ends", async () => !await alpha.alive());
         assert.equal(await services(cluster, alpha), 0);
         assert.equal(await services(cluster, beta), 1);
-        assert.match(alpha.log, /agent-failed +.*voter's log .* cannot be written/);
+        assert.match(alpha.log, /agent-failed +.*cannot write the voter's log/);
       } finally {
         await alpha.discard();
         await run(["umount", "--lazy", alpha.state]);

@@ -16,7 +16,7 @@ e2eTest(
       const second = await alpha.bascule("run");
       assert.equal(second.code, 1);
       const [first = ""] = second.stderr.split("\n");
-      assert.match(first, /one agent per state directory, stop the other one/);
+      assert.match(first, /Only one agent can use a state directory\. Stop the other agent/);
       assert.ok(first.includes(alpha.state), first);
       const elsewhere = `${alpha.directory}/other`;
       const third = await run(

@@ -102,9 +102,9 @@ e2eTest(
     withServices("20s", async (cluster) => {
       const { alpha, beta, network } = cluster;
       install(cluster, "echo no such library >&2; exit 127");
-      await refused(alpha, /nothing was done: .*127: no such library/);
+      await refused(alpha, /the agent was not restarted: .*127: no such library/);
       install(cluster, "true", 0o644);
-      await refused(alpha, /nothing was done: .*bascule cannot be run/);
+      await refused(alpha, /the agent was not restarted: .*bascule cannot be run/);
       await survives(cluster, () => upgrade(cluster));
       await say(alpha, "maintenance", "on");
       await survives(cluster, () => crash(cluster));
@@ -140,8 +140,8 @@ e2eTest(
         assert.deepEqual(before.map(lives), expected);
       };
       await keeps([true, false, false], "restart", "web", "daemon");
-      await refused(beta, /web runs on alpha: say it there/, "web");
-      await refused(alpha, /these are: ip:.*process:db/, "web", "volume:data");
+      await refused(beta, /web is running on alpha\. Run this command on alpha/, "web");
+      await refused(alpha, /Choose one of: ip:.*process:db/, "web", "volume:data");
       cluster.reconfigure([`"db", command = ["/bin/sh"`, `"db", command = ["/no/such"`]);
       assert.match((await alpha.bascule("config", "push")).stderr, /nothing is pushed.*no\/such/);
       cluster.reconfigure(["/no/such", "/bin/sh"]);
@@ -172,7 +172,7 @@ e2eTest(
         "the export has moved",
         () => Deno.stat(socket).then(() => true, () => false),
       );
-      await cluster.until("beta has restarted itself", () => beta.log.includes("mail goes on"));
+      await cluster.until("beta has restarted itself", () => beta.log.includes("adopted mail"));
       assert.deepEqual([...pidsOf(alpha), pidOf(beta, "mail")], pids);
 
       // Breaks when a group stays barred for resources that it has no more.

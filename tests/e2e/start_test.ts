@@ -97,11 +97,11 @@ e2eTest(
       }
       const { alpha } = cluster;
       await cluster.until("the log has all of it", () => /process:app: all$/m.test(alpha.log));
-      assert.match(alpha.log, /warning .* systemd was not told READY=1: .*notify.*ENOENT/);
+      assert.match(alpha.log, /warning .* Cannot send READY=1 to systemd: .*notify.*ENOENT/);
       assert.match(alpha.log, /process:app: BASCULE_GROUP=web/);
       assert.doesNotMatch(alpha.log, /process:app: (NOTIFY|WATCHDOG|LISTEN)_/);
       assert.equal(await alpha.stop(), 0);
-      assert.match(alpha.log, /systemd was not told STOPPING=1/);
+      assert.match(alpha.log, /Cannot send STOPPING=1 to systemd/);
       await cluster.waitForOwner(cluster.beta);
     });
   },

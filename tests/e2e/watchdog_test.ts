@@ -106,7 +106,7 @@ e2eTest(
       assert.equal(said("fired"), "R");
       assert.equal(await services(cluster, alpha), 0);
       assert.equal(await services(cluster, beta), 1);
-      const why = /stuck of web withstood every way to stop it/;
+      const why = /stuck of web could not be stopped, even by force/;
       assert.match(alpha.journal().find(({ rule }) => rule === "self-fence")?.text ?? "", why);
       const heard = beta.journal().filter(({ rule }) => rule === "peer-unfit" || rule === "take");
       assert.match(heard.at(-2)?.text ?? "", why);

@@ -1,10 +1,11 @@
 /**
- * Runs the commands that switch another node off.
+ * Runs the commands that fence another node (STONITH). Each method is tried once, in the configured
+ * order, until one exits with status 0, which confirms that the node is off. A command that hangs
+ * is killed together with its process group.
  *
- * Each method is tried once, in the order of the configuration, until one exits with 0: that is the
- * node's confirmation. A command that hangs is killed with its whole process group. It learns from its
- * environment what it shall do: `BASCULE_FENCE_NODE` (which node), `BASCULE_FENCE_ACTION` (`off`: off,
- * or reset by power), `BASCULE_CLUSTER` and `BASCULE_NODE` (who asks).
+ * The command receives these environment variables: `BASCULE_FENCE_NODE` (the node to fence),
+ * `BASCULE_FENCE_ACTION` (`off`: power off or power cycle), `BASCULE_CLUSTER`, and `BASCULE_NODE`
+ * (the node that runs the command).
  *
  * @module
  */
@@ -47,7 +48,7 @@ export class FenceRunner {
 
   /** Kills a command that runs, and waits for its end. */
   async close(): Promise<void> {
-    this.#closing.abort("the agent ends");
+    this.#closing.abort("the agent is shutting down");
     await this.#running;
   }
 
@@ -60,14 +61,14 @@ export class FenceRunner {
       if (confirmed) return { confirmed, detail };
       said.push(detail);
     }
-    const detail = said.join("; ") || `nodes.${node}.fence names no command`;
+    const detail = said.join("; ") || `no fence command is configured in nodes.${node}.fence`;
     return { confirmed: false, detail: detail.slice(0, 1000) };
   }
 
   async #try(node: string, method: FenceMethod): Promise<{ confirmed: boolean; detail: string }> {
     const late = new AbortController();
     const timer = setTimeout(
-      () => late.abort(`it did not end within ${method.timeout / 1000} s`),
+      () => late.abort(`timed out after ${method.timeout / 1000} s`),
       method.timeout,
     );
     try {

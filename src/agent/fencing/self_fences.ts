@@ -1,6 +1,7 @@
 /**
- * For which groups this machine had itself reset. Where that happens again and again the service, or its script, is
- * broken on every node, and each takes its turn: then it has to rest before it is tried here again.
+ * Records the groups for which this machine has reset itself. Repeated resets mean that the service
+ * or its script is broken on every node, and that the nodes reset in turn. The group is then banned
+ * from this node for a while.
  */
 import type { PastFailure } from "../../cluster/protocol/events.ts";
 import { bootId } from "../../os/clock.ts";
@@ -22,6 +23,17 @@ interface Entry {
   readonly at: number;
   /** The boot that was ended. */
   readonly boot: string;
+}
+
+/** The messages of a node that resets itself because the resources `left` did not stop. */
+export function selfFenceTexts(node: string, group: string, left: string) {
+  const reason = `${left} of ${group} could not be stopped, even by force`;
+  return {
+    reason,
+    text: `${reason}. ${node} is resetting itself so that another node can safely run ${group}`,
+    unfit: `${reason}, so ${node} is resetting itself`,
+    failed: `${reason}, and the reset of ${node} failed. Stop ${left} manually on ${node}`,
+  };
 }
 
 /** The record of own resets, by group, kept over boots. */
@@ -52,7 +64,7 @@ export class SelfFences {
     if (fresh.length > 0) this.#write(entries.map((entry) => ({ ...entry, boot: this.#boot })));
     return fresh.filter(({ count }) => count > 1).map(({ group, reason, cleanups, count }) => ({
       group,
-      reason: `this machine was reset for it ${count} times in a row: ${reason}`,
+      reason: `the node was reset ${count} times in a row because of this group: ${reason}`,
       // Once may have been chance.
       failures: count - 1,
       cleanups,

@@ -1,15 +1,15 @@
 /**
- * The machine's watchdog, which resets it when this agent is dead or does nothing any more: then nothing could
- * stop what runs here beside what another node starts.
+ * Manages the watchdog, which resets the machine if the agent dies or hangs. Without an agent,
+ * nothing could stop this node's resources while another node starts them.
  *
- * It is armed only while something of a group runs here, or may: a node that runs nothing has nothing to
- * end, and its reset would only take a replica and a vote away. It is fed after steps of the cluster core, so
- * that an agent that lives but decides nothing is dead to it. In maintenance it is off, since nothing is
- * taken over then, and an operator may end the agent.
+ * The watchdog is armed only while resources may be running on this node. Resetting an idle node
+ * would only remove a replica and a vote. It is fed after steps of the cluster core, so an agent
+ * that is alive but makes no decisions counts as hung. It is disarmed in maintenance mode, because
+ * no failover occurs then and an administrator may stop the agent.
  *
- * An agent takes over what its predecessor left armed, so that a crash by itself resets nothing. One that dies
- * again and again before it has stopped what runs here would keep that running for ever: after a few times it
- * is not fed any more.
+ * A restarted agent continues to feed a watchdog that the previous agent process left armed, so one
+ * crash does not cause a reset. An agent that keeps crashing before it has stopped the resources
+ * would keep them running indefinitely, so feeding stops after a few such crashes.
  *
  * @module
  */
@@ -37,6 +37,8 @@ const GRACE = 5_000;
 
 /** What the watchdog's keeper needs of the agent. */
 export interface WatchdogPorts {
+  /** The name of this node. */
+  readonly node: string;
   /** Whether something of a group runs here, or may. */
   active(): boolean;
   /** Why this node may run no group; null: it may. */
@@ -154,8 +156,9 @@ export class WatchdogKeeper {
     this.#mark.write(0);
     if (!this.#ports.active()) return this.#disarm();
     const text =
-      "the agent ends and something of a group may still run here: the watchdog resets " +
-      `this machine in ${armed.timeout} s, unless an agent is started before`;
+      `The agent on ${this.#ports.node} is exiting while resources may still be running. The ` +
+      `watchdog will reset ${this.#ports.node} in ${armed.timeout} s unless the agent is ` +
+      "started again first";
     this.#ports.note("error", "watchdog-left", text);
   }
 
@@ -187,7 +190,12 @@ export class WatchdogKeeper {
     try {
       armed.restart();
     } catch (error) {
-      this.#ports.note("warning", "self-fence", `the kernel does not restart at once: ${error}`);
+      this.#ports.note(
+        "warning",
+        "self-fence",
+        `The immediate reboot of ${this.#ports.node} failed, so it waits for the watchdog: ` +
+          `${error}`,
+      );
     }
     await pause(armed.timeout * 1000 + GRACE);
   }
@@ -203,8 +211,9 @@ export class WatchdogKeeper {
     if (this.#saidLetGo) return;
     this.#saidLetGo = true;
     const text =
-      `${this.#deaths} agents in a row died before they had stopped what runs here: the ` +
-      "watchdog resets this machine, unless this one does it in time";
+      `The agent on ${this.#ports.node} died ${this.#deaths} times in a row before it could ` +
+      `stop its resources. The watchdog will reset ${this.#ports.node} unless they are ` +
+      "stopped in time";
     this.#ports.note("error", "watchdog-left", text);
   }
 
@@ -215,7 +224,7 @@ export class WatchdogKeeper {
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
       if (problem !== this.#problem) {
-        const text = `the watchdog is deaf, and may reset this machine: ${problem}`;
+        const text = `The watchdog cannot be fed and may reset ${this.#ports.node}: ${problem}`;
         this.#ports.note("error", "watchdog-deaf", text);
       }
       this.#problem = problem;
@@ -228,58 +237,73 @@ export class WatchdogKeeper {
     this.#armed = null;
     if (!armed.stays) {
       this.#mark.write(null);
-      const text = "the watchdog is off: no group runs here, or an operator works on it";
+      const text =
+        `Watchdog disarmed: ${this.#ports.node} runs no group, or maintenance mode is on`;
       return this.#ports.note("info", "watchdog-off", text);
     }
-    const text = `${this.#config!.device} cannot be switched off: it resets this machine in ` +
-      `${armed.timeout} s, unless an agent is started before`;
+    const text = `The watchdog ${this.#config!.device} cannot be disarmed. It will reset ` +
+      `${this.#ports.node} in ${armed.timeout} s unless the agent is started again first`;
     this.#ports.note("warning", "watchdog-stays", text);
   }
 
   #sayArmed({ device, timeout }: WatchdogConfig, armed: Watchdog): void {
-    const { note } = this.#ports;
+    const { node, note } = this.#ports;
     const [seconds, wanted] = [armed.timeout, timeout / 1000];
-    const what = `${device} (${armed.identity}) resets this machine`;
-    note("info", "watchdog-armed", `${what} after ${seconds} s without a sign of its agent`);
+    const what = `${device} (${armed.identity}) resets ${node}`;
+    note(
+      "info",
+      "watchdog-armed",
+      `Watchdog armed: ${what} if its agent is unresponsive for ${seconds} s`,
+    );
     if (armed.hasFired && !this.#saidReset) {
       this.#saidReset = true;
-      note("warning", "watchdog-fired", `${device} reset this machine before its last boot`);
+      note(
+        "warning",
+        "watchdog-fired",
+        `The last reboot of ${node} was caused by the watchdog ${device}`,
+      );
     }
     if (seconds !== wanted) {
-      const text = `${device} has a timeout of ${seconds} s: it does not take ${wanted} s`;
+      const text =
+        `The watchdog ${device} on ${node} does not support a timeout of ${wanted} s and uses ` +
+        `${seconds} s instead`;
       note("warning", "watchdog-timeout", text);
     }
     if (!armed.stays) return;
-    const text = `${what} ${seconds} s after an end of the agent in order, too: it cannot be ` +
-      "switched off (nowayout); load its driver with nowayout=0";
+    const text =
+      `The watchdog cannot be disarmed (nowayout), so ${what} ${seconds} s after even a clean ` +
+      "shutdown of the agent. Load its driver with nowayout=0";
     note("warning", "watchdog-stays", text);
   }
 
   #sayProblem({ required }: WatchdogConfig, problem: string): void {
     const harm = required
-      ? "this node runs no group, since the watchdog is required"
-      : "if this agent dies, what runs here goes on beside what another node starts";
-    this.#ports.note("error", "watchdog-failed", `${problem}; ${harm}`);
+      ? `${this.#ports.node} cannot run any group because the watchdog is required`
+      : `If the agent on ${this.#ports.node} dies, its resources may keep running while ` +
+        "another node starts them";
+    this.#ports.note("error", "watchdog-failed", `${problem}. ${harm}`);
     if (required) this.#ports.unfit(problem);
   }
 }
 
-/** What is wrong, and the mend. */
+/** The problem and its fix. */
 function whyNot(device: string, error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error);
-  const mend = error instanceof OsError ? MENDS[error.code] : "name another device";
+  const fix = error instanceof OsError ? FIXES[error.code] : "configure a different device";
   return `the watchdog cannot be armed: ${reason}` +
-    (mend === undefined ? "" : `; ${mend.replaceAll("DEVICE", device)}`);
+    (fix === undefined ? "" : `; ${fix.replaceAll("DEVICE", device)}`);
 }
 
 /** What to do where there is no such device. */
-export const NO_DEVICE = "load the driver of this machine's watchdog, or softdog where it has none";
+export const NO_DEVICE =
+  'load the driver for the hardware watchdog, or run "modprobe softdog" if there is none';
 
-const MENDS: Readonly<Record<string, string>> = {
+const FIXES: Readonly<Record<string, string>> = {
   ENOENT: NO_DEVICE,
-  EBUSY: "fuser -v DEVICE names the program that holds it; for systemd, unset RuntimeWatchdogSec",
+  EBUSY: 'run "fuser -v DEVICE" to find the program that uses it (if that is systemd, unset ' +
+    "RuntimeWatchdogSec)",
   ENXIO: "start the program that reads this pipe",
   EACCES: "run the agent as root",
   EPERM: "run the agent as root",
-  EINVAL: "it does not take this timeout: write another",
+  EINVAL: "the device does not support this timeout, so configure a different one",
 };

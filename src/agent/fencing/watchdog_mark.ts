@@ -1,6 +1,6 @@
 /**
- * What an agent leaves for its successor while the watchdog is armed: that it is, and how many agents in a row
- * died young. A boot begins anew.
+ * A file that tells a restarted agent that the watchdog is armed, and how many agent processes in a
+ * row died soon after starting. The file is ignored after a reboot.
  */
 import { bootId } from "../../os/clock.ts";
 

@@ -1,5 +1,6 @@
 /**
- * The groups that may run on this node: one runner each, told what the cluster core decided.
+ * Manages the groups that can run on this node. Each group has a runner, which carries out the
+ * decisions of the cluster core.
  *
  * @module
  */
@@ -329,7 +330,9 @@ export class Groups {
     return {
       promote: () => {
         const { started } = this.#expect(group);
-        if (started === null) throw new Error(`group ${group} was not started by a record`);
+        if (started === null) {
+          throw new Error(`group ${group} has not been assigned to ${this.#node}`);
+        }
         return this.#ports.promote(volume, started);
       },
       demote: (forced) => this.#ports.demote(volume, forced),
@@ -374,7 +377,7 @@ export class Groups {
 
   #expect(group: string): Managed {
     const managed = this.#managed.get(group);
-    if (!managed) throw new Error(`group ${group} has no candidate ${this.#node}`);
+    if (!managed) throw new Error(`${this.#node} is not a candidate for group ${group}`);
     return managed;
   }
 }

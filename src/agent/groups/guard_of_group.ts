@@ -1,4 +1,4 @@
-/** Whether a group gets a guard. */
+/** Creates the guard of a group, if the agent can have one. */
 import type { GroupConfig } from "../../config/types.ts";
 import { GroupGuard, type GuardOptions } from "../../resource/guard/group_guard.ts";
 import { guardProgram } from "../../resource/guard/guard_process.ts";
@@ -12,8 +12,8 @@ export function guardOf(
   const program = guardProgram();
   if (program !== null) return new GroupGuard({ group, program, ...options });
   if (resources.some(runsPrograms)) {
-    const text =
-      `${group} has no guard, and would outlive this agent, which runs without the launcher`;
+    const text = `${group} has no guard because the agent was started without the launcher. Its ` +
+      "programs would keep running if the agent died";
     options.note({ level: "info", rule: "guard-absent", text, known: {} });
   }
   return undefined;

@@ -1,6 +1,6 @@
 /**
- * What an earlier run of the agent, the boot or an operator left running of one group: it is adopted,
- * or swept.
+ * Handles the resources of a group that are already running because the previous agent process, the
+ * boot or an administrator started them. They are either adopted or stopped.
  */
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
@@ -85,21 +85,26 @@ export class Leftovers {
     this.#known = known;
     if (this.#inheritance === null) return await this.#sweepAll();
     const [{ until, deaths }, { group, event }] = [this.#inheritance, this.#init];
-    const late = () => this.giveUp("its lease ended before this run had the group");
+    const late = () => this.giveUp("the lease expired before the restarted agent could adopt them");
     this.#timer = setTimeout(late, until - boottimeMs());
     if (deaths >= CRASH_LOOP) event({ type: "crashLoop", group, deaths });
   }
 
   /** The group starts: gives whether that is with what is left. */
   adopt(): boolean {
-    const { guard, group, note } = this.#init;
+    const { guard, group, node, note } = this.#init;
     if (this.#inheritance === null) return false;
     if (!guard?.adopt()) {
-      this.giveUp("its guard has ended it");
+      this.giveUp("the guard has killed them");
       return false;
     }
     clearTimeout(this.#timer);
-    note("info", "adopted", `${group} goes on as it was in epoch ${this.#inheritance.epoch}`);
+    note(
+      "info",
+      "adopted",
+      `The restarted agent on ${node} adopted ${group} without stopping it (epoch ` +
+        `${this.#inheritance.epoch})`,
+    );
     this.#inheritance = null;
     this.#unseen = false;
     return true;
@@ -107,11 +112,16 @@ export class Leftovers {
 
   /** Sweeps what waited for its adoption. */
   giveUp(reason: string): void {
-    const { group, event, givenUp, note } = this.#init;
+    const { group, node, event, givenUp, note } = this.#init;
     if (this.#inheritance === null) return;
     clearTimeout(this.#timer);
     this.#inheritance = null;
-    note("warning", "not-adopted", `What an earlier run left of ${group} cannot go on: ${reason}`);
+    note(
+      "warning",
+      "not-adopted",
+      `The resources of ${group} that the previous agent process left on ${node} cannot be ` +
+        `adopted and will be stopped: ${reason}`,
+    );
     void this.#sweepAll().then(() => event({ type: "swept", group }));
     givenUp();
   }
@@ -162,10 +172,16 @@ export class Leftovers {
   }
 
   async #sweep(devices?: Promise<void>, begins?: Promise<boolean>): Promise<void> {
-    const { note } = this.#init;
+    const { node, note } = this.#init;
     const { removed, failed } = await this.#stopAll(devices, begins);
-    for (const text of removed) note("info", "leftover-swept", text);
-    for (const text of failed) note("error", "leftover-stays", text);
+    for (const text of removed) note("info", "leftover-swept", `Cleanup on ${node}: ${text}`);
+    for (const text of failed) {
+      note(
+        "error",
+        "leftover-stays",
+        `Cleanup on ${node} failed, so a resource may still be running: ${text}`,
+      );
+    }
   }
 
   async #stopAll(devices?: Promise<void>, begins?: Promise<boolean>): Promise<Swept> {

@@ -1,6 +1,7 @@
 /**
- * Looks now and then whether this machine could start its groups, so that people learn what a standby lacks
- * before the takeover. It keeps no group away: only a start can tell for certain.
+ * Periodically checks whether this node could start its groups, so that a missing prerequisite on a
+ * passive node is reported before a failover. The result does not affect placement, because only an
+ * actual start is conclusive.
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { volumesOf } from "../../cluster/state/group_state.ts";
@@ -70,11 +71,11 @@ export class Readiness {
         ...about,
         level: "info",
         rule: "ready",
-        text: "what it lacked here has come",
+        text: `${this.#node} now has everything it needs to start the group`,
       });
     } else {
       this.#lacks.set(group, lack);
-      const text = `a start would fail here: ${lack}`;
+      const text = `a start on ${this.#node} would fail: ${lack}`;
       this.#ports.note({ ...about, level: "warning", rule: "unready", text });
     }
     this.#ports.unready(Object.fromEntries(this.#lacks));

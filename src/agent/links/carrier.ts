@@ -1,4 +1,4 @@
-/** What carries datagrams to the peers: what every kind of link has in common. */
+/** The interface that every kind of heartbeat link implements to exchange datagrams with peers. */
 import type { LinkConfig } from "../../config/types.ts";
 
 /** One link that was opened, or is about to be. */

@@ -1,6 +1,7 @@
 /**
- * Whether all nodes have the same scripts and certificates: a standby with last year's script looks well until
- * the takeover. Heartbeats carry a few digests each, in turn, so that they stay short. It keeps no group away.
+ * Checks that all nodes have the same scripts and certificates, because a passive node with an
+ * outdated script looks healthy until a failover. Each heartbeat carries a few digests in rotation,
+ * which keeps heartbeats short. A difference is only reported and does not affect placement.
  *
  * @module
  */

@@ -1,12 +1,12 @@
 /**
- * The cluster's keys, as the key file has them now: a new key needs no restart and no moment at which all
- * nodes must change at once.
+ * The cluster's keys, reloaded whenever the key file changes. A key can therefore be rotated
+ * without a restart, and the nodes need not change keys at the same moment. A message is
+ * authenticated with the first key in the file that the recipient also has, according to the
+ * recipient's heartbeats.
  *
- * What goes to a node is sealed with the first key of the file that it holds as well, by its own heartbeats.
- *
- * A key that is removed from the file is revoked. The one exception is a node that is online and still seals
- * with it: cutting that node off could split the cluster. It keeps the key until it uses another one or is
- * silent for deadtime, and the operator is warned.
+ * A key that is removed from the file is revoked. The one exception is a node that is online and
+ * still uses that key, because cutting it off could split the cluster. That node may use the key
+ * until it switches to a different one or is unreachable for deadtime, and a warning is logged.
  *
  * @module
  */
@@ -28,6 +28,8 @@ const RECENT = 30_000;
 
 /** What the ring tells the agent. */
 export interface KeyRingPorts {
+  /** The name of this node. */
+  readonly node: string;
   /** Other keys are there, or another one seals for a node. */
   changed(): void;
   /** One line for the log and the journal. */
@@ -184,12 +186,17 @@ export class KeyRing {
       check.keys.keys.has(id) && !isEqual(check.keys.keys, this.#all, id)
     );
     if (other !== undefined) {
-      const mend = "give a new key a number of its own, as bascule config key --add does";
-      return this.#refuse(`${this.#path}: key ${other} is not the one that is in use; ${mend}`);
+      return this.#refuse(
+        `key ${other} in ${this.#path} differs from the key ${other} in use. If you ` +
+          `corrected a wrong key, run "systemctl restart bascule" on ${this.#ports.node}. To ` +
+          'rotate keys, restore the file and run "bascule config key --add", which gives the ' +
+          "new key its own number",
+      );
     }
     if (isSame(check.keys.keys, this.#file.keys)) return;
     const gone = [...this.#file.keys].filter(([id]) => !check.keys.keys.has(id));
-    const text = `the key file has changed: it holds ${listed([...check.keys.keys.keys()])}`;
+    const text = `${this.#ports.node} reloaded its key file, which contains ` +
+      `${listed([...check.keys.keys.keys()])}`;
     this.#ports.note("info", "keys-read", text);
     this.#change(() => {
       this.#file = check.keys;
@@ -208,7 +215,9 @@ export class KeyRing {
   }
 
   #refuse(why: string): void {
-    this.#ports.note("warning", "keys-refused", `the keys of before go on: ${why}`);
+    const text =
+      `${this.#ports.node} did not reload its key file and keeps its current keys: ${why}`;
+    this.#ports.note("warning", "keys-refused", text);
   }
 
   /** Nodes that are no longer in the configuration need no key. */
@@ -248,7 +257,7 @@ export class KeyRing {
       this.#ports.note(
         "info",
         "key-change",
-        `key ${active} seals what goes to ${node} from now on`,
+        `${this.#ports.node} now uses key ${active} for messages to ${node}`,
       );
     }
     const isChanged = !isSame(before, this.#all) || tolerated !== [...this.#tolerated].join();

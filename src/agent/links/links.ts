@@ -1,9 +1,9 @@
 /**
- * Heartbeat links: a UDP socket or a serial line for each configured link of this node.
- *
- * A link that is not there yet (an interface that comes up late, a cable's adapter that was pulled out) is
- * opened again every second; meanwhile the other links carry the frames. Nothing that arrives here is
- * trusted: the wire codec authenticates it, the cluster core checks sequence and incarnation.
+ * The heartbeat links: one UDP socket or serial line for each configured link of this node. If a
+ * link is unavailable, for example because its interface comes up late or an adapter was unplugged,
+ * opening it is retried every second while the other links carry the traffic. Incoming data is not
+ * trusted. The wire codec authenticates it, and the cluster core checks its sequence number and
+ * incarnation.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Machines that have the cluster's key and no place in its configuration: one that was replaced or renamed, and
- * is switched on again. Nobody sends to it, so it would take all others for dead. It gets an answer that says
- * so. That answer is for people and decides nothing: its number is 0, which no core takes.
+ * Handles machines that have the cluster's key but are not in its configuration, such as a replaced
+ * or renamed node that is powered on again. No node sends heartbeats to such a machine, so it would
+ * consider all others down. It is sent a reply that explains the situation. The reply is
+ * informational only: its sequence number is 0, which the cluster core never accepts.
  */
 import { sameRun } from "../../cluster/protocol/ballot.ts";
 import type { Frame, Heartbeat, NodeRun, Note } from "../../cluster/protocol/messages.ts";
@@ -44,7 +45,8 @@ export class Outsiders {
     if (last === -Infinity) {
       this.#say(
         node,
-        `${node} speaks for this cluster, and the configuration here does not name it`,
+        `${node} is sending heartbeats to ${self.node} but is not in its configuration, so ` +
+          `they are ignored. For the next steps, run "bascule status" on ${node}`,
       );
     }
     this.#answered.set(node, now);

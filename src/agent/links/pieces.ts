@@ -1,11 +1,10 @@
 /**
- * What keeps a heartbeat link alive whose cards send longer packets than something on the way takes: there
- * every long datagram is lost, and only the short ones arrive.
- *
- * An end that begins to miss them asks the other one for pieces, in a datagram as short as it gets, and does
- * so for some seconds, or when it is asked itself: an older version would count it as a stranger's. The one
- * that is asked then sends what is long in pieces as well. Whole ones always go, and one that arrives ends
- * the asking. What was put together is checked like any datagram.
+ * Keeps a heartbeat link working despite an MTU mismatch, where long datagrams are lost and only
+ * short ones arrive. An end that stops receiving datagrams sends a minimal request for pieces. It does
+ * so only for a few seconds, or when it is asked itself, because an older version counts the request
+ * as foreign traffic. The other end then also sends each long datagram in pieces. Whole datagrams are
+ * always sent too, and the arrival of one ends the requests. A reassembled datagram is authenticated
+ * like any other.
  *
  * ```
  * offset size

@@ -1,4 +1,4 @@
-/** What comes in over the heartbeat links, before the core sees it. */
+/** Authenticates and filters incoming datagrams before the cluster core sees them. */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { Frame, Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -11,6 +11,7 @@ import { RefusedFrames } from "./refused_frames.ts";
 
 /** Opens datagrams, and tells of senders who do not belong here. */
 export class Reception {
+  readonly #node: string;
   readonly #keys: KeyRing;
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
@@ -18,6 +19,7 @@ export class Reception {
   readonly #files: FileDigests;
 
   constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
+    this.#node = state.self.node;
     this.#keys = keys;
     this.#note = (said) => note({ node: state.self.node, ...said });
     this.#outsiders = new Outsiders(state, note);
@@ -43,7 +45,8 @@ export class Reception {
     this.#note({
       level: "warning",
       rule: "frames-refused",
-      text: `refused datagrams that are none of this cluster's (${opened.error}: ${opened.detail})`,
+      text: `${this.#node} rejected packets that are not valid heartbeats of this cluster ` +
+        `(${opened.error}: ${opened.detail})`,
       known: this.#refused.counts,
     });
     return null;

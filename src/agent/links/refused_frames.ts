@@ -1,6 +1,7 @@
 /**
- * Datagrams that came to the heartbeat links and were no frames of this cluster. One machine with another key, or
- * a scanner, sends them for months: so the pauses between two lines in the journal grow.
+ * Counts the datagrams on the heartbeat links that do not belong to this cluster. A port scanner or
+ * a machine with a different key may send them for months, so the interval between two entries in
+ * the event log grows.
  */
 import type { FrameError } from "../../wire/frame.ts";
 

@@ -1,8 +1,8 @@
 /**
- * A heartbeat link over a serial cable between two nodes, which no switch, address or firewall can cut.
- *
- * It is slow: a heartbeat takes a twentieth of a second and more. So frames are compressed, and those that
- * would have to wait for the line are lost, as a busy network loses them: the next heartbeat says more.
+ * A heartbeat link over a serial cable between two nodes, which is independent of switches,
+ * addresses and firewalls. The line is slow: one heartbeat takes 50 ms or more. Messages are
+ * therefore compressed, and a message that would have to wait for the line is dropped, as on a
+ * congested network. The next heartbeat supersedes it.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { SerialLinkConfig } from "../../config/types.ts";
@@ -64,13 +64,13 @@ export function whyNoLine(device: string): string | null {
   } catch {
     // Whatever keeps it from being looked at keeps it from being used.
   }
-  if (!isThere) return "there is no such device on this machine";
+  if (!isThere) return "the device does not exist";
   const name = device.slice("/dev/".length);
   const isConsole = Deno.readTextFileSync("/proc/consoles").split("\n")
     .some((line) => line.startsWith(`${name} `));
   if (!isConsole) return null;
-  return "the kernel writes its messages there, and systemd offers a login: take " +
-    `console=${name} from the kernel's command line and boot anew`;
+  return "the device is a kernel console, which carries kernel messages and a login prompt. Remove " +
+    `console=${name} from the kernel command line and reboot`;
 }
 
 /** Null: noise has spoilt it. */

@@ -1,4 +1,4 @@
-/** A heartbeat link over a network: one UDP socket, bound to the node's own address. */
+/** A heartbeat link over a network: one UDP socket that is bound to the node's own address. */
 import dgram from "node:dgram";
 import type { LinkConfig, UdpLinkConfig } from "../../config/types.ts";
 import { formatIp, parseIp } from "../../os/net/address.ts";

@@ -14,6 +14,8 @@ import { Pinger } from "./pinger.ts";
 
 /** What the watch needs of the agent. */
 export interface NetworkPorts {
+  /** The name of this node. */
+  readonly node: string;
   /** A `reach` or `carrier` event for the core. */
   event(event: ClusterEvent): void;
   /** For the log and the event journal. */
@@ -32,7 +34,8 @@ export class NetworkWatch {
     this.#pinger = new Pinger({
       reach: (targets) => ports.event({ type: "reach", targets }),
       unable: (family, reason) => {
-        const text = `IPv${family} ping targets are ignored because they cannot be pinged: ` +
+        const text =
+          `${ports.node} ignores its IPv${family} ping targets because it cannot ping them: ` +
           `${reason}. Run the agent as root, or add its group to net.ipv4.ping_group_range`;
         ports.note("error", "ping-unable", text);
       },

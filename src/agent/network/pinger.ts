@@ -1,8 +1,7 @@
 /**
- * Asks ping targets for an echo, one request each an interval, and says which of them answer.
- *
- * A target answers as long as one of its last three requests was answered; it is without answer when
- * three in a row were not; before either it is left out.
+ * Sends one echo request per interval to each ping target, and reports which targets are reachable.
+ * A target is reachable if it answered one of the last three requests, and unreachable if it
+ * answered none of them. Until either is known, the target is not reported.
  *
  * @module
  */

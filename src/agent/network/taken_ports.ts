@@ -1,4 +1,4 @@
-/** Ports of a node that another program has already. */
+/** Finds the configured ports of a node that another program is already using. */
 import dgram from "node:dgram";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { ERRNO } from "../../os/errno.ts";
@@ -15,7 +15,8 @@ export async function takenPorts(config: Config, { name, links }: NodeConfig): P
   const found: string[] = [];
   const tell = (key: string, kind: string, { host, port }: Port) =>
     found.push(
-      `${key}: ${kind} port ${port} of ${host} is in use on this machine; ss -lntup says by whom`,
+      `${key}: ${kind} port ${port} on ${host} is already in use. To find the program that ` +
+        'uses it, run "ss -lntup"',
     );
   for (const [index, link] of links.entries()) {
     if ("host" in link && await isUdpTaken(link)) {

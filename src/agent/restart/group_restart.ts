@@ -1,4 +1,7 @@
-/** `bascule restart GROUP [RESOURCE]`: stopped and started where it runs, without a handover. */
+/**
+ * Implements `bascule restart GROUP [RESOURCE]`, which restarts resources on the active node
+ * without a switchover.
+ */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
@@ -17,38 +20,47 @@ export async function restartGroup(
 ): Promise<string | null> {
   const group = state.groups.get(name);
   if (group === undefined) {
-    return `there is no group ${name}; the configuration has ${
-      [...state.groups.keys()].join(", ")
-    }`;
+    return `unknown group ${name} (configured: ${[...state.groups.keys()].join(", ")})`;
   }
   if (state.maintenance) {
-    return 'nothing is restarted in maintenance; end it with "bascule maintenance off"';
+    return 'groups cannot be restarted in maintenance mode. To end it, run "bascule maintenance off"';
   }
-  if (knownGroup(state, group)?.stopped) return `${name} is stopped; say "bascule start ${name}"`;
+  if (knownGroup(state, group)?.stopped) {
+    return `${name} is stopped. To start it, run "bascule start ${name}"`;
+  }
   const owner = runsAt(state, group);
-  if (owner === null) return `${name} runs nowhere now; see "bascule explain ${name}"`;
-  if (owner !== state.self.node) return `${name} runs on ${owner}: say it there`;
+  if (owner === null) {
+    return `${name} is not running on any node. For the reason, run "bascule explain ${name}"`;
+  }
+  if (owner !== state.self.node) {
+    return `${name} is running on ${owner}. Run this command on ${owner}`;
+  }
   const runner = groups.running.find(({ config }) => config.name === name)?.runner;
   const isUp = () => runner?.resources().every(({ state }) => state === "running");
   if (runner === undefined || !isUp() || state.restart !== null) {
-    return `not all of ${name} runs just now; see "bascule status"`;
+    return `not all resources of ${name} are running. Check them with "bascule status"`;
   }
   const all = runner.resources();
   const first = all.findLastIndex(({ kind }) => kind === "volume") + 1;
-  if (first === all.length) return `${name} has nothing behind its volumes to restart`;
+  if (first === all.length) {
+    return `${name} has no resources after its volumes, and volumes cannot be restarted in place`;
+  }
   const from = all.findIndex(({ id, kind }, index) =>
     index >= first && (resource === undefined || id === resource || id === `${kind}:${resource}`)
   );
   if (from < 0) {
     const ids = all.slice(first).map(({ id }) => id).join(", ");
-    return `${resource} is nothing of ${name} that can be restarted in place; these are: ${ids}`;
+    return `${resource} is not a resource of ${name} that can be restarted in place. Choose one of: ` +
+      `${ids}`;
   }
   runner.restartFrom(from);
   while (group.phase === "running" && !isUp()) {
-    if (state.maintenance) return `maintenance has begun: the restart of ${name} goes on after it`;
+    if (state.maintenance) {
+      return `maintenance mode was turned on. The restart of ${name} will continue when it ends`;
+    }
     await pause(LOOK);
   }
   return isUp()
     ? null
-    : `${name} has not come back here: ${group.failed?.reason ?? "it was stopped"}`;
+    : `${name} did not start again on ${owner}: ${group.failed?.reason ?? "it was stopped"}`;
 }

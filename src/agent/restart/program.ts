@@ -1,4 +1,7 @@
-/** The program as this process was started: the file at that path may be a newer one by now. */
+/**
+ * The executable and arguments with which this process was started. An upgrade may since have
+ * replaced the file at that path.
+ */
 import { resolve } from "node:path";
 import type { ProtocolRange } from "../../cluster/protocol/messages.ts";
 import { SIGNAL } from "../../config/values/signals.ts";
@@ -44,7 +47,7 @@ export class Program {
     if (fit && ended.code === 0) return { least: Number(fit[1]), newest: Number(fit[2]) };
     const why = performance.now() - began >= limit
       ? `did not start within ${limit / 1000} s`
-      : [ended.text, lines.findLast((line) => line.trim() !== "") ?? "it said nothing"].join(": ");
+      : [ended.text, lines.findLast((line) => line.trim() !== "") ?? "no output"].join(": ");
     throw new Error(`${this.path} ${why}`);
   }
 

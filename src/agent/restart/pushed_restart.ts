@@ -1,4 +1,4 @@
-/** A pushed change that only a new run can take up: the agents restart in place, one after the other. */
+/** Restarts the agents in place, one after another, when a pushed change requires a restart. */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { pushedConfig } from "../../cluster/groups/missed_push.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";

@@ -1,7 +1,8 @@
 /**
- * A restart in place: the new program is rehearsed, the voters hold the groups, the volumes are parked, and the
- * process becomes the new program, which adopts what runs. Until the hold is there nothing has changed; from then
- * on whatever fails is a crash within the hold.
+ * Restarts the agent in place. The new executable is tested with a dry run, the voters agree to
+ * delay any failover (the hold), and the volumes are flushed and closed. The process then executes
+ * the new program, which adopts the running resources. Nothing changes until the hold is granted.
+ * Any later failure is treated as a crash during the hold.
  *
  * @module
  */
@@ -22,8 +23,8 @@ import type { Program } from "./program.ts";
 const START = { held: 1200, ofLease: 0.4, most: 25_000 } as const;
 /** Milliseconds for volumes to be flushed and closed. Kernels' devices wait for ten seconds in all. */
 const PARK = 1500;
-const HAND_OVER =
-  'to restart with a handover, say "bascule move" first, or "systemctl restart bascule"';
+const HAND_OVER = 'To restart with a switchover instead, run "bascule move" first, or run ' +
+  '"systemctl restart bascule"';
 
 /** What a restart needs of the agent. */
 export interface RestartParts {
@@ -45,10 +46,10 @@ export async function restartInPlace(
   disconnect: boolean,
 ): Promise<string | null> {
   const wrong = againstFile(parts) ?? await againstProgram(parts);
-  if (wrong !== null) return `nothing was done: ${wrong}`;
+  if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   const refusal = (disconnect ? null : againstClients(parts)) ?? againstGroups(parts) ??
     await parts.hold();
-  if (refusal !== null) return `nothing was done: ${refusal}; ${HAND_OVER}`;
+  if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
   parts.groups.close();
   // The answer leaves first.
   setTimeout(() => park(parts).then(parts.parked), 20);
@@ -58,7 +59,7 @@ export async function restartInPlace(
 function againstFile({ file, state }: RestartParts): string | null {
   const { found, problem } = file();
   if (found === null || found.hash === knownCluster(state)?.config) return problem;
-  return `${found.file} holds a configuration that was not pushed; say "bascule config push" first`;
+  return `the configuration in ${found.file} has not been pushed. Run "bascule config push" first`;
 }
 
 async function againstProgram({ program, state, groups }: RestartParts): Promise<string | null> {
@@ -79,18 +80,21 @@ function againstClients({ state, volumes }: RestartParts): string | null {
     (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0)
   );
   if (used === undefined) return null;
-  return `the NBD clients of ${used.name} would lose their connections; if they connect anew by ` +
-    'themselves, say "bascule restart --disconnect"';
+  return `the NBD clients of ${used.name} would lose their connections. If they reconnect ` +
+    'automatically, run "bascule restart --disconnect"';
 }
 
 function againstGroups({ groups, file, state }: RestartParts): string | null {
   const next = file().found ?? state.config;
   for (const group of groups.running) {
     const { guard, config: { name } } = group;
-    if (guard === undefined) return `${name} has no guard, as this agent runs without the launcher`;
-    if (!guard.isBequeathed) return `not all of ${name} runs just now`;
+    if (guard === undefined) {
+      return `${name} has no guard because the agent was started without the launcher`;
+    }
+    if (!guard.isBequeathed) return `not all resources of ${name} are running`;
     if (!goesOn(group, state, next)) {
-      return `the pushed configuration takes ${name} away, or changes its volumes`;
+      return `the pushed configuration removes ${name} from ${state.self.node} or changes its ` +
+        "volumes";
     }
   }
   return null;

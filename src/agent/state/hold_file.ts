@@ -1,4 +1,7 @@
-/** That this voter has given a window longer than deadtime. Not in its log, which older programs have to read. */
+/**
+ * Records that this voter has granted a hold longer than deadtime. This is a separate file because
+ * older versions must still be able to read the voter's log.
+ */
 import { HOLD } from "../../cluster/register/windows.ts";
 
 /** Name in the state directory. */

@@ -1,5 +1,5 @@
 /**
- * The incarnation: a number that is durable and grows with every start of the agent.
+ * The incarnation: a durable number that increases each time the agent starts.
  *
  * @module
  */
@@ -37,8 +37,8 @@ function readIncarnation(path: string): number {
   const value = Number(text.trim());
   if (!Number.isSafeInteger(value) || value < 1) {
     throw new AgentError(
-      `${path}: ${JSON.stringify(text.slice(0, 40))} is no incarnation; ` +
-        `remove the file, the next start takes one from the clock`,
+      `${path} is damaged: ${JSON.stringify(text.slice(0, 40))} is not a valid incarnation ` +
+        "number. Remove the file and start the agent again",
     );
   }
   return value;

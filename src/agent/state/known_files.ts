@@ -1,6 +1,7 @@
 /**
- * What a node remembers of configuration files from one run to the next: which ones it has run, and
- * the reservations of its voter. No decision waits for this file to be written.
+ * Stores what a node must remember about configurations across agent restarts: the configurations
+ * that it has run, and the reservations of its voter. No decision waits for this file to be
+ * written.
  */
 import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";

@@ -1,4 +1,4 @@
-/** A small file of the state directory for which no decision waits. */
+/** A small file in the state directory that is written in the background. */
 import { dirname } from "node:path";
 import { pause } from "../../resource/process/process_group.ts";
 

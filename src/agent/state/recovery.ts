@@ -1,6 +1,6 @@
 /**
- * What a new run of the agent begins with: the state that it votes and decides by, made of what earlier
- * runs left on the disk.
+ * Builds the initial state of the cluster core from the files that previous agent processes left in
+ * the state directory.
  *
  * @module
  */
@@ -35,8 +35,9 @@ export function recoverState(
   left: Readonly<Record<string, number>> = {},
 ): ClusterState {
   if (lost) {
-    const text = `${lost.reason}; this node votes again when the others have listed its new id ` +
-      `(kept: ${lost.kept.join(", ")})`;
+    const text =
+      `The voter state of ${node} is unusable: ${lost.reason}. ${node} cannot vote until the ` +
+      `other voters have admitted it again. The old files were kept as ${lost.kept.join(", ")}`;
     note({ level: "error", rule: "voter-state-lost", node, text, known: {} });
   }
   if (torn !== undefined) {

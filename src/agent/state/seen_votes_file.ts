@@ -1,6 +1,7 @@
 /**
- * How far this node has seen the other voters, kept beside its own votes (`cluster/voters/seen_votes.ts`). No
- * decision waits for it: an older file finds a little less.
+ * Stores how far the other voters had progressed when this node last saw them (see
+ * `cluster/voters/seen_votes.ts`). No decision waits for this file. If it is out of date, a voter
+ * that was restored from a backup is only less likely to be detected.
  *
  * @module
  */

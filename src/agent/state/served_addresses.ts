@@ -1,6 +1,7 @@
 /**
- * Which addresses groups have had on this machine. A boot that puts one up again, from the machine's own
- * configuration, would give it to two machines: the agent takes such a one away, and no other.
+ * Records the virtual IP addresses that groups have used on this machine. If the machine's own
+ * network configuration adds such an address at boot, two machines could have it. The agent
+ * therefore removes the recorded addresses, and no others.
  */
 import type { AddressRecord } from "../../resource/service_address.ts";
 import { LazyFile } from "./lazy_file.ts";

@@ -1,7 +1,7 @@
 /**
- * Looks now and then whether the state directory is there and takes what is written to it. The voter's log has
- * room of its own and open files stay when their directory is deleted: so the agent goes on, and nobody would
- * notice before its next start.
+ * Periodically checks that the state directory exists and is writable. The voter's log has
+ * preallocated space, and open files survive the deletion of their directory. Without this check, a
+ * problem would therefore go unnoticed until the agent next starts.
  */
 
 import type { Rule } from "../../journal/rules.ts";
@@ -15,6 +15,7 @@ export type StateNote = (level: "error" | "info", rule: Rule, text: string) => v
 
 /** Watches the state directory of a running agent. */
 export class StateWatch {
+  readonly #node: string;
   readonly #directory: string;
   readonly #note: StateNote;
   readonly #timer: ReturnType<typeof setInterval>;
@@ -22,13 +23,14 @@ export class StateWatch {
   #closed = false;
   #problem: string | null = null;
 
-  constructor(directory: string, note: StateNote, interval = INTERVAL) {
+  constructor(node: string, directory: string, note: StateNote, interval = INTERVAL) {
+    this.#node = node;
     this.#directory = directory;
     this.#note = note;
     this.#timer = setInterval(() => this.#begin(), interval);
   }
 
-  /** What is wrong, and the mend; null: nothing. */
+  /** What is wrong, and the fix; null: nothing. */
   get problem(): string | null {
     return this.#problem;
   }
@@ -53,7 +55,7 @@ export class StateWatch {
     this.#note(
       "info",
       "state-directory-good",
-      `${this.#directory} takes what is written to it again`,
+      `The state directory ${this.#directory} on ${this.#node} is writable again`,
     );
   }
 
@@ -68,15 +70,17 @@ export class StateWatch {
       return null;
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) {
-        return `the state in ${directory} was DELETED under the running agent: restart the agent while all ` +
-          "others run, they admit its voter anew";
+        return `The state in ${directory} on ${this.#node} was DELETED while the agent was running. ` +
+          `While all other nodes are online, restart the agent on ${this.#node} so that they ` +
+          "can admit it as a voter again";
       }
       await Deno.truncate(probe).catch(() => {});
       const why = error instanceof Error ? error.message : String(error);
       return isFull(error)
-        ? `the disk of ${directory} IS FULL: the journal loses what happens, and the agent may not start ` +
-          "again; free space on it"
-        : `${directory} CANNOT BE WRITTEN (${why}): the agent may not start again; mend its disk`;
+        ? `The disk of ${directory} on ${this.#node} IS FULL. Events are being lost, and the ` +
+          "agent may be unable to restart. Free space on that disk"
+        : `${directory} on ${this.#node} CANNOT BE WRITTEN (${why}). The agent may be unable ` +
+          "to restart. Check and repair that disk";
     }
   }
 }

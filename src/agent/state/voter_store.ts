@@ -1,16 +1,19 @@
 /**
- * Keeps the voter's state on disk: what this voter promised and accepted, in `voter.log`, and the
- * length up to which it was answered for, in `voter.mark` (formats: `wire/voter_log.ts`).
+ * Stores the voter's state on disk. `voter.log` holds what this voter has promised and accepted.
+ * `voter.mark` holds the length of the log up to which answers may have been sent. The formats are
+ * defined in `wire/voter_log.ts`.
  *
- * The order that never takes an answered promise back: the record is appended and made durable, then
- * the mark, then {@linkcode VoterStore.append} returns and the answer may leave. A crash in between
- * leaves a good record beyond the mark (it counts, nobody heard of it) or a torn one (it is cut).
- * Opening rewrites the whole log into a new file: it drops what is no longer needed, and it makes
- * sure that what was read is on the disk and not only in a cache that an earlier failed fsync left.
+ * A promise that was sent must never be lost. The record is therefore appended and synced first,
+ * then the mark is synced, and only then does {@linkcode VoterStore.append} return. A crash in
+ * between leaves either a valid record beyond the mark, which is kept although no node has seen it,
+ * or an incomplete record, which is removed.
  *
- * The log has zeros to grow into. So a node whose disk is full, as logs of others fill it, goes on, and
- * starts again; and a record waits for its own few bytes only: a file that grows would wait until the file
- * system has written what all others wrote, for seconds in which no heartbeat leaves.
+ * Opening the store rewrites the log into a new file. This drops obsolete records and ensures that
+ * the content is on the disk, not only in a cache left by a failed fsync.
+ *
+ * The log is preallocated with zeros, so a node whose disk is full can continue and restart. It
+ * also means that a record waits only for its own bytes. Growing the file would wait until the file
+ * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
 import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
 import { replaceFile, syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
@@ -115,8 +118,8 @@ export class VoterStore {
     try {
       if (!lock.tryLockSync(true)) {
         throw new AgentError(
-          `${dir}/${LOCK} is held by another process: one agent per state directory, stop the ` +
-            "other one or give this one its own with --state-dir",
+          `${dir}/${LOCK} is locked by another process. Only one agent can use a state ` +
+            "directory. Stop the other agent, or select a different directory with --state-dir",
         );
       }
       const { rewriteAbove = REWRITE_ABOVE, foreign = () => null } = options;
@@ -154,9 +157,9 @@ export class VoterStore {
       this.#putMark();
       await this.#mark.syncData();
     } catch (error) {
-      this.#failure = `the voter's log in ${this.#dir} cannot be written (${
-        error instanceof Error ? error.message : String(error)
-      }): mend the disk or free space on it, then start the agent again`;
+      this.#failure = `cannot write the voter's log in ${this.#dir} ` +
+        `(${error instanceof Error ? error.message : String(error)}). Repair the disk or free ` +
+        "space on it, then start the agent again";
       throw new AgentError(this.#failure, { cause: error });
     }
   }
@@ -165,8 +168,8 @@ export class VoterStore {
   forget(reason: string): never {
     const kept = moveAside(this.#dir);
     this.#failure =
-      `${reason}; start the agent again: it votes when the others have listed its new id ` +
-      `(kept: ${kept.join(", ")})`;
+      `${reason}. Start the agent again. It can vote once the other voters have admitted it ` +
+      `again. The old files were kept as ${kept.join(", ")}`;
     throw new AgentError(this.#failure);
   }
 
@@ -233,7 +236,9 @@ function openLocked(
     ? { verdict: "lost" as const, detail: `${LOG} is missing`, records: [] }
     : readLog(bytes, markBytes === null ? null : decodeMark(markBytes));
   if (reading.verdict === "foreign") {
-    throw new AgentError(`${dir}/${LOG}: ${reading.detail}; run the version that wrote it`);
+    throw new AgentError(
+      `${dir}/${LOG}: ${reading.detail}. Use the version of bascule that wrote this file`,
+    );
   }
   if (reading.verdict === "lost") return startAnew(dir, create, reading.detail);
   const records = compactRecords(reading.records);
@@ -304,7 +309,7 @@ function moveAside(dir: string): string[] {
     syncDirectory(dir);
     return kept;
   }
-  throw new AgentError(`${dir} is full of ${LOG}.lost-N files: look at them and remove them`);
+  throw new AgentError(`${dir} contains too many ${LOG}.lost-N files. Review and remove them`);
 }
 
 function readIfThere(path: string): Uint8Array | null {

@@ -54,7 +54,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   const log = await lab.logFromNow(owner);
   await blow(owner);
   // A reload succeeds even so.
-  assert.doesNotMatch(await log(), /nothing was done/);
+  assert.doesNotMatch(await log(), /the agent was not restarted/);
   await lab.until("the group runs again", async () => (await log()).includes("web runs here"));
   await waitForCommits(lab);
   await lab.waitInSync();

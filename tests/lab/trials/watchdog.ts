@@ -86,7 +86,7 @@ export const WATCHDOG: readonly Trial[] = [{
     await lab.waitForOwner(lab.b);
     await waitForReset(lab, lab.a, before);
     await lab.waitInSync();
-    const why = /self-fence .*command:stuck of web withstood every way to stop it/;
+    const why = /self-fence .*command:stuck of web could not be stopped, even by force/;
     assert.match(await lab.a.must("bascule events web --last 200"), why);
     assert.match(
       await lab.b.must("bascule events --last 200"),
