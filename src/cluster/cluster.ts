@@ -1,27 +1,31 @@
 /**
- * The cluster core: who is alive, what is agreed, who owns which group.
+ * The cluster core. It tracks which nodes are alive, maintains the agreed cluster state, and
+ * decides which node owns each group.
  *
- * A pure state machine. The agent (or the simulator) calls {@linkcode step} for every event and carries
- * out the effects it gives, in order. Nothing here looks at a clock or a disk: the same events give
- * the same effects, so a failing run can be replayed from its seed.
+ * The core is a pure state machine. The agent (or the simulator) calls {@linkcode step} for every
+ * event and carries out the returned effects in order. The core reads no clock and no disk, so the
+ * same events always produce the same effects and a failure can be replayed from its seed.
  *
- * Each folder imports only from those before it:
+ * Each folder imports only from the folders listed before it:
+ * - `protocol/`: messages, records, ballots and protocol versions.
+ * - `ownership/`: which node should own a group, and why, computed from facts alone.
+ * - `state/`: the data that is kept between steps.
+ * - `register/`: one CASPaxos register per group and one for the cluster, with the acceptor, the
+ *   proposer, quorums, eras and the replacement of voters.
+ * - `groups/`: the lifecycle of a group on this node, with its lease, record and in-sync set.
+ * - `voters/`: the set of voters, and how configuration pushes, upgrades and fencing change it.
+ * - `operator/`: administrators' commands, including the forced ones.
  *
- * - `protocol/`: messages, records, ballots, versions;
- * - `ownership/`: who shall own a group, and why; it sees facts, and no state;
- * - `state/`: what is kept between two steps, as data;
- * - `register/`: one CASPaxos register per group and one for the cluster: the voter's side and the proposer's,
- *   what a quorum is, eras, and a voter that takes another's place;
- * - `groups/`: the life of a group on this node, its lease, its record, its in-sync set;
- * - `voters/`: who votes, and how that changes: by a pushed configuration, an upgrade, a fence;
- * - `operator/`: what a person asks for, and what they force.
+ * `liveness.ts` tracks which nodes are reachable, and `heartbeat.ts` builds and reads heartbeats.
+ * `effect_queue.ts` holds effects back while a vote is being written, `wake.ts` computes the next
+ * deadline, and `view.ts` presents the state as plain data.
  *
- * `liveness.ts` says who is heard, `heartbeat.ts` what is said to all, `effect_queue.ts` what waits for a slow
- * disk, `wake.ts` when the core wants to be woken next, `view.ts` all of it as plain data.
- *
- * The rules that all of it serves: only a known-chosen record changes who may do what; a voter makes
- * durable what it answers before it answers; a lease is counted from sending and granted by a majority
- * that refuses to take the group away meanwhile; no run continues an earlier run's epoch.
+ * The core maintains four invariants:
+ * - Only a record that is known to be chosen changes what a node may do.
+ * - A voter makes its answer durable before sending it.
+ * - A lease is counted from the time of sending. The majority that grants it refuses to reassign
+ *   the group while it lasts.
+ * - An agent process never continues the epoch of a previous process.
  *
  * @module
  */
@@ -88,7 +92,9 @@ export function createCluster(init: ClusterInit): ClusterState {
   const { config, node, incarnation, now, hold = 0 } = init;
   const { keepalive, warntime, deadtime, initdead, shrinkAfter } = config.cluster;
   if (!config.nodes.some(({ name }) => name === node)) {
-    throw new Error(`${config.file}: no node is called ${node}; name it with --node`);
+    throw new Error(
+      `${config.file}: there is no node named ${node}. Specify the node's name with --node`,
+    );
   }
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SPOKEN;
@@ -267,8 +273,8 @@ function handleVoteTime(state: ClusterState, took: number): void {
   if (took < warntime / 2) return;
   const ms = Math.round(took);
   const text =
-    `the disk of ${paths.state} took ${ms} ms for a vote, and takeovers wait for it: if it does so ` +
-    "again, give [paths] state a disk that others leave alone";
+    `Writing a vote to ${paths.state} on ${node} took ${ms} ms. A slow disk delays failovers. ` +
+    'If this recurs, move the state directory ("state" in [paths]) to a less busy disk';
   note(state, "warning", "slow-effect", text, { effect: "persist", tookMs: ms }, { node });
 }
 

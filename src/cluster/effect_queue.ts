@@ -1,8 +1,9 @@
 /**
- * The order in which effects are carried out while votes are on their way to a slow disk.
+ * Orders effects while votes are being written to a slow disk.
  *
- * What follows a `persist` may leave only when the `persist` is durable. So it waits, while the core goes on.
- * What depends on no vote does not wait: that this node lives, and that what must end here by force does.
+ * An effect that follows a `persist` is held back until the `persist` is durable, and the core
+ * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, and
+ * forced stops on this node.
  */
 import type { ClusterEffect } from "./protocol/events.ts";
 import type { Heartbeat, VoterLogRecord } from "./protocol/messages.ts";

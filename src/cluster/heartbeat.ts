@@ -1,4 +1,6 @@
-/** HEARTBEAT: what this node tells all others every keepalive, and what it learns from theirs. */
+/**
+ * Builds the heartbeat that this node sends every `keepalive`, and processes those of its peers.
+ */
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
@@ -130,8 +132,11 @@ function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void 
   if (unfit === peer.unfit) return;
   peer.unfit = unfit;
   const { node } = peer;
-  if (unfit === null) note(state, "info", "peer-fit", `${node} may run groups again`, {}, { node });
-  else note(state, "warning", "peer-unfit", `${node} may run no group: ${unfit}`, {}, { node });
+  if (unfit === null) {
+    note(state, "info", "peer-fit", `Node ${node} can run groups again`, {}, { node });
+  } else {note(state, "warning", "peer-unfit", `Node ${node} cannot run any group: ${unfit}`, {}, {
+      node,
+    });}
 }
 
 /** A peer says that a newer version is chosen: a quorum read will tell. */

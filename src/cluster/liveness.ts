@@ -1,11 +1,11 @@
 /**
- * Membership: who is alive, as far as this node hears.
+ * Membership: which nodes are alive, as seen from this node.
  *
- * A peer is alive while any link brings a fresh frame of its newest run; late after warntime, dead
- * after deadtime. Frames come over several links and may be lost, doubled, delayed and replayed, so
- * each run has a window of sequence numbers and each number is processed once. A run counts only
- * after one of its frames echoed the own incarnation: what was recorded before this agent's start
- * makes nobody alive.
+ * A peer is alive while any link delivers fresh frames from its newest agent process. It is late
+ * after `warntime` and dead after `deadtime`. Frames arrive over several links and may be lost,
+ * duplicated, delayed or replayed, so each agent process has a window of sequence numbers and each
+ * number is processed once. A process counts only after one of its frames has echoed this agent's
+ * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
 import { heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
 import type { Frame } from "./protocol/messages.ts";
@@ -18,6 +18,7 @@ import {
   type Peer,
   WINDOW,
 } from "./state/peer_state.ts";
+import { seconds } from "./protocol/wording.ts";
 
 /** Silences are counted in steps of a quarter of a keepalive; so many steps, the last without end. */
 const SILENCE_STEPS = 40;
@@ -107,9 +108,10 @@ function hasOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boo
     return peer.otherDeadtime;
   }
   peer.otherDeadtime = true;
-  const text =
-    `${peer.node} runs with a deadtime of ${body.deadtime} ms, this node of ${deadtime} ms: ` +
-    `leases of two lengths would allow two owners, its frames are refused; give both the same file`;
+  const text = `${peer.node} has a deadtime of ${body.deadtime} ms, but ${state.self.node} has ` +
+    `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, because ` +
+    "different values could let both nodes run a group. Stop all agents, copy the same " +
+    "configuration file to every node, and start the agents again";
   note(state, "error", "other-deadtime", text, { deadtime: body.deadtime, own: deadtime }, {
     node: peer.node,
   });
@@ -120,9 +122,11 @@ function sayOtherProtocol(state: ClusterState, peer: Peer, protocol: number): vo
   if (peer.refusedProtocol === protocol) return;
   peer.refusedProtocol = protocol;
   const { least, newest } = state.speaks;
-  const mend = protocol > newest ? `upgrade ${state.self.node}` : `upgrade ${peer.node}`;
-  const text = `${peer.node} writes version ${protocol} of the cluster protocol, ` +
-    `this program reads ${least} to ${newest}: its frames are refused; ${mend}`;
+  const older = protocol > newest ? state.self.node : peer.node;
+  const text =
+    `${peer.node} uses version ${protocol} of the cluster protocol, but ${state.self.node} ` +
+    `supports versions ${least} to ${newest} and rejects its heartbeats. Upgrade bascule on ` +
+    `${older}`;
   note(state, "error", "other-protocol", text, { protocol, least, newest }, { node: peer.node });
 }
 
@@ -153,7 +157,7 @@ function beginRun(
       state,
       "info",
       "peer-restarted",
-      `The agent on ${peer.node} was started again`,
+      `The agent on ${peer.node} has restarted`,
       { incarnation, before: peer.incarnation },
       { node: peer.node },
     );
@@ -234,20 +238,22 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
   };
   const about = { node: peer.node };
   if (liveness === "dead" && peer.heartbeat?.phase === "stopping") {
-    const text = `${peer.node} has stopped, as it announced`;
+    const text = `Node ${peer.node} has shut down`;
     note(state, "info", "peer-stopped", text, known, about);
   } else if (liveness === "late" && peer.heartbeat?.phase === "stopping") {
-    note(state, "debug", "peer-stopping", `${peer.node} stops`, known, about);
+    note(state, "debug", "peer-stopping", `Node ${peer.node} is shutting down`, known, about);
   } else if (liveness === "dead") {
-    const text = `No frame from ${peer.node} for deadtime on any link: it counts as dead`;
+    const text = `Node ${peer.node} is down: no heartbeat on any link for ` +
+      `${seconds(state.timing.deadtime)} (deadtime)`;
     note(state, "warning", "peer-dead", text, known, about);
   } else if (liveness === "late") {
-    const text = `No frame from ${peer.node} for warntime on any link`;
+    const text = `Node ${peer.node} is late: no heartbeat on any link for ` +
+      `${seconds(state.timing.warntime)} (warntime)`;
     note(state, "warning", "peer-late", text, known, about);
   } else if (peer.liveness === "late") {
-    note(state, "info", "peer-back", `${peer.node} is heard again in time`, known, about);
+    note(state, "info", "peer-back", `Node ${peer.node} is responding again`, known, about);
   } else {
-    note(state, "info", "peer-alive", `${peer.node} is alive`, known, about);
+    note(state, "info", "peer-alive", `Node ${peer.node} is online`, known, about);
   }
   if (!isAlive(peer)) peer.aliveSince = state.now;
   peer.liveness = liveness;
@@ -260,7 +266,7 @@ function tickLinks(state: ClusterState, peer: Peer): void {
       state.now - link.lastHeard < state.timing.deadtime;
     if (up === link.up) return;
     link.up = up;
-    const text = `Link ${index} to ${peer.node} is ${up ? "up" : "down"}`;
+    const text = `Link ${index} from ${state.self.node} to ${peer.node} is ${up ? "up" : "down"}`;
     note(state, up ? "info" : "warning", up ? "link-up" : "link-down", text, { link: index }, {
       node: peer.node,
     });

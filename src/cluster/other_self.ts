@@ -1,7 +1,8 @@
 /**
- * Two machines under one name: a server was cloned and both are on, or one was set back. A later run of a
- * node counts at once where the one before has ended; while that still speaks, it is another machine, and
- * the one that served goes on.
+ * Detects two machines that use one node name, as after a clone or a restore. A newer agent process
+ * of a node is accepted immediately if the previous one has ended. If the previous process is still
+ * sending heartbeats, the newer one is on another machine, and the machine that was serving
+ * continues.
  */
 import type { Frame, Heartbeat } from "./protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
@@ -28,9 +29,9 @@ export function isSecondMachine(state: ClusterState, peer: Peer, { incarnation }
   state.membership.counters.secondMachine++;
   if (proven && !second.told) {
     second.told = true;
-    const text =
-      `Two machines run as ${peer.node}, one a copy of the other: the one that was heard first ` +
-      "goes on, the other's frames are refused; stop the agent there, or give that machine a name of its own";
+    const text = `Two machines are running as node ${peer.node}; one is probably a clone. ` +
+      `${state.self.node} accepts the first and rejects the heartbeats of the second. Stop the ` +
+      "agent on the clone, or give the clone its own node name";
     const known = { run: peer.incarnation, later: incarnation };
     note(state, "error", "two-machines", text, known, { node: peer.node });
   }
@@ -58,8 +59,9 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
       // What waited in the sockets during a pause comes in one moment, and may be about the run before.
       earlier.told = true;
       const text =
-        `${node} hears another machine that runs as ${self.node} and was there first, and ` +
-        "refuses this one: stop the agent here, or give this machine a name of its own";
+        `${node} rejects this agent of ${self.node}, because another machine was already ` +
+        `running as ${self.node}. Stop the agent on the machine that logged this message, or ` +
+        "give that machine its own node name";
       note(state, "error", "earlier-run", text, known, { node });
     }
     return;
@@ -67,8 +69,10 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
   if (other.incarnation <= membership.laterSelf) return;
   membership.laterSelf = other.incarnation;
   const text =
-    `${node} has heard a later run of ${self.node} and refuses this one: either another ` +
-    `machine runs under this name, or the clock was set back and the state directory lost; then stop ` +
-    `the agent, write ${other.incarnation} into the file "incarnation" there, and start it again`;
+    `${node} rejects the agent on ${self.node}, because it has seen a newer agent process with ` +
+    `that node name. Either a second machine is running as ${self.node}, or the clock of ` +
+    `${self.node} was set back and its state directory was lost. In the second case, stop the ` +
+    `agent on ${self.node}, write ${other.incarnation} to the file "incarnation" in its state ` +
+    "directory, and start the agent";
   note(state, "error", "later-run", text, known, { node });
 }

@@ -1,6 +1,7 @@
 /**
- * An own pause: this agent was not scheduled for longer than its lease lasts (a stopped VM, a starved
- * host). Others may have taken over meanwhile, and frames of that time still wait in the sockets.
+ * Handles a pause of this agent that lasted longer than its lease, as in a suspended virtual
+ * machine or on an overloaded host. Another node may have taken over meanwhile, and frames from
+ * that time are still queued in the sockets.
  */
 import { isSole } from "./groups/lease.ts";
 import { forgivePause } from "./liveness.ts";
@@ -17,8 +18,9 @@ import { isServing } from "./state/group_state.ts";
 export function handlePause(state: ClusterState, gap: number): void {
   const { deadtime, lease } = state.timing;
   const known = { pausedForMs: Math.round(gap), leaseMs: lease };
-  const text = `This agent did not run for ${Math.round(gap)} ms, longer than its lease: ` +
-    `it serves nothing before it has asked the others`;
+  const text =
+    `The agent on ${state.self.node} was paused for ${Math.round(gap)} ms, which is longer ` +
+    "than its lease. It serves nothing until it has contacted the other nodes";
   note(state, "warning", "own-pause", text, known, { node: state.self.node });
   state.acceptor.restartedUntil = Math.max(state.acceptor.restartedUntil, state.now + deadtime);
   forgivePause(state);

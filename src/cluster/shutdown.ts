@@ -1,4 +1,7 @@
-/** A planned stop of the agent: announce it, stop and release every own group, then end, bounded. */
+/**
+ * A planned shutdown of the agent: announce it, stop and release all local groups, and exit within
+ * a time limit.
+ */
 import { stopTimeOf } from "./groups/stop_time.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
@@ -6,6 +9,7 @@ import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 import { handOver } from "./voters/solo.ts";
+import { seconds } from "./protocol/wording.ts";
 
 /** Announces the stop. The groups stop by themselves from now on, see `groups/lifecycle.ts`. */
 export function beginShutdown(state: ClusterState): void {
@@ -13,9 +17,16 @@ export function beginShutdown(state: ClusterState): void {
   state.shutdown = { at: state.now, stoppedAt: null, idleAt: null, done: false };
   state.phase = "stopping";
   state.urgent = true;
-  note(state, "info", "shutdown", "The agent stops: its groups are stopped and released", {}, {
-    node: state.self.node,
-  });
+  note(
+    state,
+    "info",
+    "shutdown",
+    `The agent on ${state.self.node} is shutting down and stops its groups`,
+    {},
+    {
+      node: state.self.node,
+    },
+  );
 }
 
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
@@ -44,10 +55,12 @@ export function driveShutdown(state: ClusterState): void {
   const late = shutdown.stoppedAt !== null && now - shutdown.stoppedAt >= 3 * timing.deadtime;
   if (!late && now - shutdown.at < patienceOf(state)) return;
   shutdown.done = true;
-  const names = busy.map(({ config }) => config.name).join(", ") || "What was being taken over";
+  const names = busy.map(({ config }) => config.name).join(", ") ||
+    "A group that was being taken over";
   const text = running
-    ? `${names} did not stop in time: the agent ends without it`
-    : `${names} could not be released in time: the others take it after deadtime`;
+    ? `${names} did not stop in time on ${state.self.node}. The agent exits anyway`
+    : `${names} could not be released in time by ${state.self.node}. Another node can take ` +
+      `over after ${seconds(timing.deadtime)} (deadtime)`;
   const { votes, needed } = countVotes(state);
   note(state, "warning", "shutdown-unreleased", text, { votes, needed }, {
     node: state.self.node,

@@ -1,4 +1,4 @@
-/** The core as plain data, for `status`, the web page and tests. */
+/** The state of the core as plain data, for `status`, the status page and tests. */
 import { gatherFacts, isComingUp, ownReplicas, statedUnready } from "./groups/facts.ts";
 import { ownerLostSince } from "./groups/lease.ts";
 import { withTies } from "./groups/places.ts";
@@ -18,7 +18,12 @@ import type {
 } from "./protocol/messages.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
-import { awaitedAtFirst, awaitedToAdmit, mendOf, strangeState } from "./register/strange_state.ts";
+import {
+  awaitedAtFirst,
+  awaitedToAdmit,
+  remedyOf,
+  strangeState,
+} from "./register/strange_state.ts";
 import {
   type ClusterState,
   knownCluster,
@@ -28,6 +33,7 @@ import {
 import { type Group, isServing } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
+import { failureText } from "./protocol/wording.ts";
 
 /** How regularly a node is heard: how often its silences lasted so many steps. Milliseconds. */
 export interface SilenceView {
@@ -159,7 +165,7 @@ export function view(state: ClusterState, now: number): ClusterView {
   const { have, votes, expected, needed, missing } = countVotes(state);
   const strange = strangeState(state);
   const problem = strange !== null
-    ? mendOf(strange)
+    ? remedyOf(strange)
     : silentVotersProblem(state) ?? awaitedAtFirst(state) ?? (have ? null : awaitedToAdmit(state));
   const records: Record<string, GroupRecord | null> = {};
   for (const [name, group] of groups) records[name] = knownGroup(state, group);
@@ -298,7 +304,7 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
     movedTo: record?.wanted ?? null,
     why: decisionNow(state, group, now),
     failed: Object.fromEntries(
-      Object.entries(failures).map(([node, { reason }]) => [node, reason]),
+      Object.entries(failures).map(([node, { reason }]) => [node, failureText(reason)]),
     ),
     failures,
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
@@ -316,12 +322,12 @@ function isFrozen({ frozenSince, leaseUntil }: Group, now: number): boolean {
 function decisionNow(state: ClusterState, group: Group, now: number): Decision {
   const { decision } = group;
   if (isServing(group) && isFrozen(group, now) && decision.why.rule === "serving") {
-    const text = `${state.self.node} owns the group and has no lease: it serves nothing`;
+    const text = `The group is suspended on ${state.self.node}, because its lease has expired`;
     return { ...decision, why: { rule: "frozen", text, known: decision.why.known } };
   }
   const register = state.registers.get(group.register);
   if (group.phase === "idle" && register?.known === null && !hasQuorum(state)) {
-    const text = "Too few voters are heard to read what was decided about the group";
+    const text = "No quorum, so the state of the group is unknown";
     return { action: "wait", why: { rule: "no-quorum", text, known: {} } };
   }
   return decision;

@@ -1,6 +1,6 @@
 /**
- * When something will be due by itself. A tick that comes earlier does nothing, one that comes later
- * only delays; so the few things that cannot wait for the next ordinary tick are named here.
+ * Computes the core's next deadline. An early tick does nothing and a late tick only causes a
+ * delay, so this file lists only the few deadlines that cannot wait for the next regular tick.
  */
 import { ownerLostAt } from "./groups/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/lifecycle.ts";

@@ -40,7 +40,7 @@ Deno.test("simulate: a timeline of one's own configuration, and how it ends", as
   const { code, out, err } = await simulate(...args);
   assert.deepEqual([code, err], [0, ""]);
   assert.match(out, / 5\.000 {2}you +power node=node1\n/);
-  assert.match(out, /node2 +take +web: node2 takes the group: node1 has no lease/);
+  assert.match(out, /node2 +take +web: The lease of node1 has expired, so node2 is taking over/);
   assert.match(out, /\nnode +node1 +its agent does not run\n/);
   assert.match(out, /\ngroup +web +runs on node2\n/);
   const [, outage] = /\noutage +web +(\d\.\d+) s in all: .*\(node1 → node2\)\n$/.exec(out)!;

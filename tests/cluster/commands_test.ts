@@ -35,7 +35,7 @@ Deno.test("a move whose start fails says so, and is not tried again by itself", 
   world.node("b").ailment.fails = 1;
   assert.match(
     ask(world, 1, TO_B) ?? "",
-    /^web was moved to b and failed there: .* refuses to start;/,
+    /^group web was moved to b and failed on that node: .* refuses to start\./,
   );
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
   world.node("b").ailment.fails = 0;
@@ -52,7 +52,7 @@ Deno.test("a move to a node whose agent stops meanwhile has not succeeded", () =
   world.until("b starts the group", taken, 4 * DEADTIME);
   world.event("b", { type: "shutdown" });
   world.until("the answer", () => world.node("w").commands.has(1), 10 * DEADTIME);
-  assert.match(world.node("w").commands.get(1) ?? "", /^b stops: web does not stay there$/);
+  assert.match(world.node("w").commands.get(1) ?? "", /^b is shutting down, so group web cannot/);
 });
 
 Deno.test("a standby or maintenance that another node has ended just now keeps no group from a move", () => {
@@ -110,7 +110,7 @@ Deno.test("who takes a node out of standby is not overruled by the standby that 
   world.run(5 * DEADTIME);
   assert.match(
     world.node("w").commands.get(1) ?? "a is in standby",
-    /out of standby since|^a is in/,
+    /since taken a out of standby mode|^a is in/,
   );
   assert.deepEqual(world.view("w").records.cluster?.standby, []);
 });
@@ -121,7 +121,7 @@ Deno.test("without a majority a command is refused soon, and does nothing later"
   world.cut("w", ["a", "b"]);
   world.run(2 * DEADTIME);
   const why = ask(world, 1, TO_B, 4 * DEADTIME);
-  assert.match(why ?? "", /^no majority .*\(1 of 3, 2 needed\), so nothing was done; ask again/);
+  assert.match(why ?? "", /^no quorum \(1 of 3 votes, 2 needed\), so nothing was changed\. Repeat/);
   world.heal();
   world.run(5 * DEADTIME);
   assert.equal(world.owner(), "a");

@@ -23,7 +23,7 @@ function log(...voters: ClusterRecord["voters"]): VoterLogRecord[] {
 Deno.test("a voter's state that names its id on another node came with a clone", () => {
   const a = log({ node: "a", voterId: "1" }, { node: "b", voterId: "2" });
   assert.equal(copiedVoter(a, "a", NODES), null);
-  assert.match(copiedVoter(a, "b", NODES)!, /a copy of a's/);
+  assert.match(copiedVoter(a, "b", NODES)!, /a copy of the state of a$/);
   assert.equal(copiedVoter(a, "c", [{ name: "b" }, { name: "c" }]), null, "a was renamed to c");
   assert.equal(copiedVoter([], "b", NODES), null);
   // All machines came from one image, and the first record was made so.

@@ -60,7 +60,7 @@ function promoted(world: World, node: string, group = "web"): string | null {
 Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
   const world = eraWithoutMajority();
   assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*quorum force" on b/);
-  assert.match(promoted(world, "a") ?? "", /^b has web since a later forced/);
+  assert.match(promoted(world, "a") ?? "", /^b has been running group web since a later forced/);
   assert.equal(promoted(world, "b"), null);
   world.until("all vote", () => voters(world, "b") === 3, 10 * DEADTIME);
   assert.equal(world.owner(), "b");
@@ -105,7 +105,7 @@ Deno.test("a promotion of another group does not stop what a newer era serves", 
   for (const node of ["w", "b"]) world.crash(node);
   for (const node of ["a", "b"]) world.start(node);
   world.run(6 * DEADTIME);
-  assert.match(promoted(world, "a", "other") ?? "", /^b has web since/);
+  assert.match(promoted(world, "a", "other") ?? "", /^b has been running group web since/);
   assert.deepEqual(world.serving(), ["b"]);
 });
 
@@ -114,7 +114,7 @@ Deno.test("a node that hears only the witness of a newer era does not overthrow 
   world.cut("a", ["b"]);
   world.start("a");
   world.run(4 * DEADTIME);
-  assert.match(promoted(world, "a") ?? "", /^b has web since/);
+  assert.match(promoted(world, "a") ?? "", /^b has been running group web since/);
   assert.deepEqual(world.serving(), ["b"]);
 });
 
@@ -163,7 +163,7 @@ Deno.test("an era whose lost node was replaced is as any cluster", () => {
   world.crash("w");
   world.run(3 * DEADTIME);
   assert.equal(world.view("b").quorum.problem, undefined);
-  assert.equal(promoted(world, "b"), "web runs here already");
+  assert.equal(promoted(world, "b"), "web is already running on b");
 });
 
 for (const quorum of ["majority", "fencing", "survivor"] as const) {

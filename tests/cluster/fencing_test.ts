@@ -212,7 +212,7 @@ Deno.test("fencing: a person's word is worth a confirmed fence, where the node i
     });
   confirm("b", 1);
   world.run(100);
-  assert.match(world.node("b").commands.get(1) ?? "", /is heard, so it is not off/);
+  assert.match(world.node("b").commands.get(1) ?? "", /is still sending heartbeats/);
   world.crash("a");
   world.run(5 * DEADTIME);
   assert.equal(world.view("b").quorum.fence?.state, "failed");

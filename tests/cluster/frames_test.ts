@@ -157,7 +157,7 @@ Deno.test("a node whose runs were counted anew is told why nobody hears it", () 
   world.run(3 * DEADTIME);
   const said = world.node("b").notes.filter(({ rule }) => rule === "later-run");
   assert.equal(said.length, 1);
-  assert.match(said[0]!.text, /heard a later run of b .* write 4 into the file "incarnation"/);
+  assert.match(said[0]!.text, /agent on b, .* newer agent .* write 4 to the file "incarnation"/);
   assert.equal(world.view("a").nodes[1]?.state, "offline");
 });
 
@@ -186,7 +186,7 @@ Deno.test("a copy of a server that is on takes nothing from it, and both are nam
   assert.equal(world.view("b").nodes[0]?.incarnation, 1);
   const said = world.node("b").notes.filter(({ rule }) => rule === "two-machines");
   assert.equal(said.length, 1);
-  assert.match(said[0]!.text, /Two machines run as a/);
+  assert.match(said[0]!.text, /Two machines are running as node a/);
   world.crash("a");
   speak(2 * DEADTIME);
   assert.equal(world.view("b").nodes[0]?.incarnation, 7, "the one that is left may be it");
@@ -210,5 +210,5 @@ Deno.test("a copy of a server that is on is told why nobody hears it", () => {
   }
   const said = world.node("a").notes.filter(({ rule }) => rule === "earlier-run");
   assert.equal(said.length, 1);
-  assert.match(said[0]!.text, /b hears another machine that runs as a/);
+  assert.match(said[0]!.text, /b rejects .* already running as a/);
 });

@@ -45,8 +45,8 @@ Deno.test("a group that has gained a volume is taken by who holds the data of ol
 // Breaks when a blank replica overwrites data, or two groups serve one volume.
 Deno.test("a volume that a group has gained waits for all its replicas, under one file", () => {
   const beside = (b: NodeFacts) => says(node("a", {}), b);
-  assert.match(beside(node("b", BLANK, { alive: false })), /^wait .*b was not heard/);
-  assert.match(beside(node("b", BLANK, { sameConfig: false })), /^wait .*b runs another conf/);
+  assert.match(beside(node("b", BLANK, { alive: false })), /^wait .*b, which is unreachable/);
+  assert.match(beside(node("b", BLANK, { sameConfig: false })), /^wait .*b has a different conf/);
   assert.match(beside(node("b", { replicaId: "" })), /^wait .*volume create logs/);
   assert.match(beside(node("b", { generation: "f".repeat(16) })), /^wait .*different data/);
 });

@@ -15,7 +15,10 @@ Deno.test("a voter without its state is named while the one who could admit it i
     for (const name of restarts ? ["a", "w"] : ["w"]) world.start(name);
     world.run(4 * DEADTIME);
     for (const at of ["a", "w"]) {
-      assert.match(world.view(at).quorum.problem ?? "", /^w has a new state.*bring back b$/);
+      assert.match(
+        world.view(at).quorum.problem ?? "",
+        /^w has a new or lost .* Bring b back online$/,
+      );
     }
     world.start("b");
     world.until("all vote", () => world.view("a").quorum.votes === 3, 20 * DEADTIME);

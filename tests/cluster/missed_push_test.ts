@@ -65,7 +65,7 @@ Deno.test("who missed a push takes the groups whose addresses stayed, the others
   takesOver(world, "mail");
   world.run(5 * DEADTIME);
   assert.equal(world.owner(), null);
-  assert.match(world.view("w").groups[0]!.why.why.text, /b has an old file/);
+  assert.match(world.view("w").groups[0]!.why.why.text, /b has an outdated configuration file/);
   restart(world, "b", NEW);
   takesOver(world);
 });
@@ -89,7 +89,7 @@ Deno.test("a push that names a new server with a replica is done before that is 
   world.crash("b");
   world.run(12 * DEADTIME);
   push(world, makeConfig({ hash: "d", nodes: ["a", "d", "w"], groups: ["mail"] }), ["a", "w"]);
-  assert.match(world.view("a").config.waitsFor ?? "", /^d to come up/);
+  assert.match(world.view("a").config.waitsFor ?? "", /^d to come online/);
 });
 
 Deno.test("what a standby lacks is known to all, and keeps no group away", () => {
@@ -115,7 +115,7 @@ Deno.test("a renamed server's replica is no copy of the one under its former nam
   world.event("d", { type: "replica", volume: "data", report: replica });
   world.run(DEADTIME / 2);
   const { against } = world.view("a").groups[0]!.candidates[1]!;
-  assert.equal(against, "has no up-to-date replica of data");
+  assert.equal(against, "has no up-to-date replica of volume data");
 });
 
 Deno.test("no group is given up for a new server that is no voter yet", () => {

@@ -211,7 +211,7 @@ Deno.test("a group that failed everywhere is failed on every node's status, with
   world.run(3 * DEADTIME);
   for (const name of ["a", "b", "w"]) assert.equal(world.view(name).groups[0]?.state, "failed");
   const { text } = world.view("w").groups[0]!.why.why;
-  assert.match(text, /a failed the group \(no licence on a\); b failed .*bascule cleanup web/);
+  assert.match(text, /a is banned .* \(no licence on a\); b is banned .*bascule cleanup web/);
   world.event("w", { type: "command", id: 1, command: { type: "cleanup", group: "web" } });
   world.until("it runs", () => world.owner() !== null, 3 * DEADTIME);
 });
@@ -256,7 +256,7 @@ Deno.test("what an operator moved leaves a badly connected node, and is not take
   assert.equal(world.owner(), "a");
   world.event("w", { type: "command", id: 2, command: { type: "move", group: "web", to: "b" } });
   world.until("answered", () => world.node("w").commands.has(2), 2 * DEADTIME);
-  assert.match(world.node("w").commands.get(2) ?? "", /reaches 0 ping targets.*mend its network/);
+  assert.match(world.node("w").commands.get(2) ?? "", /reaches 0 ping targets.*Fix the network/);
 });
 
 Deno.test("a group that was moved goes back once that ends, and another move since counts", () => {
@@ -322,7 +322,7 @@ Deno.test("of two moves that contradict each other the later one counts", () => 
   move(1, "b");
   move(2, "a");
   world.until("both are answered", () => world.node("w").commands.size === 2, 4 * DEADTIME);
-  assert.match(world.node("w").commands.get(1) ?? "", /^web was moved to a since/);
+  assert.match(world.node("w").commands.get(1) ?? "", /has since moved group web to a$/);
   assert.equal(world.node("w").commands.get(2), null);
   assert.ok(world.newest("group:web") - before < 6);
 });

@@ -46,8 +46,8 @@ function says(change: Partial<OwnershipInput>, shape: Shape = {}): string {
 
 Deno.test("a survivor takes from a dead owner, and says from whom", () => {
   assert.equal(says({}), "take take b");
-  assert.match(decide(input()).why.text, /b takes the group: a has no lease any more/);
-  assert.equal(decide(input()).why.known["a"], "is not heard");
+  assert.match(decide(input()).why.text, /The lease of a has expired, so b is taking over/);
+  assert.equal(decide(input()).why.known["a"], "is unreachable");
 });
 
 Deno.test("nothing is taken without a quorum, in maintenance, or beside a lease", () => {

@@ -76,7 +76,10 @@ Deno.test("promotion: in place of an owner that is heard, it says what works", (
   promote(world, "b");
   world.run(1);
   const refused = world.node("b").commands.get(1);
-  assert.match(refused ?? "", /^a is heard and runs web; say "bascule standby a" first$/);
+  assert.match(
+    refused ?? "",
+    /^a is online and running group web\. Run "bascule standby a" first$/,
+  );
 });
 
 Deno.test("promotion: without a quorum a new era begins, and whoever returns joins it", () => {
@@ -240,9 +243,9 @@ Deno.test("promotion: what it cannot make good is refused with the reason", () =
   promote(world, "b", 2);
   promote(world, "w", 3);
   world.run(100);
-  assert.match(world.node("a").commands.get(1) ?? "", /runs here already/);
-  assert.match(world.node("b").commands.get(2) ?? "", /a is heard and runs web; move it/);
-  assert.match(world.node("w").commands.get(3) ?? "", /w cannot run web; ask one of a, b/);
+  assert.match(world.node("a").commands.get(1) ?? "", /is already running on a/);
+  assert.match(world.node("b").commands.get(2) ?? "", /a is online .* "bascule move web"/);
+  assert.match(world.node("w").commands.get(3) ?? "", /w cannot run group web.* nodes: a, b/);
   world.crash("a");
   world.crash("b");
   world.node("b").plant({ inconsistent: true });

@@ -91,10 +91,10 @@ Deno.test("a push waits for the file at every heard node, and then refuses by na
   const back = makeConfig({ hash: "back" });
   world.copy(back, ["a"]);
   push(world, back, 2);
-  assert.match(answer(world, 2) ?? "", /^b has not got this configuration: copy the file/);
+  assert.match(answer(world, 2) ?? "", /^b does not have this configuration. Copy/);
   assert.equal(voters(world), "a b v");
   push(world, { ...back, hash: "unknown" }, 3);
-  assert.match(answer(world, 3) ?? "", /another configuration on its disk/);
+  assert.match(answer(world, 3) ?? "", /has read a different configuration/);
 });
 
 Deno.test("the old witness stays until the new one is up, and the push goes on by itself", () => {
@@ -102,10 +102,10 @@ Deno.test("the old witness stays until the new one is up, and the push goes on b
   world.addNode("v", SWAPPED);
   world.copy(SWAPPED, ["a", "b"]);
   push(world, SWAPPED, 1);
-  assert.match(answer(world, 1, "a", 60 * DEADTIME) ?? "", /waits for v to come up and join/);
+  assert.match(answer(world, 1, "a", 60 * DEADTIME) ?? "", /waiting for v to come online/);
   assert.equal(voters(world), "a b w");
   assert.deepEqual(world.view("a").config.leaving, ["w"]);
-  assert.match(world.view("b").config.waitsFor ?? "", /v to come up and join the voters/);
+  assert.match(world.view("b").config.waitsFor ?? "", /v to come online and join the voters/);
   // It still votes: the loss of b stops nothing.
   world.crash("b");
   world.run(4 * DEADTIME);
@@ -178,9 +178,9 @@ Deno.test("who was a voter before does not join with what it held then", () => {
   push(world, back, 2);
   assert.match(
     answer(world, 2, "a", 60 * DEADTIME) ?? "",
-    /w, which was a voter before, to forget/,
+    /w, a former voter, to be reset/,
   );
-  assert.match(world.view("w").config.waitsFor ?? "", /^w, which was a voter before/, "there, too");
+  assert.match(world.view("w").config.waitsFor ?? "", /^w, a former voter/, "there, too");
   assert.equal(voters(world), "a b v");
   world.crash("w");
   world.node("w").voterLog = [];
@@ -229,14 +229,14 @@ Deno.test("a node that is needed is not removed; nor by itself", () => {
   const withoutA = without(["b", "w"], "no a");
   world.copy(withoutA, ["b", "w"]);
   push(world, withoutA, 1, "w");
-  assert.match(answer(world, 1, "w") ?? "", /a runs web: empty it first with "bascule standby a"/);
+  assert.match(answer(world, 1, "w") ?? "", /a is running .*web. Run "bascule standby a"/);
   const withoutB = without(["a", "w"], "no b");
   world.copy(withoutB, ["a", "w"]);
   push(world, withoutB, 2);
-  assert.match(answer(world, 2) ?? "", /b holds an up-to-date replica of data: stop its agent/);
+  assert.match(answer(world, 2) ?? "", /b has an up-to-date .* data. Stop the agent/);
   world.copy(withoutB, ["b"]);
   push(world, withoutB, 3, "b");
-  assert.match(answer(world, 3, "b") ?? "", /b is not in it: push it from a node that stays/);
+  assert.match(answer(world, 3, "b") ?? "", /b is not in the new .* node that remains/);
 });
 
 Deno.test("what needs a restart is in the record and runs after it; what is live runs at once", () => {
@@ -286,7 +286,7 @@ Deno.test("a rolling upgrade: the new version is in force when the last node spe
   assert.ok(world.recorded.slice(-50).every(({ frame }) => frame.protocol === 3));
   world.node("w").speaks = { least: 1, newest: 1 };
   world.crash("w");
-  assert.throws(() => world.start("w"), /speaks version 3 .* install the newer program again/);
+  assert.throws(() => world.start("w"), /uses version 3 .* Reinstall the newer version/);
 });
 
 Deno.test("the version is not raised while a node is silent, and an unreadable one is said by name", () => {
@@ -303,7 +303,7 @@ Deno.test("the version is not raised while a node is silent, and an unreadable o
   assert.ok(world.view("a").frames.otherProtocol > 0);
   const said = world.node("a").notes.filter(({ rule }) => rule === "other-protocol");
   assert.equal(said.length, 1);
-  assert.match(said[0]!.text, /w writes version 4 .* upgrade a/);
+  assert.match(said[0]!.text, /w uses version 4 .* Upgrade bascule on a/);
 });
 
 Deno.test("an agent that was started with another deadtime is not heard, and all say why", () => {
@@ -316,7 +316,7 @@ Deno.test("an agent that was started with another deadtime is not heard, and all
   assert.equal(world.view("b").quorum.have, false);
   const said = world.node("a").notes.filter(({ rule }) => rule === "other-deadtime");
   assert.deepEqual(said.map(({ node }) => node), ["b"]);
-  assert.match(said[0]!.text, /3000 ms, this node of 1000 ms: .*give both the same file/);
+  assert.match(said[0]!.text, /3000 ms, but . has 1000 ms.*copy the same conf/);
   world.crash("b");
   world.node("b").file = world.config;
   world.start("b");
@@ -394,7 +394,7 @@ Deno.test("a new node that was started with another file follows its file until 
   assert.equal(answer(world, 1), null);
   assert.equal(voters(world), "a b v");
   assert.ok(
-    world.node("v").notes.some(({ rule, text }) => rule === "config" && /not in the/.test(text)),
+    world.node("v").notes.some(({ rule, text }) => rule === "config" && /not joined/.test(text)),
   );
 });
 
@@ -429,7 +429,7 @@ Deno.test("of two pushes that contradict each other the later one counts", () =>
   world.event("a", { type: "shutdown" });
   push(world, other, 2);
   world.run(50);
-  assert.match(world.node("a").commands.get(1) ?? "", /another configuration was pushed since/);
+  assert.match(world.node("a").commands.get(1) ?? "", /has since been pushed/);
 });
 
 Deno.test("an owner that missed a change of voters holds no lease by the grants of the old ones", () => {

@@ -94,7 +94,7 @@ Deno.test("a value accepted by a minority and never chosen does not count", () =
   world.run(3 * DEADTIME);
   assert.equal(cleanups(world, "w"), before);
   world.until("given up", () => world.node("w").commands.has(1), 30 * DEADTIME);
-  assert.match(world.node("w").commands.get(1) ?? "", /no majority of voters answers/);
+  assert.match(world.node("w").commands.get(1) ?? "", /^no quorum/);
 });
 
 Deno.test("a take accepted by the taker alone, whose taker dies, does not freeze the owner for ever", () => {

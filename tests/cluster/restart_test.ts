@@ -83,7 +83,7 @@ Deno.test("a sole group goes on without anybody", () => {
 Deno.test("a restart is refused where nobody would hold the group", () => {
   assert.match(refusalOf(serving({}, ofReleasedVoters)), /older version: b, w/);
   const pair = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" } as const;
-  assert.match(refusalOf(serving(pair)), /would take this one for dead/);
+  assert.match(refusalOf(serving(pair)), /would consider a dead/);
 });
 
 Deno.test("nothing outlives its run on the votes of the first release", () => {

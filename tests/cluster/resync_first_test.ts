@@ -61,7 +61,7 @@ Deno.test("the last owner takes its part first, and says for whom; the other let
   assert.equal(says({}), "wait resync-first-soon a", "it may be only a moment");
   assert.equal(says(LASTS), "take resync-first a logs=b-logs");
   const { why } = decide(input(LASTS));
-  assert.match(why.text, /a takes the group to bring data to b, which has the rest/);
+  assert.match(why.text, /a is resyncing data to b, which has the other volumes/);
   const b = { self: { node: "b", incarnation: 2 } };
   assert.equal(says({ ...b, ...LASTS }), "wait after-you a");
   assert.equal(says({ ...b, waitedFor: 1400 }), "take resync-first b data=a-data");

@@ -212,8 +212,8 @@ for (const changed of [false, true]) {
         assert.match(problem ?? "", expected);
       }
     };
-    lose(/^a, b have lost their state .* "bascule volume promote data --force" on a$/);
+    lose(/^a, b have lost their cluster state .* "bascule volume promote data --force" on a$/);
     for (const name of ["a", "b"]) world.node(name).newDisk();
-    lose(/^w has the state of a cluster that a, b do not know.*voter\.log/);
+    lose(/^w has the state of a cluster that is unknown to a, b.*voter\.log/);
   });
 }

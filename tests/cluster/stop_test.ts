@@ -10,14 +10,14 @@ const start = (group: string) => ({ type: "start", group } as const);
 Deno.test("only the first stop raises the protocol, and it names who is too old for that", () => {
   // Breaks when an upgrade alone bars the way back, or an old voter is sent what it refuses.
   const mixed = settled(TWO, ["b"]);
-  assert.match(ask(mixed, stop("web"))!, /version 2 .*: b is too old, upgrade it$/);
+  assert.match(ask(mixed, stop("web"))!, /version 2 .*: b runs an older version \(upgrade it\)$/);
   assert.equal(ask(mixed, start("web")), null);
   assert.deepEqual([places(mixed), mixed.view("a").protocol.inForce], ["a a", 1]);
   const world = settled(TWO);
   world.crash("b");
   world.crash("w");
   world.start("w");
-  assert.match(ask(world, stop("web"))!, /b has not been heard/);
+  assert.match(ask(world, stop("web"))!, /b is unreachable/);
   world.start("b");
   assert.deepEqual([places(world), world.view("a").protocol.inForce], ["a a", 1]);
   assert.equal(ask(world, stop("web")), null);
@@ -82,7 +82,7 @@ Deno.test("stop and start say why they cannot be done", () => {
   ask(world, stop("app"));
   assert.match(ask(world, { type: "move", group: "app" })!, /app is stopped/);
   for (const name of ["a", "b"]) world.node(name).ailment.fails = 1;
-  assert.match(ask(world, start("app"))!, /does not run\. No node .* a failed the group/);
+  assert.match(ask(world, start("app"))!, /is not running\. No node .* a is banned after/);
 });
 
 Deno.test("a push brings a new group and new ties, and what need not move stays", () => {

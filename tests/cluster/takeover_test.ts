@@ -357,7 +357,7 @@ Deno.test("a move to a node that cannot run the group is refused with the reason
   world.event("a", { type: "command", id: 4, command: { type: "move", group: "web", to: "w" } });
   world.run(100);
   const { commands } = world.node("a");
-  assert.match(commands.get(1) ?? "", /b cannot run web now: it is not heard/);
+  assert.match(commands.get(1) ?? "", /b cannot run web now: it is unreachable/);
   assert.match(commands.get(2) ?? "", /no other node can run web/);
   assert.match(commands.get(3) ?? "", /there is no group nope; the configuration has web/);
   assert.match(commands.get(4) ?? "", /its candidates are a, b/);
@@ -420,11 +420,11 @@ Deno.test("a node that may run no group takes none, says why to the others, and 
   world.event("b", { type: "unfit", reason: "it has no watchdog" });
   world.run(DEADTIME);
   const heard = world.node("w").notes.find(({ rule }) => rule === "peer-unfit");
-  assert.equal(heard?.text, "b may run no group: it has no watchdog");
+  assert.equal(heard?.text, "Node b cannot run any group: it has no watchdog");
   world.crash("a");
   world.run(5 * DEADTIME);
   assert.equal(world.owner(), null);
-  assert.match(world.view("b").groups[0]?.why.why.text ?? "", /b may run no group \(it has no/);
+  assert.match(world.view("b").groups[0]?.why.why.text ?? "", /b cannot run any group \(it has no/);
   world.event("b", { type: "unfit", reason: null });
   world.until("b serves", () => world.owner() === "b", DEADTIME);
 });

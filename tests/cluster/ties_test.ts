@@ -36,7 +36,7 @@ Deno.test("partners move together whichever is moved or fails, until one can run
   assert.deepEqual([ask(world, { type: "move", group: "app" }), places(world)], [null, "a a"]);
   world.event("a", failed("app"));
   assert.equal(places(world), "b b");
-  assert.match(ask(world, { type: "move", group: "web" })!, /a is not the place of app/);
+  assert.match(ask(world, { type: "move", group: "web" })!, /a is not the node of group app/);
   world.event("b", failed("app"));
   assert.deepEqual([places(world), count(world, "start", "web")], ["b -", 4]);
 });

@@ -257,8 +257,8 @@ Deno.test("a voter takes nothing from anybody for deadtime after its start and a
 Deno.test("a log that goes backwards or holds no identity is refused with the way out", () => {
   const [identity, cluster] = clusterLog();
   const later: VoterLogRecord = { kind: "promise", register: "cluster", ballot: ballot(9, "a") };
-  assert.throws(() => new Bench([identity!, later, cluster!]), /goes backwards.*admit this voter/s);
-  assert.throws(() => new Bench([cluster!]), /no identity/);
+  assert.throws(() => new Bench([identity!, later, cluster!]), /out of order.*readmit the node/s);
+  assert.throws(() => new Bench([cluster!]), /no voter ID/);
 });
 
 Deno.test("a voter that lost its state is admitted anew by the others, then counts", () => {

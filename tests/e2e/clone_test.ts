@@ -43,7 +43,7 @@ e2eTest(
       await alpha.kill();
       await cluster.until(
         "beta says that it cannot take over",
-        async () => /beta has no replica of data/.test((await beta.group())?.reason ?? ""),
+        async () => /beta has no replica of volume data/.test((await beta.group())?.reason ?? ""),
       );
       alpha.start();
       await cluster.waitForOwner(alpha);

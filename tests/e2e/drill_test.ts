@@ -138,7 +138,7 @@ e2eTest(
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /the move to beta failed: web was moved to beta and failed there: .*app/,
+        /the move to beta failed: group web was moved to beta and failed on that node: .*app/,
       );
       assert.match(stderr, /it failed on beta: mend that, then bascule cleanup web\n$/);
       assert.doesNotMatch(stdout, /everything was as it should be/);

@@ -36,7 +36,7 @@ e2eTest(
       assert.match(await say("config", "push"), /web does not run: its next start has/);
       const up = (await alpha.group())!.resources.filter(({ state }) => state !== "stopped");
       assert.deepEqual(up.map(({ id }) => id), ["volume:data"]);
-      assert.match(await say("status"), /An operator stopped the group/);
+      assert.match(await say("status"), /An administrator stopped the group/);
       await cluster.waitInSync(alpha);
       await alpha.stop();
       await cluster.until("beta serves the volume", async () =>

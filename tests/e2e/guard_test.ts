@@ -206,7 +206,7 @@ e2eTest(`${COUNT} faults of the owner's agent: two copies never run`, [
       for (const { name, log } of cluster.nodes) {
         assert.doesNotMatch(
           log,
-          /leftover-stays|stop-unclean|restarting it in place|failed here(?!.*has died)/,
+          /leftover-stays|stop-unclean|restarting it in place|Group \w+ failed on (?!.*crashed)/,
         );
         await cluster.until(
           `nothing is left on ${name}`,

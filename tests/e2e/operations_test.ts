@@ -169,7 +169,7 @@ e2eTest(
         await network.cut("alpha", ["client"]);
         await cluster.waitForOwner(beta);
         const said = alpha.journal().find(({ rule }) => rule === "connectivity");
-        assert.match(said?.text ?? "", /beta reaches 1 of 1 ping targets, alpha 0, for 2000 ms/);
+        assert.match(said?.text ?? "", /beta reaches 1 of 1 ping targets, alpha reaches 0.* 2 s /);
         assert.deepEqual([said?.known.own, said?.known.reaches], [0, 1]);
         assert.match(await say(beta, "status"), /alpha .*0 of 1; lost: 10\.88\.0\.100/);
 
@@ -203,7 +203,7 @@ e2eTest(
       const said = beta.journal().find(({ rule }) =>
         rule === "failback"
       );
-      assert.match(said?.text ?? "", /alpha is preferred and has been without trouble for \d+ s/);
+      assert.match(said?.text ?? "", /alpha is preferred and has been healthy for \d+ s/);
       // Kept across restarts: the decision of the run before is still explained.
       assert.equal(await beta.stop(), 0);
       beta.start();

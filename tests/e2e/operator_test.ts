@@ -26,7 +26,7 @@ e2eTest(
       });
       const refused = await alpha.bascule("move", "web", "alpha");
       assert.equal(refused.code, 1);
-      assert.match(refused.stderr, /^.*alpha cannot run web now: it is in standby\n$/);
+      assert.match(refused.stderr, /^.*alpha cannot run web now: it is in standby mode\n$/);
 
       const last = await witness.bascule("standby", "beta");
       assert.match(
@@ -85,7 +85,9 @@ e2eTest(
       const told = `${network.directory}/told-by-beta`;
       await cluster.until("beta has alerted", () => {
         const text = existsSync(told) ? Deno.readTextFileSync(told) : "";
-        return /warning alpha peer-dead .*\n(.*\n)*.* running +web: web runs here/.test(text);
+        return /warning alpha peer-dead .*\n(.*\n)*.* running +.*Failover: group web moved/.test(
+          text,
+        );
       });
     }),
 );

@@ -126,7 +126,7 @@ e2eTest(
       Deno.writeTextFileSync(cluster.fenceFault, "");
       const early = await beta.bascule("confirm-off", "alpha", "--yes");
       assert.equal(early.code, 1);
-      assert.match(early.stderr, /alpha is heard, so it is not off/);
+      assert.match(early.stderr, /alpha is still sending heartbeats/);
       await alpha.kill();
       await cluster.until(
         "beta could not fence",

@@ -44,7 +44,10 @@ e2eTest(
       for (const node of [alpha, beta]) {
         await shows(cluster, node, /web CANNOT FAIL OVER TO beta, whose outdated configuration/);
       }
-      assert.match((await alpha.bascule("move", "web", "beta")).stderr, /has an old file/);
+      assert.match(
+        (await alpha.bascule("move", "web", "beta")).stderr,
+        /has an outdated configuration file/,
+      );
     }),
 );
 
@@ -62,7 +65,7 @@ e2eTest(
         [network.address("beta", 0), network.address("spare", 0)],
         [network.address("beta", 1), network.address("spare", 1)],
       );
-      assert.match(await push(alpha), /it waits for spare to come up/);
+      assert.match(await push(alpha), /it waits for spare to come online/);
       await must(spare.command("volume", "create", "data"));
       spare.start();
       await shows(cluster, alpha, /3 of 3 votes[^]*Connected +spare +UpToDate/);

@@ -128,7 +128,7 @@ e2eTest(
       );
       const promote = ["volume", "promote", "data", "--force", "--yes"];
       const closed = await beta.bascule(...promote);
-      assert.match(closed.stderr, /data here is not open: bascule status says why/);
+      assert.match(closed.stderr, /data on \w+ is not open\. Run "bascule status"/);
       await must(beta.command("volume", "create", "data", "--keep-data", "--force"));
       await cluster.until("it is open", async () => (await beta.volume())?.disk === "Outdated");
       await must(beta.command(...promote));

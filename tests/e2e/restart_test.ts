@@ -183,7 +183,7 @@ e2eTest(
       await say(alpha, "config", "push");
       await cluster.until(
         "mail fails",
-        () => [alpha, beta].every(({ log }) => log.includes("mail failed here")),
+        () => [alpha, beta].every(({ log }) => log.includes("Group mail failed on")),
       );
       cluster.reconfigure(["exit 7", "echo $$ >$BASCULE_RUNTIME_DIR/mail"]);
       await say(alpha, "config", "push");

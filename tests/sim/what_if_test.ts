@@ -74,7 +74,7 @@ Deno.test("a crash on the annotated configuration: who takes over, why, and the 
   ], 60_000);
   const take = lines.find(({ rule }) => rule === "take")!;
   assert.equal(take.who, "node2");
-  assert.match(take.text, /node1 has no lease any more/);
+  assert.match(take.text, /The lease of node1 has expired/);
   assert.ok(take.at > 5700 && take.at < 6300, `${take.at}`);
   assert.equal(outages.length, 1);
   const [{ from, to, before, after }] = outages as [EndState["outages"][0]];
@@ -119,7 +119,7 @@ Deno.test("when nobody can run a group the end says why", () => {
     ["crash", "node1@5s"],
     ["crash", "witness@5s"],
   ], 30_000);
-  assert.match(groups[0]!.state, /runs nowhere; .*No majority of voters/);
+  assert.match(groups[0]!.state, /runs nowhere; .*No quorum/);
   assert.equal(outages[0]!.to, Infinity);
 });
 

@@ -214,13 +214,13 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: "src/cluster/ownership/replica_fitness.ts",
       before:
-        "  if (!members.upToDate.includes(replica.replicaId)) return `has no up-to-date replica of ${name}`;\n",
+        "  if (!members.upToDate.includes(replica.replicaId)) {\n    return `has no up-to-date replica of volume ${name}`;\n  }\n",
       after:
-        '  if (!members.upToDate.some((id) => id.split("-")[1] === facts.node)) return `has no up-to-date replica of ${name}`;\n',
+        '  if (!members.upToDate.some((id) => id.split("-")[1] === facts.node)) {\n    return `has no up-to-date replica of volume ${name}`;\n  }\n',
     }, {
       file: "src/cluster/ownership/replica_fitness.ts",
       before:
-        "  if (replica.generation !== members.generation) return `holds another generation of ${name}`;\n",
+        "  if (replica.generation !== members.generation) {\n    return `has a different data generation of volume ${name}`;\n  }\n",
       after: "",
     }, {
       file: PROMOTION,

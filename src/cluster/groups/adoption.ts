@@ -1,13 +1,15 @@
 /**
- * What an earlier run of this agent left running goes on only if this run takes the group from the very epoch in
- * which that was started. After any other, another node may have written: a mounted file system is of the past.
+ * Adoption of resources that the previous agent process left running. They keep running only if
+ * this process takes the group directly from the epoch in which they were started. After any other
+ * epoch, another node may have written to the volumes, so a mounted file system would be stale.
  */
-import { formatRun, sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../protocol/ballot.ts";
 import { HOLD } from "../register/windows.ts";
 import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { markFailed } from "./failures.ts";
 import { highestEpoch } from "./record_changes.ts";
+import { activeNodeText } from "../protocol/wording.ts";
 
 /** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
 export function reviewLeft(state: ClusterState, group: Group): void {
@@ -16,17 +18,16 @@ export function reviewLeft(state: ClusterState, group: Group): void {
 }
 
 function againstAdoption(state: ClusterState, group: Group): string | null {
-  if (state.shutdown) return "the agent shuts down";
+  if (state.shutdown) return "the agent is shutting down";
   if (group.failed !== null) return group.failed.reason;
   if (state.registers.get(group.register)!.known === null) return null;
   const record = knownGroup(state, group);
-  if (record === null) return "the group has no record";
+  if (record === null) return "the group is not in the cluster state";
   if (sameRun(record.owner, state.self)) return null;
   const epoch = highestEpoch(state, group, record);
   if (record.owner?.node === state.self.node && epoch === group.left) return null;
-  return `it is of epoch ${group.left}; now it is ${epoch}, and the owner ${
-    formatRun(record.owner)
-  }`;
+  return `the resources were started in epoch ${group.left}, but the group is now in epoch ` +
+    `${epoch} and has ${activeNodeText(record.owner)}`;
 }
 
 /** Whether this run has just begun, and what is left has no time to lose. */
@@ -55,7 +56,7 @@ export function handleCrashLoop(state: ClusterState, name: string, deaths: numbe
   const group = state.groups.get(name);
   if (group === undefined) return;
   const bar = HOLD + 3 * state.timing.deadtime;
-  markFailed(state, group, `its agent has died ${deaths} times in a row`, bar);
+  markFailed(state, group, `the agent crashed ${deaths} times in a row`, bar);
   // The record is not known yet, and the cleanups that it counts are from before.
   group.failed = { ...group.failed!, cleanups: Infinity };
 }

@@ -1,4 +1,6 @@
-/** Quorum mode `survivor`: the steps that bring both replicas in sync after a reunion has chosen a record. */
+/**
+ * Quorum mode `survivor`: brings both replicas back in sync after a reunion has chosen a record.
+ */
 import type { GroupRecord } from "../protocol/messages.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 import type { ClusterState } from "../state/cluster_state.ts";

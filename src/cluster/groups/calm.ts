@@ -1,6 +1,7 @@
 /**
- * How long things have been as they are: since when a node has been without trouble, and since when it
- * reaches more than the owner. Groups move for what lasts, not for what was seen once.
+ * Tracks how long each node has been healthy, and how long it has reached more ping targets than
+ * the owner. A group moves only because of a lasting condition, never because of a single
+ * observation.
  */
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

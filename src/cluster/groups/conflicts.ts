@@ -1,4 +1,6 @@
-/** What a group does about a resource that another node has in another group, see `register/reservations.ts`. */
+/**
+ * Handles a resource that another node has in a different group. See `register/reservations.ts`.
+ */
 import type { Config } from "../../config/types.ts";
 import type { Reservation } from "../protocol/config_hints.ts";
 import { digestOf, layoutOf } from "../protocol/layout.ts";

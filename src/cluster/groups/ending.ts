@@ -1,5 +1,4 @@
-/** How a life of a group ends on this node: in order and with a release, or by force. */
-import { formatRun } from "../protocol/ballot.ts";
+/** Stops a group on this node, either cleanly with a release or by force. */
 import type { GroupRecord } from "../protocol/messages.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
@@ -8,9 +7,7 @@ import { markFailed } from "./failures.ts";
 import { dropLease, withdrawLease } from "./lease.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { sweepLeft } from "./adoption.ts";
-
-/** The reason of a failure after which something of the group may still run. */
-export const UNCLEAN_STOP = "it did not stop in order";
+import { activeNodeText, UNCLEAN_STOP } from "../protocol/wording.ts";
 
 /** Stops the group in order; the release follows when it stopped clean. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
@@ -26,7 +23,9 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
   group.phase = "stopping";
   group.forced = false;
   state.urgent = true;
-  note(state, "info", "stop", `${name} stops here: ${reason}`, { epoch: group.epoch }, {
+  note(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
+    epoch: group.epoch,
+  }, {
     group: name,
   });
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: false });
@@ -36,7 +35,9 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
 export function depose(state: ClusterState, group: Group, record: GroupRecord): void {
   if (group.forced) return;
   const { name } = group.config;
-  const text = `${formatRun(record.owner)} owns ${name} in epoch ${record.epoch}: it ends here`;
+  const text =
+    `Group ${name} now has ${activeNodeText(record.owner)}, so ${state.self.node} is stopping ` +
+    "its resources by force";
   const known = { epoch: record.epoch, own: group.epoch, version: record.version };
   note(state, "warning", "deposed", text, known, { group: name });
   withdrawLease(state, group);
@@ -47,7 +48,7 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
 export function yieldToConflict(state: ClusterState, group: Group): void {
   const { name } = group.config;
   const { node } = state.self;
-  const text = `${node} gives up ${name}: it ${conflictAt(state, node, name)}`;
+  const text = `${node} cannot keep group ${name}: it ${conflictAt(state, node, name)}`;
   note(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
   if (group.phase === "taken" && group.left === null) beginStop(state, group, text);
   else endByForce(state, group);
@@ -57,6 +58,7 @@ export function yieldToConflict(state: ClusterState, group: Group): void {
 export function endByForce(state: ClusterState, group: Group): void {
   if (group.forced || group.phase === "idle") return;
   const { name } = group.config;
+  const { node } = state.self;
   const started = group.phase !== "taken" && group.phase !== "releasing";
   // Stopping takes its time; the addresses are another node's already.
   if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
@@ -64,7 +66,9 @@ export function endByForce(state: ClusterState, group: Group): void {
   group.leaving = null;
   dropLease(state, group);
   group.requests.length = 0;
-  if (!started) return endLife(state, group, "deposed-idle", `${name} was not running here`);
+  if (!started) {
+    return endLife(state, group, "deposed-idle", `Group ${name} was not running on ${node}`);
+  }
   group.phase = "stopping";
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
 }
@@ -87,15 +91,26 @@ export function endLife(state: ClusterState, group: Group, rule: Rule, text: str
 export function handleStopped(state: ClusterState, group: Group, clean: boolean): void {
   if (group.phase !== "stopping") return;
   const { name } = group.config;
-  if (group.forced) return endLife(state, group, "ended", `${name} has ended here`);
+  const { node } = state.self;
+  if (group.forced) {
+    return endLife(state, group, "ended", `Group ${name} was stopped by force on ${node}`);
+  }
   if (!clean) {
     // Not released: the others take it when the lease has run out, as from a dead owner. Without a
     // lease a volume cannot be drained; that says nothing against this node.
     if (group.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
-    return endLife(state, group, "ended", `${name} was stopped by force and is not released`);
+    return endLife(
+      state,
+      group,
+      "ended",
+      `Group ${name} did not stop cleanly on ${node}. Another node can take over when the ` +
+        "lease has expired",
+    );
   }
   // The epoch of a mark belongs to an earlier run, so this run cannot release it.
-  if (group.underMark) return endLife(state, group, "ended", `${name} has stopped`);
+  if (group.underMark) {
+    return endLife(state, group, "ended", `Group ${name} has stopped on ${node}`);
+  }
   group.phase = "releasing";
   dropLease(state, group);
 }

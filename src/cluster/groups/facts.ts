@@ -1,4 +1,4 @@
-/** Gathers what the ownership decision rests on, from records, membership and reports. */
+/** Gathers the input of the ownership decision from records, membership and replica reports. */
 import type { NodeFacts, OwnershipInput, Standing } from "../ownership/input.ts";
 import type {
   GroupFailure,

@@ -1,4 +1,7 @@
-/** A group whose volume can answer nothing any more. No monitor looks at volumes: their reports tell. */
+/**
+ * Stops a group whose volume can no longer serve any request. Volumes have no health check, so the
+ * failure is detected from their reports.
+ */
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
@@ -17,13 +20,17 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
   );
   if (volume === undefined) return;
   const { name } = group.config;
-  const reason = `volume ${volume.name} has no disk here, and is not served through another`;
+  const reason =
+    `volume ${volume.name} has no working disk on ${state.self.node} and cannot use the other ` +
+    "replica";
   if (state.maintenance) {
     if (group.heldFailure === null) holdFailure(state, group, reason);
     return;
   }
   const known = { epoch: group.epoch, volume: volume.name };
-  note(state, "error", "hand-over", `${name} ends here: ${reason}`, known, { group: name });
+  note(state, "error", "hand-over", `Stopping group ${name} by force: ${reason}`, known, {
+    group: name,
+  });
   endByForce(state, group);
 }
 

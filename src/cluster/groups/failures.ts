@@ -1,11 +1,12 @@
 /**
- * Failures of a group on this node. Each bars the group from the node for `failure_timeout`, and for
- * twice as long each time it fails again before the count has aged out: what cannot run here is not
- * tried for ever, and what could be mended by time is tried again without an operator.
+ * Failures of a group on this node. A failure bans the group from the node for `failure_timeout`.
+ * The ban doubles with each further failure until the failure count expires. A permanent fault is
+ * therefore retried less and less often, and a temporary fault needs no administrator.
  */
 import type { PastFailure } from "../protocol/events.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
+import { failureText } from "../protocol/wording.ts";
 
 /** The longest bar, in multiples of `failure_timeout`. */
 const MOST = 16;
@@ -24,8 +25,12 @@ export function markFailed(
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
   group.failed = { reason, cleanups, at: state.now, until };
   state.urgent = true;
-  const when = until === Infinity ? "before a cleanup" : `for ${Math.ceil(bar / 1000)} s`;
-  const text = `${name} failed here and will not run here again ${when}: ${reason}`;
+  const when = until === Infinity
+    ? `until you run "bascule cleanup ${name}"`
+    : `for ${Math.ceil(bar / 1000)} s`;
+  const text =
+    `Group ${name} failed on ${state.self.node}: ${failureText(reason)}. The group is banned ` +
+    `from ${state.self.node} ${when}`;
   const known = { epoch: group.epoch, reason, failures: group.failures };
   note(state, "error", "failed", text, known, { group: name });
 }
@@ -72,9 +77,8 @@ export function clearFailure(state: ClusterState, group: Group): void {
   } else if (state.now >= failed.until) {
     group.failed = null;
     group.failuresSince = state.now;
-    const text =
-      `${name} may run here again, ${Math.round((state.now - failed.at) / 1000)} s after ` +
-      `it failed: ${failed.reason}`;
+    const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
+      `${Math.round((state.now - failed.at) / 1000)} s. The failure was: ${failed.reason}`;
     note(state, "info", "failure-aged", text, { failures: group.failures }, { group: name });
   } else return;
   state.urgent = true;

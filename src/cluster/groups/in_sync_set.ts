@@ -1,9 +1,11 @@
 /**
- * The in-sync set: only the owner shrinks and grows it, within its epoch, one change at a time.
+ * The in-sync set. Only the owner adds and removes members, within its epoch and one change at a
+ * time.
  *
- * A member leaves when the volume says that it missed a write, when its node announced a planned stop,
- * or when it was not heard of for `shrinkAfter`: otherwise an idle pair would freeze at the witness's
- * next reboot. A change is settled by a record of a higher version and by nothing else.
+ * A member is removed when the volume reports that it missed a write, when its node announces a
+ * shutdown, or when it has been unreachable for `shrinkAfter`. Without the last rule, an idle
+ * cluster would freeze at the next reboot of the witness. A change is settled only by a record with
+ * a higher version.
  */
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
@@ -13,6 +15,7 @@ import { type Group, isServing, type MemberRequest } from "../state/group_state.
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record_changes.ts";
+import { seconds } from "../protocol/wording.ts";
 
 /** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */
 export function requestMember(
@@ -71,6 +74,7 @@ function changeFor(
   const members = record.volumes[volume];
   if (members === undefined) return null;
   const isMember = members.upToDate.includes(replicaId);
+  const node = nodeOfReplica(state, group, request);
   const say = (text: string) =>
     note(state, "info", kind, text, { replicaId, reason, epoch: record.epoch }, {
       group: group.config.name,
@@ -86,7 +90,7 @@ function changeFor(
       const waited = state.now - request.at >= (phase === undefined ? deadtime / 2 : keepalive);
       return waited ? plainChange("confirm", record, {}) : "wait";
     }
-    say(`A replica of ${volume} is synchronized and joins the in-sync set`);
+    say(`The replica of volume ${volume} on ${node} is in sync`);
     return growChange(record, volume, replicaId);
   }
   if (!isMember) {
@@ -94,11 +98,13 @@ function changeFor(
     return record.version > version ? null : plainChange("confirm", record, {});
   }
   if (members.upToDate.length === 1) {
-    const text = `The last up-to-date replica of ${volume} cannot leave the in-sync set`;
+    const text =
+      `The replica of volume ${volume} on ${node} cannot be marked out of sync, because it is ` +
+      "the last up-to-date replica";
     note(state, "error", "shrink", text, { replicaId, reason }, { group: group.config.name });
     return null;
   }
-  say(`A replica of ${volume} leaves the in-sync set: ${reason}`);
+  say(`Volume ${volume} is degraded: the replica on ${node} is out of sync (${reason})`);
   return shrinkChange(state, group, record, volume, replicaId);
 }
 
@@ -132,11 +138,11 @@ function watchMembers(state: ClusterState, group: Group, record: GroupRecord): v
       const seen = Math.max(group.since, group.memberSeen.get(memberKey(name, replicaId)) ?? 0);
       // When both are shut down the other waits for this node, and stays up to date.
       const reason = holder?.heartbeat?.phase === "stopping" && state.phase !== "stopping"
-        ? `${holder.node} announced a planned stop`
+        ? `${holder.node} is shutting down`
         : own && holder && isOldCopyOf(holder.heartbeat!.replicas[name]!, own)
-        ? `the disk of ${holder.node} is an old copy`
+        ? `the disk on ${holder.node} is an old copy`
         : state.now - seen >= state.timing.shrinkAfter
-        ? `not heard for ${Math.round(state.now - seen)} ms`
+        ? `unreachable for ${seconds(state.now - seen)}`
         : null;
       if (reason === null) continue;
       const { version } = record;
@@ -150,4 +156,12 @@ function holderOf(state: ClusterState, volume: string, replicaId: string): Peer 
     if (isAlive(peer) && peer.heartbeat?.replicas[volume]?.replicaId === replicaId) return peer;
   }
   return undefined;
+}
+
+/** The node of a replica, for messages. A replica that is not the local one is the peer's. */
+function nodeOfReplica(state: ClusterState, group: Group, request: MemberRequest): string {
+  const { self, replicas } = state;
+  if (replicas.get(request.volume)?.replicaId === request.replicaId) return self.node;
+  const volume = group.volumes.find(({ name }) => name === request.volume);
+  return volume?.replicas.find(({ node }) => node !== self.node)?.node ?? "another node";
 }

@@ -1,11 +1,14 @@
 /**
- * The lease: until when this node may serve addresses, processes and reads of a group it owns.
+ * The lease: the time until which this node may serve the addresses, processes and reads of a group
+ * that it owns.
  *
- * It lasts 0.8 × deadtime from the **sending** of the newest own heartbeat that a majority of voters
- * granted, the own vote included. An ACCEPTED TAKE is a grant, dated at the ACCEPT's sending. A group
- * whose every volume bears the `sole` mark of the epoch needs none: nobody else could take over.
+ * The lease lasts 0.8 × deadtime from the **sending** of the newest heartbeat that a majority of
+ * the voters granted, including the local voter. An accepted take counts as a grant, dated when the
+ * ACCEPT was sent. A group needs no lease if all its volumes have the `sole` mark of the epoch,
+ * because no other node could take over.
  *
- * A vote that states its window lasts 0.8 × that. Only such votes **keep** what this run started beyond its end.
+ * A vote that states its window lasts 0.8 × that window. Only such votes **keep** resources running
+ * after this agent process has exited.
  */
 import { sameRun } from "../protocol/ballot.ts";
 import { WITHDRAWN } from "../protocol/events.ts";
@@ -214,16 +217,20 @@ export function updateLease(state: ClusterState, group: Group): void {
     group.frozenSince = null;
     state.urgent = true;
     if (group.phase === "taken") return;
-    const text = `A majority grants the lease of ${name} again and nobody took over: it goes on`;
+    const text =
+      `Group ${name} has resumed on ${state.self.node}: the lease was renewed and no failover ` +
+      "took place";
     note(state, "info", "lease-back", text, known, { group: name });
     emit(state, { type: "resume", group: name });
   } else if (group.frozenSince === null) {
     group.frozenSince = state.now;
     if (group.phase === "taken") return;
     const why = isSuperseded(state, group)
-      ? `Another node serves ${name} in a later epoch`
-      : `No majority of voters granted the lease of ${name} in time`;
-    const text = `${why}: addresses go, I/O freezes`;
+      ? "another node has taken over"
+      : "a majority of the voters did not renew its lease in time";
+    const text =
+      `Group ${name} is suspended on ${state.self.node} because ${why}. Its virtual IP ` +
+      "addresses are removed and its I/O is frozen";
     const known = { epoch: group.epoch, ...voteAges(state, group) };
     note(state, "warning", "lease-lost", text, known, { group: name });
     emit(state, { type: "suspend", group: name });

@@ -1,6 +1,6 @@
 /**
- * The life of one group on this node, driven by its known-chosen record and nothing else: heartbeats
- * and requests only say when to look.
+ * The lifecycle of one group on this node. It is driven only by the record that is known to be
+ * chosen. Heartbeats and requests merely prompt the node to check that record.
  */
 import { sameRun } from "../protocol/ballot.ts";
 import type { Decision } from "../protocol/decision.ts";
@@ -14,6 +14,7 @@ import { type ClusterState, emit, knownCluster, knownGroup, note } from "../stat
 import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
 import type { Change, Outcome, Register } from "../state/register_state.ts";
 import { canMoveOn, needsLaterEpoch } from "./after_reunion.ts";
+import { noteRunning, watchArrival } from "./arrival.ts";
 import { watchNodes } from "./calm.ts";
 import { mustGiveWay } from "./conflicts.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
@@ -53,7 +54,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
   if (mustGiveWay(state, group)) yieldToConflict(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
-  if (state.shutdown) leave(state, group, "the agent shuts down");
+  if (state.shutdown) leave(state, group, "the agent is shutting down");
   const register = state.registers.get(group.register)!;
   if (group.frozenSince !== null && readAgain(state, group)) register.wantRead = true;
   if (startUnderMark(state, group)) return;
@@ -129,8 +130,9 @@ function warnOfLoss(state: ClusterState, group: Group): void {
   const members = knownGroup(state, group)?.volumes ?? {};
   for (const { name } of group.volumes) {
     if (!state.replicas.get(name)?.unclean || (members[name]?.upToDate.length ?? 1) < 2) continue;
-    const text = `This machine lost its power: unflushed writes of the last moments to volume ` +
-      `${name} may be missing`;
+    const text =
+      `${state.self.node} lost power, so the most recent unflushed writes to volume ${name} ` +
+      "may be missing";
     note(state, "warning", "unflushed", text, { volume: name }, { group: group.config.name });
   }
 }
@@ -176,7 +178,9 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
     if (!needsLaterEpoch(state, group)) return nextMemberChange(state, group, record);
     if (state.shutdown || state.restart !== null) return null;
     if (canMoveOn(group, record)) return takeChange(state, group, record);
-    if (holdsLease(state, group)) leave(state, group, "the other node has seen a later epoch");
+    if (holdsLease(state, group)) {
+      leave(state, group, "the other node has seen a later epoch of the group");
+    }
     return null;
   }
   const retake = group.underMark && (phase === "running" || phase === "starting");
@@ -196,6 +200,7 @@ function followRecord(state: ClusterState, group: Group): void {
   if (record === null) return;
   const mine = sameRun(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
+  watchArrival(state, group, record);
   // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
   if (ownEpoch && markHolds(state, group, record)) return;
   const fresh = record.version > group.emittedVersion;
@@ -209,7 +214,7 @@ function followRecord(state: ClusterState, group: Group): void {
     return;
   }
   if (group.phase === "releasing" && ownEpoch && record.owner === null) {
-    endLife(state, group, "released", `${group.config.name} is released: anybody may take it`);
+    endLife(state, group, "released", `${state.self.node} has released group ${group.config.name}`);
   } else if (group.phase !== "idle" && !(ownEpoch && mine)) {
     depose(state, group, record);
   }
@@ -238,7 +243,7 @@ function beginLife(state: ClusterState, group: Group, record: GroupRecord): void
   group.requests.length = 0;
   group.phase = "taken";
   state.urgent = true;
-  if (state.shutdown) beginStop(state, group, "the agent shuts down");
+  if (state.shutdown) beginStop(state, group, "the agent is shutting down");
 }
 
 function isPromoted(state: ClusterState, { config: { name } }: Group): boolean {
@@ -293,14 +298,16 @@ function beginStart(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group)!;
   group.phase = "starting";
   const { part } = group;
-  const purpose = group.bare ? "the export" : "a resync";
-  const what = part === null ? "starts here" : `is here for ${purpose} of ${part.join(", ")} only,`;
-  const text = `${group.config.name} ${what} in epoch ${group.epoch}`;
+  const purpose = group.bare ? ", because the group is stopped" : " for a resync";
+  const what = part === null
+    ? `group ${group.config.name}`
+    : `only the volumes of group ${group.config.name} (${part.join(", ")})`;
+  const text = `Starting ${what} on ${state.self.node}${part === null ? "" : purpose}`;
   note(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
     group: group.config.name,
   });
   if (part !== null) {
-    sweepLeft(state, group, group.bare ? "an operator stopped it" : "it is here for a resync only");
+    sweepLeft(state, group, group.bare ? "the group is stopped" : "only a resync is running");
   }
   if (isAdoptable(group)) group.left = null;
   const start = { type: "start", group: group.config.name, record } as const;
@@ -339,15 +346,13 @@ export function runnerAnswered(
 ): void {
   const group = state.groups.get(event.group);
   if (!group || ("epoch" in event && event.epoch !== group.epoch)) return;
-  const { name } = group.config;
   switch (event.type) {
     case "started":
       if (group.phase !== "starting") return;
       group.phase = "running";
       if (group.ties.isTied) state.urgent = true;
       if (group.part !== null) return;
-      note(state, "info", "running", `${name} runs here`, { epoch: group.epoch }, { group: name });
-      return;
+      return noteRunning(state, group);
     case "startFailed":
     case "failed":
       if (group.phase !== "starting" && group.phase !== "running") return;
@@ -366,7 +371,9 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
       // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
       // no votes, and then a person has forced that take.
       group.yieldUntil = state.now + 1.5 * state.timing.deadtime;
-      const text = `A half-made take of ${group.config.name} is given way to, so that it ends`;
+      const text =
+        `${state.self.node} is allowing an interrupted failover of group ${group.config.name} ` +
+        "to complete";
       note(state, "warning", "yield", text, { epoch: group.epoch }, { group: group.config.name });
     }
     return;

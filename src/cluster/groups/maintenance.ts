@@ -1,7 +1,7 @@
 /**
- * Maintenance: an operator works on the cluster, and what he does shall not be answered by anything.
- * Nothing is started, stopped or moved; all is still watched. Only safety goes on: a lost lease
- * freezes, a newer epoch ends.
+ * Maintenance mode, in which the cluster does not react to an administrator's work. Nothing is
+ * started, stopped or moved, but monitoring continues. The safety rules still apply: a lost lease
+ * freezes the group, and a newer epoch stops it.
  */
 import { type ClusterState, emit, knownCluster, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
@@ -14,8 +14,8 @@ export function followMaintenance(state: ClusterState): void {
   state.maintenance = record.maintenance;
   state.urgent = true;
   const text = record.maintenance
-    ? "The cluster is in maintenance: nothing is started, stopped or moved, nothing fails over"
-    : "Maintenance is over: the cluster decides again";
+    ? "Maintenance mode is on: the cluster does not start, stop, move or fail over any group"
+    : "Maintenance mode is off: the cluster manages its groups again";
   note(state, "info", record.maintenance ? "maintenance" : "maintenance-over", text, {
     version: record.version,
   });
@@ -30,6 +30,7 @@ export function followMaintenance(state: ClusterState): void {
 export function holdFailure(state: ClusterState, group: Group, reason: string): void {
   group.heldFailure ??= reason;
   const { name } = group.config;
-  const text = `${name} failed here and is left as it is until maintenance ends: ${reason}`;
+  const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
+    "maintenance mode ends";
   note(state, "error", "failed-held", text, { epoch: group.epoch, reason }, { group: name });
 }

@@ -1,11 +1,12 @@
 /**
- * A node that was away during a push. It takes no group to which that push gave other addresses or volumes: it
- * would serve where no client looks, at an address that may be somebody else's by now. Any other group it takes,
- * since old timeouts or arguments are better than no service.
+ * Handles a node that was offline during a configuration push. The node does not take a group whose
+ * addresses or volumes the push changed, because it would serve at an address that clients no
+ * longer use and that may have been reassigned. It takes any other group, because old timeouts or
+ * arguments are better than no service.
  *
- * Hashes have no order, and a file that is not the pushed one may as well be newer. So the nodes
- * that have the pushed file list the files that they ran before it. The node that was away needs no
- * memory of its own.
+ * Hashes have no order, so a file that differs from the pushed one could also be newer. The nodes
+ * that have the pushed file therefore list the files that they used before it. The node that was
+ * offline does not need to remember anything.
  */
 import { createHash } from "node:crypto";
 import type { Config, GroupConfig } from "../../config/types.ts";
@@ -47,8 +48,10 @@ export function driveMissedPush(state: ClusterState): void {
     .filter((group) => !isRolledBack(state, group)).map(({ name }) => name);
   if (changed.join() === state.oldFile.join()) return;
   for (const group of changed.filter((name) => !state.oldFile.includes(name))) {
-    const text = `${node} missed a push that changed the addresses or volumes of ${group}, so it ` +
-      `will not take over. Copy the pushed file to ${node} and restart its agent`;
+    const text =
+      `${node} missed a configuration push that changed the addresses or volumes of group ` +
+      `${group}, so it cannot take over the group. Copy the current configuration file to ` +
+      `${node} and restart its agent`;
     note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
   }
   state.oldFile = changed;

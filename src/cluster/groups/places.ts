@@ -1,4 +1,7 @@
-/** `together_with` and `never_with`: brings what is known to `config/ties/placement.ts`, and its result to decisions. */
+/**
+ * Colocation constraints (`together_with`, `never_with`). Passes the known state to
+ * `config/ties/placement.ts` and provides the result for decisions.
+ */
 import { factsOf, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import { type Claim, place, type Places } from "../../config/ties/placement.ts";
@@ -65,11 +68,11 @@ export function tieAgainst(
   placeOf: (group: string) => string | undefined,
 ): string | null {
   const rival = ties.rivals.find((name) => placeOf(name) === node);
-  if (rival !== undefined) return `is the place of ${rival} (never_with)`;
+  if (rival !== undefined) return `is assigned to group ${rival} (never_with)`;
   const partner = ties.partners.find((name) =>
     name !== config.name && (placeOf(name) ?? node) !== node
   );
-  return partner === undefined ? null : `is not the place of ${partner} (together_with)`;
+  return partner === undefined ? null : `is not the node of group ${partner} (together_with)`;
 }
 
 /** The facts, with what other groups have against each node. */

@@ -1,4 +1,4 @@
-/** The values that a group's register goes through: take, release, shrink, grow. */
+/** The changes to a group's record: take, release, and removing or adding an in-sync replica. */
 import { createHash } from "node:crypto";
 import { isLatestUse } from "../ownership/record_volumes.ts";
 import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../protocol/messages.ts";

@@ -63,8 +63,10 @@ function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
       peer.node === twin &&
       (serves(record, peer) || peer.replicas[name]?.bound === true && own.bound !== true)
     );
-    const text = `${twin} has the same replica of ${name}: ` +
-      (isKnown ? "the disk here is a copy" : "one of the disks is a copy, and nothing tells which");
+    const text = `${self.node} and ${twin} have the same replica ID for volume ${name}. ` +
+      (isKnown
+        ? `The disk on ${self.node} is a copy and will not be used`
+        : "One disk is a copy of the other, and the original cannot be identified");
     note(state, "error", "copied-replica", text, { replicaId: own.replicaId }, { node: twin });
     return [{ type: "disown", volume: name, node: isKnown ? twin : "" }];
   });

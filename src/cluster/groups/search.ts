@@ -1,12 +1,13 @@
 /**
  * The search for stray copies: resources of a group that run on a node where the cluster has not
- * started them. When maintenance ends, and at a cleanup, every candidate searches its own machine
- * and stops what it finds. No candidate starts or restarts a resource of the group until the
- * reachable candidates have finished.
+ * started them. When maintenance mode ends, and at a cleanup, every candidate searches its own
+ * machine and stops the copies that it finds. No candidate starts or restarts a resource of the
+ * group until the reachable candidates have finished.
  *
- * A node states `searching` from the step in which it learns of the record that asks for the search.
- * A heartbeat that knows this record and does not list the group therefore means "finished". Older
- * agents never list a group, so they delay a start only until they have read the record.
+ * A node reports `searching` from the step in which it learns of the record that requests the
+ * search. A heartbeat that knows this record and does not list the group therefore means
+ * "finished". Older agents never list a group, so they delay a start only until they have read the
+ * record.
  */
 import type { GroupHints } from "../protocol/group_hints.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";

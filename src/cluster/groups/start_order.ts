@@ -1,4 +1,7 @@
-/** `after`, at a start: a group waits for those that are on their way up, and not for those that cannot come. */
+/**
+ * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
+ * but not for groups that cannot start.
+ */
 import { stopTimeOf } from "./stop_time.ts";
 import { wait } from "../ownership/decision.ts";
 import { resyncsFirst } from "../ownership/resync_first.ts";
@@ -54,7 +57,9 @@ export function awaitEarlier(state: ClusterState, group: Group): Decision | null
   if (now - turn.hopeAt >= deadtime) return null;
   if (now - turn.since >= 10 * deadtime + timeFor(earlier)) return null;
   const names = missing.map(({ config }) => config.name).join(", ");
-  return wait("after", `The group starts after ${names}`, { after: names });
+  return wait("after", `The group is waiting for ${names} to start (ordering constraint "after")`, {
+    after: names,
+  });
 }
 
 /** Whether the node of `earlier` spoke last when it still had `later`: what has ended the one may end the other. */
@@ -70,7 +75,9 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
     .map(({ config }) => config.name).join(", ");
   if (names === "") return;
   const { name } = group.config;
-  const text = `${name} starts without ${names}, which it stands after`;
+  const text =
+    `Group ${name} is starting on ${state.self.node} without ${names}, which should start ` +
+    'first (ordering constraint "after")';
   note(state, "warning", "out-of-order", text, { after: names }, { group: name });
 }
 

@@ -1,6 +1,6 @@
 /**
- * How long a stop may take. It is worked out here and stands in no resource, as the hash of a configuration has to
- * stay the one of earlier releases.
+ * Computes how long a stop may take. The value is not stored in the resource, because the hash of a
+ * configuration must remain the same as in earlier releases.
  */
 import type { ResourceConfig, VolumeConfig } from "../../config/types.ts";
 

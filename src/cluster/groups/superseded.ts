@@ -1,4 +1,4 @@
-/** How an owner learns, without a read, that a forced promotion has ended its epoch. */
+/** Detects, without a quorum read, that a forced promotion has ended the owner's epoch. */
 import type { Heartbeat } from "../protocol/messages.ts";
 import { isPast } from "../register/era.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";

@@ -1,4 +1,4 @@
-/** The decision about a group, with what its ties to other groups make of it. */
+/** Applies ordering and colocation constraints to the decision about a group. */
 import { factsOf, objection } from "../ownership/candidates.ts";
 import { decide, decideByStanding, isOwner, serving } from "../ownership/decide.ts";
 import { release, wait } from "../ownership/decision.ts";
@@ -41,11 +41,15 @@ function awaitRoom(state: ClusterState, group: Group, node: string): Decision | 
   const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
   // A new group's register may stay unread for as long as a voter is away.
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
-    return wait("unread", `The record of ${unread.config.name} has not been read yet`);
+    return wait("unread", `The state of group ${unread.config.name} has not been read yet`);
   }
   const against = tieAgainst(group, node, (name) => occupiedBy(state, state.groups.get(name)!));
   if (against === null) return null;
-  return wait("awaits-room", `The group goes to ${node}, which for now ${against}`, { to: node });
+  return wait(
+    "awaits-room",
+    `The group is waiting to start on ${node}, which currently ${against}`,
+    { to: node },
+  );
 }
 
 function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Decision {
@@ -57,9 +61,9 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
     return own.to !== undefined && !mayLead(state, group, own.to) ? serving(input) : own;
   }
   if (own.action === "release" && own.to === to) return own;
-  const goes = to === undefined ? "stops, and has no other place" : `goes to ${to}`;
+  const goes = to === undefined ? "stops, because no other node can run it" : `moves to ${to}`;
   if (own.why.rule === "standby") {
-    return release("standby", `${node} is in standby: the group ${goes}`, to);
+    return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
   }
   const against = tieAgainst(group, node, (name) => places.get(name));
   // During a push each of two partners would take the other for the one that cannot move.
@@ -67,7 +71,7 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
     factsOf(input, occupiedBy(state, each) ?? node)?.sameConfig === false
   );
   if (against === null || isEarly) return serving(input);
-  return release("makes-room", `${node} ${against}: the group ${goes}`, to);
+  return release("makes-room", `${node} ${against}, so the group ${goes}`, to);
 }
 
 /** For failback and ping targets only the first of partners moves, with all of them, and drives no rival away. */

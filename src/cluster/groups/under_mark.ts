@@ -1,4 +1,4 @@
-/** The one start that rests on no quorum: under the `sole` mark of an earlier run. */
+/** The only start that needs no quorum: under a `sole` mark that a previous agent process wrote. */
 import type { GroupRecord } from "../protocol/messages.ts";
 import { isForgotten } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
@@ -39,7 +39,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
   if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
   if (adopts) group.left = null;
-  else sweepLeft(state, group, `its volumes are of epoch ${epoch}`);
+  else sweepLeft(state, group, `the group's volumes belong to a different epoch (${epoch})`);
   group.epoch = epoch;
   group.since = now;
   group.underMark = true;
@@ -48,8 +48,9 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   const reports = Object.fromEntries(
     group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
   );
-  const text = `No quorum answers, but only the replicas here can be up to date: ` +
-    `${group.config.name} is served on in epoch ${epoch}`;
+  const text =
+    `Starting group ${group.config.name} on ${state.self.node} without a quorum, because ` +
+    `${state.self.node} has the only up-to-date replicas`;
   note(state, "warning", "sole", text, { epoch, votes: countVotes(state).votes }, {
     group: group.config.name,
   });

@@ -1,6 +1,7 @@
 /**
- * A volume that has served another group, or its own under another name, is named by several
- * records. Only the one with the latest epoch says which replicas hold its data.
+ * Finds the records that name a volume. There are several if the volume has belonged to another
+ * group or its group was renamed. Only the record with the latest epoch determines which replicas
+ * hold the data.
  */
 import type { GroupHints, VolumeUse } from "../protocol/group_hints.ts";
 import { ownEra } from "../register/era.ts";

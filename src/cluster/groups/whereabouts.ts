@@ -1,4 +1,4 @@
-/** Where a group is and where it could be, as other groups and commands have to know it. */
+/** Reports where a group runs and where it could run, for use by other groups and by commands. */
 import { rankReceivers } from "../ownership/candidates.ts";
 import { firstTake } from "../ownership/first_take.ts";
 import type { OwnershipInput } from "../ownership/input.ts";

@@ -1,6 +1,7 @@
 /**
- * What operators ask for: standby, move, cleanup, maintenance, push. Each is a change of a record, so it may be asked of
- * any node, survives restarts, and the node that it concerns acts on what was chosen.
+ * Administrators' commands: standby, move, cleanup, maintenance and push. Each command changes a
+ * record, so it can be run on any node and survives restarts. The affected node acts on the chosen
+ * record.
  */
 import { stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
@@ -29,6 +30,7 @@ import { objectionToEnd } from "./maintenance.ts";
 import { clusterChange, isCurrent } from "./progress.ts";
 import { push } from "./push.ts";
 import { stopOrStart } from "./stop.ts";
+import { failureText, requestText } from "../protocol/wording.ts";
 
 /** An agent that has just started finds its majority within this time, in milliseconds. */
 const QUORUM_PATIENCE = 3000;
@@ -50,7 +52,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     state,
     command.type === "hold" ? "debug" : "info",
     "command",
-    `An operator asks: ${command.type}`,
+    `An administrator requested ${requestText(command)}`,
     known,
   );
   const deadline = state.now + patience;
@@ -110,16 +112,16 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
   if (state.now < pending.deadline && !isInVain(state, pending)) return false;
   const { votes, needed, expected } = countVotes(state);
   const error = votes >= needed && pending.waitsFor !== null
-    ? `${pending.command.type} is recorded and waits for ${pending.waitsFor}; it goes on by itself, ` +
-      `see "bascule status"`
+    ? `the request has been recorded and is waiting for ${pending.waitsFor}. It will continue ` +
+      'automatically; run "bascule status" to follow it'
     : votes < needed
-    ? `no majority of voters answers (${votes} of ${expected}, ${needed} needed)` +
+    ? `no quorum (${votes} of ${expected} votes, ${needed} needed)` +
       (pending.proposed
-        ? `; what was asked may still come into force when more nodes are up`
-        : `, so nothing was done; ask again when more nodes are up`) +
+        ? ". The request may still take effect when more nodes are online"
+        : ", so nothing was changed. Repeat the command when more nodes are online") +
       wayToQuorum(state)
-    : `${pending.command.type} is recorded or under way but was not finished in time; ` +
-      `see "bascule status"`;
+    : "the request did not finish in time, but it is recorded or still in progress. Run " +
+      '"bascule status" to follow it';
   emit(state, { type: "commandDone", id: pending.id, error });
   return true;
 }
@@ -197,7 +199,7 @@ function standby(
     return on ? emptied(state, pending, node) : { done: true };
   }
   if (pending.recorded) {
-    return { done: true, error: `${node} was taken out of standby since: that counts` };
+    return { done: true, error: `another command has since taken ${node} out of standby mode` };
   }
   const others = record.standby.filter((each) => each !== node);
   const purpose = on ? "standby" : "unstandby";
@@ -253,13 +255,12 @@ function move(
   const record = knownGroup(state, group);
   if (!isCurrent(state, group.register, pending)) return "waiting";
   if (state.maintenance) {
-    const error =
-      `the cluster is in maintenance, nothing moves; end it with "bascule maintenance off"`;
+    const error = 'groups cannot be moved in maintenance mode. Run "bascule maintenance off" first';
     return refuse(state, pending, error);
   }
   if (record === null || record.stopped && group.volumes.length === 0) {
     const is = record === null ? "has never been started" : "is stopped";
-    return { done: true, error: `${name} ${is}; it can be moved when it runs` };
+    return { done: true, error: `group ${name} ${is}; only a running group can be moved` };
   }
   if (pending.target === null) {
     const ranked = rankTargets(state, group);
@@ -268,7 +269,9 @@ function move(
       ? ranked.find(({ node, against }) => node !== owner && against === null)
       : ranked.find(({ node }) => node === to);
     if (chosen === undefined) {
-      const reasons = ranked.map(({ node, against }) => `${node} ${against ?? "owns it now"}`);
+      const reasons = ranked.map(({ node, against }) =>
+        `${node} ${against ?? "is already the active node"}`
+      );
       const error = to === undefined
         ? `no other node can run ${name}: ${reasons.join("; ")}`
         : `${to} cannot run ${name}; its candidates are ${group.config.candidates.join(", ")}`;
@@ -276,11 +279,10 @@ function move(
     }
     const now = ranked.find(({ node }) => node === owner);
     if (chosen.node !== owner && (chosen.reaches ?? 0) < (now?.reaches ?? 0)) {
-      return {
-        done: true,
-        error: `${chosen.node} reaches ${chosen.reaches ?? 0} ping targets of ${name}, ` +
-          `${owner} ${now?.reaches}: the group would come back; mend its network first`,
-      };
+      const error = `${chosen.node} reaches ${chosen.reaches ?? 0} ping targets of group ${name} ` +
+        `and ${owner} reaches ${now?.reaches}, so the group would move back. Fix the network of ` +
+        `${chosen.node} first`;
+      return { done: true, error };
     }
     // No node holds that against itself, but the owner does, and would never let go.
     const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
@@ -296,19 +298,19 @@ function move(
   pending.recorded = true;
   const { failed = null, phase = null } = factsOf(gatherFacts(state, group), target) ?? {};
   if (phase === "stopping") {
-    return { done: true, error: `${target} stops: ${name} does not stay there` };
+    return { done: true, error: `${target} is shutting down, so group ${name} cannot stay on it` };
   }
   if (failed !== null) {
-    const error =
-      `${name} was moved to ${target} and failed there: ${failed.reason}; another node ` +
-      `takes it if one can, see "bascule explain ${name}"`;
+    const error = `group ${name} was moved to ${target} and failed on that node: ` +
+      `${failureText(failed.reason)}. Another node will take over if possible; run "bascule ` +
+      `explain ${name}" for details`;
     return { done: true, error };
   }
   if (record.wanted !== target) {
     const since = record.wanted === undefined
-      ? "was taken elsewhere"
-      : `was moved to ${record.wanted}`;
-    return { done: true, error: `${name} ${since} since: that counts` };
+      ? `another node has since taken over group ${name}`
+      : `another command has since moved group ${name} to ${record.wanted}`;
+    return { done: true, error: `the switchover to ${target} was abandoned: ${since}` };
   }
   return runsAt(state, group) === target ? { done: true } : "waiting";
 }
@@ -319,7 +321,7 @@ function rankTargets(state: ClusterState, group: Group): Ranked[] {
     if (ranked.against !== null || !isPlaced(state, group)) return ranked;
     const places = placesAround(state, group, { wanted: ranked.node });
     const tie = tieAgainst(group, ranked.node, (name) => places.get(name));
-    return { ...ranked, against: tie && `${tie}, and that cannot change now` };
+    return { ...ranked, against: tie && `${tie}, and the other group cannot move now` };
   });
 }
 

@@ -1,6 +1,6 @@
 /**
- * What only a person may decide: that a machine is off, that the cluster continues without its
- * majority, and that the data of one replica are to be the ones that count.
+ * Decisions that only an administrator may make: that a node is powered off, that the cluster
+ * continues without its majority, and that the data of one replica is authoritative.
  *
  * @module
  */
@@ -25,6 +25,7 @@ import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { lend } from "../voters/fencing.ts";
 import { beginEra } from "./new_era.ts";
 import { isCurrent } from "./progress.ts";
+import { failureText } from "../protocol/wording.ts";
 
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
 const ADMITTED_WITHIN = 6;
@@ -35,7 +36,9 @@ export function confirmOff(state: ClusterState, node: string): Progress {
   const peer = membership.peers.get(node);
   if (peer === undefined) {
     const names = [...membership.peers.keys()].join(", ");
-    return refuse(`${node} is none of the other nodes; the configuration has ${names}`);
+    return refuse(
+      `${node} is not a peer of ${state.self.node}; the other configured nodes are ${names}`,
+    );
   }
   if (quorum === "majority") {
     return refuse(
@@ -43,13 +46,14 @@ export function confirmOff(state: ClusterState, node: string): Progress {
         `the majority is permanently lost, run "bascule quorum force" on ${state.self.node}`,
     );
   }
-  if (isAlive(peer)) return refuse(`${node} is heard, so it is not off`);
+  if (isAlive(peer)) return refuse(`${node} is still sending heartbeats, so it is not powered off`);
   const record = knownCluster(state);
   if (!pair.joint && volumes.length > 0) {
     return refuse(
-      `this node has not read the records together with ${node} since its own start, and ` +
-        `${node} may have gone on alone and written before it went off. Start ${node}; if it is lost ` +
-        `for good, "bascule volume promote" goes on with what this node has`,
+      `${state.self.node} has not synchronized the cluster state with ${node} since its agent ` +
+        `started, so ${node} may have newer data. Start ${node}. If ${node} is permanently lost, ` +
+        `run "bascule volume promote VOLUME --force" on ${state.self.node}; writes that only ` +
+        `${node} has are then lost`,
     );
   }
   const lends = quorum === "fencing" && (record === null || record.solo !== state.self.node);
@@ -57,14 +61,16 @@ export function confirmOff(state: ClusterState, node: string): Progress {
     lend(
       state,
       peer,
-      `A person states that ${node} is off: its vote counts here until it votes again`,
+      `An administrator confirmed that ${node} is powered off. ${state.self.node} uses its ` +
+        "vote until it rejoins",
       {
         joint: pair.joint,
       },
     );
   } else if (quorum === "survivor") {
     pair.confirmedOff = Math.max(1, peer.incarnation);
-    const text = `A person states that ${node} is off: this node goes on alone`;
+    const text =
+      `An administrator confirmed that ${node} is powered off. ${state.self.node} continues alone`;
     note(state, "warning", "confirmed-off", text, { joint: pair.joint }, { node });
   }
   return { done: true };
@@ -98,7 +104,10 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     const { node, incarnation } = record.owner ?? {};
     if (node === state.self.node && group.phase === "running") return { done: true };
     if (group.failed !== null) {
-      return refuse(`${name} was promoted here but failed: ${group.failed.reason}`);
+      return refuse(
+        `group ${name} was promoted on ${state.self.node} but failed: ` +
+          `${failureText(group.failed.reason)}`,
+      );
     }
     // The record that the new era began with.
     return incarnation === 0 && node === state.self.node && group.phase === "idle"
@@ -114,7 +123,8 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
   const { node: self } = state.self;
   if (hasQuorum(state) && cluster?.standby.includes(self)) {
     return refuse(
-      `${self} is in standby, where ${name} would stop again: say "bascule unstandby ${self}" first`,
+      `${self} is in standby mode, so group ${name} would stop again. Run "bascule unstandby ` +
+        `${self}" first`,
     );
   }
   pending.lineage ??= createHash("sha256")
@@ -172,9 +182,10 @@ function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress |
   ]);
   if (served === undefined) return null;
   return refuse(
-    `${served.node} has ${served.group} since a later forced quorum or promotion, and has not ` +
-      `admitted ${state.self.node}. Run "bascule status" on ${served.node} for the reason. If ` +
-      `${served.node} no longer serves anything, stop its agent and repeat this command`,
+    `${served.node} has been running group ${served.group} since a later forced quorum or ` +
+      `promotion, and has not admitted ${state.self.node}. Run "bascule status" on ` +
+      `${served.node} for the reason. If ${served.node} no longer serves anything, stop its ` +
+      "agent and repeat this command",
   );
 }
 
@@ -188,10 +199,10 @@ function hasQuorumWithout(state: ClusterState, peer: Peer): boolean {
 /** Why this node cannot be the one; null: it can. */
 function whyUnfit(state: ClusterState, group: Group): string | null {
   const { name } = group.config;
-  if (!group.config.candidates.includes(state.self.node)) {
-    return `${state.self.node} cannot run ${name}; ask one of ${
-      group.config.candidates.join(", ")
-    }`;
+  const { node } = state.self;
+  if (!group.config.candidates.includes(node)) {
+    return `${node} cannot run group ${name}. Run this command on one of these nodes: ` +
+      `${group.config.candidates.join(", ")}`;
   }
   // An era that has just begun for another group has voided what this one was started on.
   const record = knownGroup(state, group);
@@ -199,17 +210,23 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
   const runs = isServing(group) && group.frozenSince === null && !isVoid &&
     (group.part === null || group.bare);
   // An era that has lost its quorum before it was complete may be begun again by the same command.
-  if (runs && (canDecide(state) || !isEraIncomplete(state))) return `${name} runs here already`;
+  if (runs && (canDecide(state) || !isEraIncomplete(state))) {
+    return `${name} is already running on ${node}`;
+  }
   const own = ownReplicas(state);
   for (const volume of group.volumes) {
     const replica = own[volume.name];
     if (replica === undefined || replica.replicaId === "") {
-      return `the replica of ${volume.name} here is not open: bascule status says why, and the mend`;
+      return `the replica of volume ${volume.name} on ${node} is not open. Run "bascule ` +
+        `status" on ${node} for the reason`;
     }
-    if (replica.disk === "Diskless") return `the disk of ${volume.name} here has failed`;
+    if (replica.disk === "Diskless") {
+      return `the disk of volume ${volume.name} on ${node} has failed`;
+    }
     if (replica.disk === "Inconsistent") {
-      return `the replica of ${volume.name} here is a mixture that an unfinished resync left: no ` +
-        `promotion makes it whole; promote another replica, or restore a backup into a new one`;
+      return `the replica of volume ${volume.name} on ${node} is Inconsistent after an ` +
+        "unfinished resync and cannot be promoted. Promote another replica, or restore a " +
+        "backup to a new replica";
     }
   }
   const owner = record?.owner;
@@ -221,12 +238,13 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
     );
     if (asking && asking.asks[name] === record.epoch && !isDiskless) {
       if (holdsAll(own, record)) {
-        return `${owner.node} is heard and runs ${name}; move it with "bascule move ${name}"`;
+        return `${owner.node} is online and running group ${name}. To move the group, run ` +
+          `"bascule move ${name}"`;
       }
       const what = holdsAll(asking.replicas, record)
-        ? `is heard and runs ${name}`
-        : `has ${name} to synchronize some of its volumes and keeps its lease`;
-      return `${owner.node} ${what}; say "bascule standby ${owner.node}" first`;
+        ? `is online and running group ${name}`
+        : `holds the lease of group ${name} to resync some of its volumes`;
+      return `${owner.node} ${what}. Run "bascule standby ${owner.node}" first`;
     }
   }
   return null;

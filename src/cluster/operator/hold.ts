@@ -1,4 +1,4 @@
-/** Before a restart in place: the voters keep this node's groups for it, for as long as a new run needs. */
+/** Prepares a restart in place: the voters reserve this node's groups until the agent is back. */
 import { isSole } from "../groups/lease.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { factsOf, objection } from "../ownership/candidates.ts";
@@ -17,7 +17,7 @@ const PATIENCE = 2000;
 export function hold(state: ClusterState, pending: PendingCommand): Progress {
   const first = state.commands.find(({ command }) => command.type === "hold");
   if (state.restart === "parked" || first !== pending) {
-    return { done: true, error: "the agent restarts already" };
+    return { done: true, error: "the agent is already restarting" };
   }
   const groups = [...state.groups.values()];
   const own = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
@@ -26,7 +26,8 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
   if (awaited === null) {
     state.restart = "parked";
     const names = own.map(({ config }) => config.name).join(", ");
-    const text = `The agent restarts in place${names && `; held for it: ${names}`}`;
+    const text = `The agent on ${state.self.node} is restarting in ` +
+      `place${names && `. These groups keep running: ${names}`}`;
     note(state, "info", "restart-in-place", text, {}, { node: state.self.node });
     return { done: true };
   }
@@ -38,26 +39,31 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
 
 function againstRestart(state: ClusterState, own: readonly Group[]): string | null {
   const { quorum } = state.config.cluster;
-  if (state.shutdown) return "the agent stops";
+  if (state.shutdown) return "the agent is shutting down";
   if (quorum !== "majority") {
-    return `with quorum = "${quorum}" the other node would take this one for dead`;
+    return `with quorum = "${quorum}", the other node would consider ${state.self.node} dead`;
   }
   for (const { phase, part, bare, frozenSince, config: { name } } of own) {
-    if (bare) return `${name} is stopped, and its volumes may be in use here`;
-    if (phase !== "running" || part !== null) return `${name} starts, stops or moves just now`;
-    if (frozenSince !== null) return `${name} has no lease`;
+    if (bare) {
+      return `group ${name} is stopped, and its volumes may be in use on ${state.self.node}`;
+    }
+    if (phase !== "running" || part !== null) {
+      return `group ${name} is starting, stopping or moving`;
+    }
+    if (frozenSince !== null) return `group ${name} has no lease`;
   }
   for (const group of own) {
     const facts = gatherFacts(state, group);
     const against = objection(facts, { ...factsOf(facts, state.self.node)!, standby: false });
     if (against !== null) {
-      return `this node could not take ${group.config.name} again: it ${against}`;
+      return `${state.self.node} could not resume group ${group.config.name} after the restart, ` +
+        `because it ${against}`;
     }
   }
   const other = [...state.groups.values()].find((group) => restsOnThisVoter(state, group));
   return other === undefined
     ? null
-    : `${other.config.name} would lose its lease without this voter`;
+    : `group ${other.config.name} would lose its lease without the vote of ${state.self.node}`;
 }
 
 /** Another node runs it, and has no majority but with this one. A stop in order lets it become sole first. */
@@ -77,10 +83,12 @@ function awaitedFor(state: ClusterState, own: readonly Group[], since: number): 
       (keeps.get(node) ?? 0) < state.now + ENOUGH || votes.get(node)! < since
     );
     if (voters.length - missing.length >= majorityOf(voters.length)) continue;
-    return `no majority of the voters holds ${config.name} for so long (down, slow, or of ` +
-      `an older version: ${missing.join(", ")})`;
+    return `a majority of the voters did not extend the lease of group ${config.name} for the ` +
+      `restart (down, slow, or running an older version: ${missing.join(", ")})`;
   }
   if (!hasQuorum(state)) return null;
   const busy = [...state.registers.values()].find(({ doubt, attempt }) => doubt || attempt?.change);
-  return busy === undefined ? null : `a change of the record of ${busy.name} is not settled`;
+  return busy === undefined
+    ? null
+    : `a change to the cluster state (${busy.name}) is still in progress`;
 }

@@ -1,4 +1,4 @@
-/** Whether maintenance may end. */
+/** Checks whether maintenance mode may end. */
 import type { GroupRecord } from "../protocol/messages.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
@@ -30,9 +30,10 @@ export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Pro
     `${node} is unreachable and may still be running ${names.join(", ")}`
   );
   const nodes = [...silent.keys()].map(({ node }) => node).join(" and ");
-  const error = `maintenance is still on: ${owners.join("; ")}. Ending maintenance now could ` +
+  const error =
+    `maintenance mode is still on: ${owners.join("; ")}. Ending maintenance mode now could ` +
     `start a second copy on another node. Start the agent on ${nodes}, or restore the network, ` +
-    `and run "bascule maintenance off" again. If you have verified that the services are not ` +
+    'and run "bascule maintenance off" again. If you have verified that the services are not ' +
     `running on ${nodes}, run "bascule maintenance off --force"`;
   return { done: true, error };
 }

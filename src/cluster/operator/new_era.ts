@@ -1,15 +1,18 @@
 /**
- * How an era begins, see `register/era.ts`: a person forces the quorum or a promotion, and no
- * quorum answers.
+ * Begins an era (see `register/era.ts`) when an administrator forces the quorum or a promotion and
+ * no quorum is reachable.
  *
- * No era is ever made twice: its remainder names the node, and what else it is of that node's voter and
- * run. A node that lost its state may know nothing of an era that it made before.
+ * An era number is never used twice. Its remainder identifies the node, and the rest is derived
+ * from that node's voter and agent process, because a node that lost its state may not remember an
+ * era that it began earlier.
  *
- * The promoted group's record is made durable with the era. It names an earlier run of this node as the
- * owner, so that whichever run is next takes the group, also where the agent ends in between.
+ * The promoted group's record is made durable together with the era. The record names a previous
+ * agent process of this node as the owner, so the group is taken even if the agent restarts in
+ * between.
  *
- * A forced quorum promotes no replica. The lost voters may have removed any replica from its in-sync set,
- * so every set is empty in the new era, except that of a group which this node serves as the sole member.
+ * A forced quorum promotes no replica. The lost voters may have removed any replica from its
+ * in-sync set, so every set is empty in the new era, except that of a group which this node serves
+ * as the sole member.
  *
  * @module
  */
@@ -107,8 +110,8 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
     if (sameRun(each.value.owner, self)) each.group.supersededIn = 0;
   }
   accept("cluster", { value });
-  const text = `An operator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
-    `${self.node} begins a new era as the only voter, and the other nodes join when they are reachable`;
+  const text = `An administrator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
+    `${self.node} is now the only voter. The other nodes rejoin when they are reachable`;
   note(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
 }
 

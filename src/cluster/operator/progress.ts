@@ -1,4 +1,4 @@
-/** A command of an operator while it is carried out. */
+/** The progress of an administrator's command. */
 import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
 import { needsRead } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";

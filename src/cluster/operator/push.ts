@@ -1,4 +1,4 @@
-/** `config push`: the command that records a configuration's hash, see `voters/config_push.ts`. */
+/** `config push`, which records the hash of a configuration. See `voters/config_push.ts`. */
 import { reservationAgainst } from "../groups/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
@@ -14,15 +14,19 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
   if (config === undefined) {
     return {
       done: true,
-      error: `the agent on ${state.self.node} has another configuration on its disk; ` +
-        `write the file that it was started with`,
+      error:
+        `the agent on ${state.self.node} has read a different configuration. Make the change ` +
+        "in the configuration file that the agent was started with",
     };
   }
   const record = knownCluster(state);
   if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.config !== hash) {
     if (pending.recorded) {
-      return { done: true, error: "another configuration was pushed since: that one counts" };
+      return {
+        done: true,
+        error: "a different configuration has since been pushed and replaces this one",
+      };
     }
     const missing = lacksFile(state, config);
     // It may have been copied a moment ago, and is looked at now and then.
@@ -34,7 +38,8 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
   if (state.pushed !== config) {
     const reservation = reservationAgainst(state, config);
     pending.waitsFor = reservation &&
-      `${reservation.node} to run it, because a resource is still part of group ${reservation.group} on that node`;
+      `${reservation.node} to apply it, because a resource is still part of group ` +
+        `${reservation.group} on that node`;
     // What needs a restart cannot be waited for.
     return state.file?.live ? "waiting" : { done: true };
   }

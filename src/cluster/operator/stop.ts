@@ -1,5 +1,8 @@
-/** `stop` and `start` of a group. The word stands in the group's own record, so no take can miss it. */
-import { UNCLEAN_STOP } from "../groups/ending.ts";
+/**
+ * The `stop` and `start` commands. The flag is stored in the group's own record, so no take can
+ * miss it.
+ */
+import { UNCLEAN_STOP } from "../protocol/wording.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { canCome, isUp } from "../groups/start_order.ts";
@@ -21,18 +24,21 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
   const record = knownGroup(state, group);
   if (!isCurrent(state, "cluster", pending) || cluster === null) return "waiting";
   if (!isCurrent(state, group.register, pending)) return "waiting";
-  if (record === null) return refuse(`${name} has never been started: ${group.decision.why.text}`);
+  if (record === null) {
+    return refuse(`group ${name} has never been started. ${group.decision.why.text}`);
+  }
   const { stopped = false, ...rest } = record;
   if (stopped === stops) {
     pending.recorded = true;
     return stops ? awaitStop(state, pending, group, record) : awaitStart(state, pending, group);
   }
   if (pending.recorded) {
-    return refuse(`${name} was ${stopped ? "stopped" : "started"} since: that counts`);
+    return refuse(`another command has since ${stopped ? "stopped" : "started"} group ${name}`);
   }
   if (cluster.maintenance) {
     return refuse(
-      `the cluster is in maintenance, nothing starts or stops; end it with "bascule maintenance off"`,
+      'groups cannot be started or stopped in maintenance mode. Run "bascule maintenance off" ' +
+        "first",
     );
   }
   if (protocolOf(cluster) < WITH_STOPS) {
@@ -40,7 +46,8 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
     return against === null
       ? { register: "cluster", change: protocolChange(state, cluster, WITH_STOPS) }
       : refuse(
-        `a stop needs version ${WITH_STOPS} of the cluster protocol on every node: ${against}`,
+        `stopping a group requires version ${WITH_STOPS} of the cluster protocol on every ` +
+          `node: ${against}`,
       );
   }
   const change = plainChange(pending.command.type, rest, stops ? { stopped: true } : {});
@@ -59,8 +66,8 @@ function awaitStop(
   );
   if (stuck !== undefined) {
     return refuse(
-      `the stop is recorded, but ${name} did not stop in order on ${stuck.node}: end what is left ` +
-        `there, then say "bascule cleanup ${name}"`,
+      `the stop is recorded, but group ${name} did not stop cleanly on ${stuck.node}. Stop its ` +
+        `remaining resources on ${stuck.node} manually, then run "bascule cleanup ${name}"`,
     );
   }
   pending.waitsFor = owner === null
@@ -79,7 +86,7 @@ function awaitStart(state: ClusterState, pending: PendingCommand, group: Group):
   if (isUp(state, group) && !owner?.failed) return { done: true };
   pending.waitsFor = `${name} to run`;
   return isHopeless(state, pending, group)
-    ? refuse(`${name} may start, and does not run. ${why.text}`)
+    ? refuse(`group ${name} is allowed to start, but is not running. ${why.text}`)
     : "waiting";
 }
 

@@ -1,8 +1,9 @@
-/** Who could run a group, in which order, and what speaks against each. */
+/** Ranks the nodes that could run a group, and gives the reason why a node cannot. */
 import type { GroupRecord } from "../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumesObjection } from "./record_volumes.ts";
+import { failureText } from "../protocol/wording.ts";
 
 /** What stands against a node that the list of voters lacks. */
 export const JOINING = "has not joined the voters yet";
@@ -74,20 +75,21 @@ export function objection(input: OwnershipInput, facts: NodeFacts): string | nul
 
 /** Why the node itself may not run the group, whatever its replicas hold; null: it may. */
 export function nodeObjection(facts: NodeFacts): string | null {
-  if (!facts.alive) return "is not heard";
-  if (facts.phase === null) return "has not said how it is";
-  if (facts.phase === "stopping") return "is stopping";
-  if (facts.standby) return "is in standby";
-  if (facts.unfit !== undefined) return `may run no group (${facts.unfit})`;
+  if (!facts.alive) return "is unreachable";
+  if (facts.phase === null) return "has not reported its state yet";
+  if (facts.phase === "stopping") return "is shutting down";
+  if (facts.standby) return "is in standby mode";
+  if (facts.unfit !== undefined) return `cannot run any group (${facts.unfit})`;
   if (facts.oldFile) {
-    return "has an old file, with other addresses or volumes (copy the pushed one there, restart its agent)";
+    return "has an outdated configuration file with different addresses or volumes (copy the " +
+      `current configuration file to ${facts.node} and restart its agent)`;
   }
   if (facts.conflict !== undefined) return facts.conflict;
   if (facts.failed !== null) {
     const { reason, count, againIn } = facts.failed;
-    const times = count > 1 ? ` ${count} times` : "";
-    const again = againIn === undefined ? "" : `; again in ${Math.ceil(againIn / 1000)} s`;
-    return `failed the group${times} (${reason}${again})`;
+    const times = count > 1 ? `${count} failures` : "a failure";
+    const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
+    return `is banned after ${times} (${failureText(reason)}${again})`;
   }
   return facts.tie ?? null;
 }
@@ -95,14 +97,14 @@ export function nodeObjection(facts: NodeFacts): string | null {
 /** Says what keeps each candidate from running the group, and the way out where there is one. */
 export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): string {
   const { group, nodes } = input;
-  const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take it yet"}`);
+  const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
   const failed = nodes.some(({ node, failed }) =>
     failed !== null && group.candidates.includes(node)
   );
   const way = failed
-    ? `; mend it, then "bascule cleanup ${group.name}" lets it be tried at once`
+    ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
     : wayWithout(input);
-  return `No node can run the group now: ${against.join("; ")}${way}`;
+  return `No node can run the group: ${against.join("; ")}${way}`;
 }
 
 /** Where a node that is heard has data, but perhaps not all, and the one that has them all is not heard. */
@@ -123,8 +125,9 @@ function wayWithout({ group, nodes, volumes, record }: OwnershipInput): string {
   );
   const [volume] = volumes;
   if (lost.length === 0 || left === undefined || volume === undefined) return "";
-  return `; bring back ${
+  return `. Restore ${
     lost.join(" or ")
-  }, which may still serve. Only if that is lost for good, ` +
-    `"bascule volume promote ${volume.name} --force" on ${left.node} goes on with what is there`;
+  }, which may still be running the group. Only if that node ` +
+    `is permanently lost, run "bascule volume promote ${volume.name} --force" on ${left.node}; ` +
+    `writes that ${left.node} has not received are then lost`;
 }

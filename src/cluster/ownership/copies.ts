@@ -1,8 +1,10 @@
 /**
- * Two nodes that say the same replica id: one of the disks is a copy. Replicas belong to a node
- * (`volume/history/belonging.ts`), but those of older programs are bound only when they are opened, and a copy that
- * was made before then looks like the original. The one that serves is the original, or the one whose disk
- * said before that it is its node's; where neither or both do, only a person can tell, and nobody takes over.
+ * Detects two nodes that report the same replica ID, which means that one disk is a copy.
+ *
+ * A replica is bound to its node (`volume/history/belonging.ts`). Replicas created by older
+ * versions are bound only when they are opened, so a copy made before that looks like the original.
+ * The original is the replica that is serving, or the one whose disk was already bound to its node.
+ * If that is true of both or neither, an administrator must decide, and no node takes over.
  *
  * @module
  */

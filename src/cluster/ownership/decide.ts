@@ -1,7 +1,8 @@
 /**
- * Who shall own a group: a pure function of record, membership, health and configuration, which also
- * says why. Every node computes it for itself and acts only on its own part of the answer; whoever is
- * first in the order takes at once, the others a little later, so that two candidates do not duel.
+ * Decides which node should own a group, and why. The decision is a pure function of the record,
+ * membership, health and configuration. Every node computes it and acts only on its own part of the
+ * result. The first candidate takes the group immediately and the others wait a little, so that two
+ * candidates do not compete.
  */
 import { sameRun } from "../protocol/ballot.ts";
 import type { Decision, Reason } from "../protocol/decision.ts";
@@ -22,10 +23,11 @@ import { ownerLives } from "./record_volumes.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
+import { seconds } from "../protocol/wording.ts";
 
 const IN_MAINTENANCE = none(
   "maintenance",
-  "The cluster is in maintenance: groups stay where they are",
+  "The cluster is in maintenance mode, so no group is started, stopped or moved",
 );
 
 /** Decides for this node. */
@@ -45,10 +47,13 @@ export function isOwner({ record, self, serving }: Standing): boolean {
 /** The decision where it does not matter how the nodes are, as mostly; null: it does. */
 export function decideByStanding(input: Standing): Decision | null {
   if (!input.quorum && input.sole) {
-    return none("sole", "No majority of voters is heard, but only the data here are up to date");
+    return none(
+      "sole",
+      `No quorum, but ${input.self.node} continues because it has the only up-to-date data`,
+    );
   }
   if (!input.quorum) {
-    return wait("no-quorum", "No majority of voters is heard: nothing is taken or moved");
+    return wait("no-quorum", "No quorum, so the group cannot be started, moved or failed over");
   }
   if (input.maintenance && !input.adopts) return IN_MAINTENANCE;
   // From an owner that is lost even a stopped group is taken: only that proves its end.
@@ -57,7 +62,7 @@ export function decideByStanding(input: Standing): Decision | null {
   if (isOwner(input) || input.freeFor !== null) return null;
   if (input.record?.stopped) return staysStopped(input);
   const owner = input.record?.owner?.node ?? "nobody";
-  return none("owned", `${owner} owns the group and may hold its lease`, { owner });
+  return none("owned", `${owner} is the active node`, { owner });
 }
 
 function decideAsOwner(input: OwnershipInput): Decision {
@@ -72,13 +77,13 @@ function decideAsOwner(input: OwnershipInput): Decision {
   if (followed !== null) return followed;
   if (own.standby) {
     const text = best === undefined
-      ? `${self.node} is in standby, and no other node can run the group: it stops`
-      : `${self.node} is in standby: the group goes to ${best}`;
+      ? `${self.node} is in standby mode, so the group stops, because no other node can run it`
+      : `${self.node} is in standby mode, so the group moves to ${best}`;
     return release("standby", text, best);
   }
   const wanted = record?.wanted;
   if (wanted !== undefined && wanted !== self.node && best === wanted) {
-    return release("moved", `An operator moved the group to ${wanted}`, wanted);
+    return release("moved", `An administrator requested a switchover to ${wanted}`, wanted);
   }
   // Somebody may be working on its volumes.
   if (input.bare) return staysStopped(input);
@@ -94,7 +99,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
 
 /** The owner keeps the group. */
 export function serving({ self, record }: Standing): Decision {
-  return none("serving", `${self.node} owns and serves the group`, { epoch: record?.epoch ?? 0 });
+  return none("serving", `${self.node} is the active node`, { epoch: record?.epoch ?? 0 });
 }
 
 /** Whether the group goes to a node that has reached more ping targets for long enough. */
@@ -110,14 +115,19 @@ function connectivity(
   const { node, reaches } = first;
   const betterFor = input.nodes.find((each) => each.node === node)!.betterFor;
   const known = { to: node, reaches, own: own.reaches, of: ping.length, betterForMs: betterFor };
-  const text = `${node} reaches ${reaches} of ${ping.length} ping targets, ` +
-    `${own.node} ${own.reaches}`;
+  const text =
+    `${node} reaches ${reaches} of ${ping.length} ping targets and ${own.node} reaches ` +
+    `${own.reaches}`;
   if (betterFor < pingSettle || input.rests) {
-    return none("connectivity-soon", `${text}: the group goes there if that lasts`, known);
+    return none(
+      "connectivity-soon",
+      `${text}. If this persists, the group moves to ${node}`,
+      known,
+    );
   }
   return release(
     "connectivity",
-    `${text}, for ${pingSettle} ms: the group goes there`,
+    `${text}. This has lasted ${seconds(pingSettle)} (ping_settle), so the group moves to ${node}`,
     node,
     known,
   );
@@ -130,27 +140,39 @@ function failback(input: OwnershipInput, best: string): Decision | null {
   const { aliveFor, calmFor, sameConfig } = nodes.find(({ node }) => node === best)!;
   if (!sameConfig) {
     // It may prefer this node, and give the group back at once, for ever.
-    return none("failback-config", `${best} is preferred here but runs another configuration`, {
-      to: best,
-    });
+    return none(
+      "failback-config",
+      `Failback to ${best} is postponed, because ${best} has a different configuration`,
+      {
+        to: best,
+      },
+    );
   }
   if (rests) {
-    const text = `${best} is preferred, but the group has just come here and votes are slow`;
+    const text =
+      `Failback to ${best} is postponed, because the group has just moved and the voters ` +
+      "respond slowly";
     return none("failback-soon", text, { to: best });
   }
   if (group.failback === "now") {
     return aliveFor >= settleTime
-      ? release("failback", `${best} is preferred and able again: the group goes back`, best)
-      : none("failback-soon", `${best} is preferred and has just come back`, { to: best });
+      ? release(
+        "failback",
+        `${best} is preferred and available again, so the group fails back`,
+        best,
+      )
+      : none(
+        "failback-soon",
+        `Failback to ${best} is pending, because ${best} has only just come online`,
+        { to: best },
+      );
   }
   const { after } = group.failback;
   const known = { to: best, calmForMs: calmFor, afterMs: after };
-  const text = `${best} is preferred and has been without trouble for ${
-    Math.floor(calmFor / 1000)
-  } s`;
+  const text = `${best} is preferred and has been healthy for ${Math.floor(calmFor / 1000)} s`;
   return calmFor >= after
-    ? release("failback", `${text}: the group goes back`, best, known)
-    : none("failback-soon", `${text}: the group goes back after ${after / 1000} s`, known);
+    ? release("failback", `${text}, so the group fails back`, best, known)
+    : none("failback-soon", `${text}. Failback follows at ${after / 1000} s`, known);
 }
 
 /**
@@ -164,21 +186,22 @@ function awaitedFirst(input: OwnershipInput, { owner, volumes }: GroupRecord): s
   const unheard = Object.entries(volumes).find(([name, { upToDate }]) =>
     upToDate.some((id) => heardReplica(input.nodes, name, id) === null)
   );
-  return unheard === undefined ? null : `another up-to-date replica of ${unheard[0]}`;
+  return unheard === undefined ? null : `another up-to-date replica of volume ${unheard[0]}`;
 }
 
 function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision {
   const { self } = input;
   const awaited = input.quorumFor < input.delayPerRank ? awaitedFirst(input, record) : null;
   if (awaited !== null) {
-    const text = `A majority is heard again just now: ${awaited} may be heard in a moment too`;
+    const text = `Quorum was just regained. Waiting briefly for ${awaited} to become reachable`;
     return wait("quorum-new", text, {
       owner: record.owner?.node ?? "released",
       forMs: input.quorumFor,
     });
   }
   if (input.adopts && canAdopt(input)) {
-    const text = `${self.node} takes the group: an earlier run of this node has left it running`;
+    const text =
+      `The restarted agent on ${self.node} is adopting the group, which is still running`;
     return {
       action: "take",
       to: self.node,
@@ -217,19 +240,29 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   }
   const rank = takers.indexOf(self.node);
   if (rank < 0) {
-    return { ...wait("other-takes", `${first} shall take the group`, known), to: first };
+    return { ...wait("other-takes", `${first} is expected to start the group`, known), to: first };
   }
   const isOnlyOne = able.length > 0 &&
     Object.values(record.volumes).some(({ upToDate }) => upToDate.length === 1);
   if (input.booting && record.owner?.node !== self.node && !isOnlyOne) {
-    return wait("booting", "Some nodes have not been heard since the start", known);
+    return wait(
+      "booting",
+      `Waiting for nodes that have not been reachable since the agent on ${input.self.node} ` +
+        "started (initdead)",
+      known,
+    );
   }
   const forPart = parts.length > 0;
   const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0);
   if (input.waitedFor < patience) {
     const waits = rank === 0
-      ? wait("resync-first-soon", "No node has the newest data of all volumes, now", known)
-      : wait("after-you", `${first} may take the group first`, known);
+      ? wait(
+        "resync-first-soon",
+        "No node that can run the group has the newest data of all volumes. A resync will " +
+          "start shortly",
+        known,
+      )
+      : wait("after-you", `Waiting for ${first}, which has priority, to start the group`, known);
     return { ...waits, to: first, waitsFor: forPart ? `${first} for a part` : first };
   }
   const against = ranked.find(({ node }) => node === self.node)?.against ?? null;
@@ -245,19 +278,21 @@ function takeIt(
   against: string | null,
 ): Decision {
   const from = record.owner === null
-    ? "it is released"
+    ? "The group has no active node"
     : record.owner.node === self
-    ? "its last owner was an earlier run of this node"
-    : `${record.owner.node} has no lease any more`;
+    ? `The group was last active on ${self}`
+    : `The lease of ${record.owner.node} has expired`;
   if (part === undefined) {
-    const why: Reason = { rule: "take", text: `${self} takes the group: ${from}`, known };
+    const does = record.owner?.node === self ? "is resuming it" : "is taking over";
+    const why: Reason = { rule: "take", text: `${from}, so ${self} ${does}`, known };
     return { action: "take", to: self, why };
   }
   const [why, rest] = Object.keys(part.leaves).length > 0
-    ? ["No node has the newest data of all volumes", "has the rest and then"]
-    : [`Only ${self} has the newest data, and it ${against}`, "then"];
-  const text = `${why}. ${self} takes the group to bring ${part.volumes.join(", ")} to ` +
-    `${part.target}, which ${rest} runs it: ${from}`;
+    ? ["No node has the newest data of all volumes", ", which has the other volumes,"]
+    : [`Only ${self} has the newest data, but it ${against}`, ","];
+  const text =
+    `${why}. ${self} is resyncing ${part.volumes.join(", ")} to ${part.target}${rest} and ` +
+    `${part.target} will then run the group. ${from}`;
   return {
     action: "take",
     to: self,

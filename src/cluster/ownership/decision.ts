@@ -1,4 +1,4 @@
-/** What a node shall do about a group, and why, as data. */
+/** Constructors for a node's decision about a group and its reason. */
 import type { Decision, Reason } from "../protocol/decision.ts";
 import type { Rule } from "../../journal/rules.ts";
 

@@ -1,9 +1,11 @@
 /**
- * The first record of a group: nobody knows yet who holds the data, so every replica has to be heard.
+ * The first record of a group. It is not yet known which node holds the data, so every replica must
+ * be reachable.
  *
- * A replica that carries data takes before blank ones; carriers of different generations are never
- * chosen between, unless one went on from the other. The record names only the taker as up to date. That is the simplest safe start:
- * the other replicas join by a resync, which finds nothing to copy where both read as zeroes.
+ * A replica with data has priority over blank replicas. The cluster never chooses between replicas
+ * of different generations, unless one descends from the other. The record lists only the new owner
+ * as up to date, which is the simplest safe start. The other replicas join through a resync, which
+ * copies nothing where both replicas read as zeroes.
  */
 import type { Decision } from "../protocol/decision.ts";
 import { noCandidate, rankCandidates } from "./candidates.ts";
@@ -17,8 +19,9 @@ export function firstTake(input: OwnershipInput): Decision {
   if (other !== undefined) {
     return wait(
       "config-differs",
-      `${other.node} runs another configuration: a new group starts when all run the same; ` +
-        `copy the file there and say "bascule config push"`,
+      `${other.node} has a different configuration, and a new group starts only when all nodes ` +
+        `have the same one. Copy the configuration file to ${other.node} and run "bascule config ` +
+        'push"',
     );
   }
   for (const volume of input.volumes) {
@@ -36,17 +39,23 @@ export function firstTake(input: OwnershipInput): Decision {
   if (first === undefined) {
     const text = ranked.every(({ against }) => against !== null)
       ? noCandidate(input, ranked)
-      : "No node that could run the group holds all of its data";
+      : "No node that can run the group has the data of all its volumes";
     return wait("no-candidate", text);
   }
   const rank = able.indexOf(input.self.node);
-  if (rank < 0) return { ...wait("other-takes", `${first} shall take the group`), to: first };
+  if (rank < 0) {
+    return { ...wait("other-takes", `${first} is expected to start the group`), to: first };
+  }
   if (input.booting) {
-    return wait("booting", "Some nodes have not been heard since the start");
+    return wait(
+      "booting",
+      `Waiting for nodes that have not been reachable since the agent on ${input.self.node} ` +
+        "started (initdead)",
+    );
   }
   // No client waits yet, and a group that begins on the wrong node stays there: a busy disk is waited for.
   if (rank > 0 && input.waitedFor < rank * input.delayPerRank + input.settleTime) {
-    const waits = wait("after-you", `${first} may take the group first`);
+    const waits = wait("after-you", `Waiting for ${first}, which has priority, to start the group`);
     return { ...waits, to: first, waitsFor: first };
   }
   return {
@@ -54,7 +63,7 @@ export function firstTake(input: OwnershipInput): Decision {
     to: input.self.node,
     why: {
       rule: "first-take",
-      text: `${input.self.node} makes the first record of the group`,
+      text: `${input.self.node} is starting the group for the first time`,
       known: { candidates: able.join(" ") },
     },
   };

@@ -1,4 +1,7 @@
-/** Who holds the data of a volume that no record names: that of a new group, or one that a group has gained. */
+/**
+ * Determines which node holds the data of a volume that no record names: a volume of a new group,
+ * or one that was added to a group.
+ */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaHealth } from "../protocol/messages.ts";
 import { twinOf } from "./copies.ts";
@@ -15,17 +18,18 @@ export function gainedVolumeFitness(
   volume: VolumeConfig,
   node: string,
 ): string | null {
-  const waits = (why: string) => `waits for ${volume.name}, which is new in the group (${why})`;
+  const waits = (why: string) =>
+    `is waiting for volume ${volume.name}, which is new in the group (${why})`;
   // By its file it may serve the volume for another group, or take this one without it.
   const other = input.nodes.find(({ node, alive, sameConfig }) =>
     alive && !sameConfig && volume.replicas.some((replica) => replica.node === node)
   );
-  if (other !== undefined) return waits(`${other.node} runs another configuration`);
+  if (other !== undefined) return waits(`${other.node} has a different configuration`);
   const missing = missingReplica(input, volume);
   if (missing !== null) return waits(missing);
   const found = holdersOf(input, volume);
   if ("conflict" in found) return waits(found.conflict);
-  return found.holds(node) ? null : `has not the data of ${volume.name}`;
+  return found.holds(node) ? null : `does not have the data of volume ${volume.name}`;
 }
 
 /** Which replica has not told what it holds, with the mend; null: all have. */
@@ -33,16 +37,18 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
   for (const { node } of volume.replicas) {
     const facts = input.nodes.find((each) => each.node === node);
     if (!facts?.alive || facts.phase === null) {
-      return `${node} was not heard yet, and its replica of ${volume.name} may carry the data`;
+      return `Waiting for ${node}, which is unreachable and may have the data of volume ` +
+        `${volume.name}`;
     }
     const replica = facts.replicas[volume.name];
     if (replica === undefined || replica.replicaId === "") {
-      return `The replica of ${volume.name} on ${node} has no metadata: ` +
-        `"bascule volume create ${volume.name}" makes it there`;
+      return `The replica of volume ${volume.name} on ${node} has no metadata. Run "bascule ` +
+        `volume create ${volume.name}" on ${node}`;
     }
     const twin = twinOf(volume.name, facts, input.nodes, null);
     if (twin !== null) {
-      return `${node} and ${twin} have the same replica of ${volume.name}: one of the disks is a copy`;
+      return `${node} and ${twin} have the same replica ID for volume ${volume.name}, so one ` +
+        "disk is a copy of the other";
     }
   }
   return null;
@@ -54,17 +60,19 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
   const { carriers, halves } = carriersOf(input, volume);
   if (carriers.size === 0 && halves.length > 0) {
     const conflict =
-      `Only outdated, half-synchronized, changed or failed replicas of ${name} carry data ` +
-      `(${halves.join(", ")}): mend one, or make it anew with "bascule volume create ${name} ` +
-      `--force". Where the data are to count as they are, say --keep-data --force`;
+      `Every replica of volume ${name} that contains data is outdated, partly synchronized, ` +
+      `changed outside bascule or failed (${halves.join(", ")}). Repair one replica. ` +
+      `Alternatively, run "bascule volume create ${name} --force" on its node to DISCARD that ` +
+      "node's data, or add --keep-data to use the data as it is";
     return { conflict };
   }
   if (carriers.size === 0) return { holds: () => true };
   if (new Set([...carriers.values()].map(({ generation }) => generation)).size > 1) {
     const nodes = [...carriers.keys()].join(" and ");
-    const conflict = `Replicas of ${name} on ${nodes} carry different data: ` +
-      `say "bascule volume promote ${name} --force" on the node whose data are to ` +
-      `count, and the other keeps its own apart`;
+    const conflict =
+      `The replicas of volume ${name} on ${nodes} contain different data. Run "bascule volume ` +
+      `promote ${name} --force" on the node whose data you want to use. The other node keeps ` +
+      "its data until you discard it";
     const known = [...carriers].map(([node, { generation }]) => [node, generation]);
     return { conflict, known: Object.fromEntries(known) };
   }

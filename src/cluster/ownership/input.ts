@@ -1,4 +1,4 @@
-/** What a decision about a group is made from. */
+/** The input of a decision about a group. */
 import type { VolumeUse } from "../protocol/group_hints.ts";
 import type {
   AgentPhase,

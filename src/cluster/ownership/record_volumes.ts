@@ -1,11 +1,11 @@
 /**
- * What a take makes of each volume. The record decides that, not the file, because another node
- * may be serving the group by an older file.
- *
- * - Kept: record and file name the volume. Only a member of its in-sync set may take.
- * - Gained: only the file names it, or it has served another group since the record was written.
- *   Every replica must be heard, as for a group's first record.
- * - Dropped: only the record names it. Its owner may be serving under the `sole` mark.
+ * Classifies the volumes of a group for a take. The record decides this and not the configuration
+ * file, because another node may be serving the group with an older file.
+ * - Kept: both the record and the file name the volume. Only a member of its in-sync set may take
+ *   the group.
+ * - Gained: only the file names the volume, or it has served another group since the record was
+ *   written. Every replica must be reachable, as for a group's first record.
+ * - Dropped: only the record names the volume. Its owner may be serving under the `sole` mark.
  */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeUse } from "../protocol/group_hints.ts";
@@ -68,9 +68,9 @@ function droppedObjection(input: OwnershipInput, record: GroupRecord, node: stri
   // An owner that runs this node's file has no such volume any more, and so no mark.
   const facts = input.nodes.find((each) => each.node === owner.node);
   if (facts === undefined || facts.alive && facts.phase !== null && facts.sameConfig) return null;
-  return `cannot rule out that ${owner.node} still serves the group without a quorum, as the ` +
-    `only node with the data of ${names.join(", ")} (restart the agent on ${owner.node} with the ` +
-    `current configuration file)`;
+  return `cannot rule out that ${owner.node} is still running the group without a quorum, as the ` +
+    `only node with the data of ${names.join(", ")} (restart the agent on ${owner.node} with ` +
+    "the current configuration file)";
 }
 
 /** Whether the owner may serve under the `sole` mark, which needs no lease. */

@@ -1,4 +1,7 @@
-/** Whether a replica may become Primary: the in-sync set names it, and it is what the set means. */
+/**
+ * Checks whether a replica may become Primary. The in-sync set must list it, and it must still hold
+ * the data that the set refers to.
+ */
 import type { GroupRecord, ReplicaHealth } from "../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { twinOf } from "./copies.ts";
@@ -17,35 +20,43 @@ export function replicaFitness(
 ): string | null {
   const { name } = volume;
   const replica = facts.replicas[name];
-  if (replica === undefined) return `has not opened its replica of ${name}`;
-  if (replica.replicaId === "") return `has no replica of ${name}`;
+  if (replica === undefined) return `has not opened its replica of volume ${name}`;
+  if (replica.replicaId === "") return `has no replica of volume ${name}`;
   const twin = twinOf(name, facts, input.nodes, record);
   if (twin !== null) {
-    return `has the same replica of ${name} as ${twin}: one of the disks is a copy`;
+    return `has the same replica ID for volume ${name} as ${twin} (one disk is a copy)`;
   }
   const members = record.volumes[name];
-  if (members === undefined) return `cannot take ${name}: the group's record does not name it`;
-  if (!members.upToDate.includes(replica.replicaId)) return `has no up-to-date replica of ${name}`;
-  if (replica.generation !== members.generation) return `holds another generation of ${name}`;
+  if (members === undefined) {
+    return `cannot use volume ${name}, which the cluster state does not list for the group`;
+  }
+  if (!members.upToDate.includes(replica.replicaId)) {
+    return `has no up-to-date replica of volume ${name}`;
+  }
+  if (replica.generation !== members.generation) {
+    return `has a different data generation of volume ${name}`;
+  }
   if (replica.epoch > record.epoch) {
-    return `has seen ${name} in epoch ${replica.epoch}, which is newer than the record known here; if ` +
-      "that lasts, most voters were restored from a backup";
+    return `has a replica of volume ${name} that is newer (epoch ${replica.epoch}) than the ` +
+      "known cluster state (if this persists, most voters were restored from a backup)";
   }
   if (replica.changed !== undefined) {
-    return `has a disk of ${name} that was changed outside bascule`;
+    return `has a disk for volume ${name} that was changed outside bascule`;
   }
-  if (replica.disk === "Inconsistent") return `holds a half-synchronized replica of ${name}`;
-  if (replica.disk === "Diskless") return `lost its disk of ${name}`;
+  if (replica.disk === "Inconsistent") {
+    return `has an Inconsistent replica of volume ${name} (unfinished resync)`;
+  }
+  if (replica.disk === "Diskless") return `has no working disk for volume ${name}`;
   const others = members.upToDate.filter((id) => id !== replica.replicaId)
     .map((id) => heardReplica(input.nodes, name, id));
   const newer = others.find((other) => other !== null && isOldCopyOf(replica, other.replica));
-  if (newer) return `holds an old copy of ${name}: ${newer.node} has newer data`;
+  if (newer) return `has an old copy of volume ${name} (${newer.node} has newer data)`;
   if (!replica.unclean || members.upToDate.length === 1) return null;
   if (volume.afterPowerLoss === "go" && input.initdeadPassed) return null;
   const isAsGood = others.every((other) =>
     other !== null && (other.replica.unclean || isOldCopyOf(other.replica, replica))
   );
-  return isAsGood ? null : `may miss the last writes of ${name} since its power loss`;
+  return isAsGood ? null : `lost power and may be missing the last writes to volume ${name}`;
 }
 
 /**

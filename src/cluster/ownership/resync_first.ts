@@ -1,13 +1,15 @@
 /**
- * The way on where who may run a group has not the newest data. Each of two nodes holds those of some of its
- * volumes, after failures of disks or losses of power that hit different ones; or the only one that has them
- * all failed the group, or is in standby. One that holds them takes the group only for that and starts
- * nothing but these volumes; their replicas on the other are synchronized; then that one holds everything,
- * is released to, and runs the group.
+ * Recovery when no node that may run a group has all of its newest data.
  *
- * The set of a volume that is left to the other keeps its generation and loses the taker's own replica:
- * nothing writes to that volume before the other takes it, as a member and from `released`. A volume that
- * the group has gained, and whose data the other holds, is left out of the record.
+ * This happens when disk failures or power losses leave each of two nodes with the newest data of
+ * only some volumes, or when the only node that has all the data is banned or in standby mode. A
+ * node with the newest data takes the group, starts only those volumes, and resynchronizes the
+ * other node's replicas. It then releases the group, and the other node runs it.
+ *
+ * The in-sync set of a volume that is left to the other node keeps its generation and loses the
+ * taker's replica. Nothing writes to that volume until the other node takes the released group as a
+ * member of the set. A newly added volume whose data the other node holds is left out of the
+ * record.
  */
 import type { Decision } from "../protocol/decision.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
@@ -80,25 +82,25 @@ export function keepPart(
   const names = part.join(", ");
   const own = factsOf(input, self)!;
   if (objection(input, own) === null) {
-    return release("resync-first-ends", `${self} may run the group again`, self);
+    return release("resync-first-ends", `${self} can run the whole group again`, self);
   }
   if (best !== undefined) {
-    const text = `${best} has the newest data of all volumes now: it runs the group`;
+    const text = `The resync is complete, so ${best} can now run the group`;
     return release("resynced", text, best);
   }
   const leads = resyncsFirst(input, record, candidates).some(({ source }) => source === self);
   const others = nodes.filter(({ node }) => node !== self && candidates.includes(node));
   if (!leads && others.every(({ alive, phase }) => alive && phase === "running")) {
-    const text = `No node can become able to run the group by a resync of ${names} from here`;
+    const text = `A resync of ${names} from ${self} would not enable any node to run the group`;
     return release("resync-first-ends", text, undefined);
   }
   const but = part.length === volumes.length
-    ? `${nodeObjection(own)}: another node`
-    : "not of the group's other volumes: another node that has those";
+    ? `it ${nodeObjection(own)}. Another node`
+    : "not of the group's other volumes. A node that has those volumes";
   return none(
     "resync-first",
-    `${self} has the newest data of ${names}, but ${but} runs the group when ${names} ` +
-      `${part.length > 1 ? "are" : "is"} in sync there`,
+    `${self} has the newest data of volume ${names}, but ${but} will run the group when its ` +
+      `${part.length > 1 ? "replicas are" : "replica is"} in sync`,
     { volumes: names },
   );
 }

@@ -1,6 +1,7 @@
 /**
- * A group that an operator has stopped. Its volumes keep an owner and are served, since a restore or an fsck has to
- * reach both replicas. A volume is Primary once in an epoch, so the way there and back leads over a release.
+ * A group that an administrator has stopped. Its volumes keep an owner and are still served,
+ * because a restore or an fsck must reach both replicas. A volume becomes Primary only once per
+ * epoch, so both stopping and starting the group involve a release.
  */
 import type { Decision } from "../protocol/decision.ts";
 import { none, release } from "./decision.ts";
@@ -13,7 +14,7 @@ export function staysStopped({ group, record, volumes }: Standing): Decision {
     : "";
   return none(
     "operator-stop",
-    `An operator stopped the group, until "bascule start ${group.name}"${served}`,
+    `An administrator stopped the group${served}. To start it, run "bascule start ${group.name}"`,
   );
 }
 
@@ -21,6 +22,10 @@ export function staysStopped({ group, record, volumes }: Standing): Decision {
 export function followStop({ record, bare = false }: Standing): Decision | null {
   if ((record?.stopped ?? false) === bare) return null;
   return bare
-    ? release("operator-start", "An operator started the group: its volumes begin anew", undefined)
-    : release("operator-stop", "An operator stopped the group", undefined);
+    ? release(
+      "operator-start",
+      "An administrator started the group, so its volumes are restarted first",
+      undefined,
+    )
+    : release("operator-stop", "An administrator stopped the group", undefined);
 }

@@ -1,4 +1,4 @@
-/** Ballots: their order, and runs of nodes as they are named in them. */
+/** The order of ballots, and the comparison of the agent processes that they name. */
 import type { Ballot, NodeRun } from "./messages.ts";
 
 /** Orders by n, then node name, then incarnation. Negative: `a` is lower. */
@@ -22,9 +22,4 @@ export function sameRun(a: NodeRun | null | undefined, b: NodeRun | null | undef
 /** For notes: `n.node.incarnation`. */
 export function formatBallot(ballot: Ballot): string {
   return `${ballot.n}.${ballot.node}.${ballot.incarnation}`;
-}
-
-/** For notes: `node (run incarnation)`. */
-export function formatRun(run: NodeRun | null): string {
-  return run === null ? "nobody" : `${run.node} (run ${run.incarnation})`;
 }

@@ -1,4 +1,4 @@
-/** What a HEARTBEAT says about configurations: which one runs, and how the node stands to it. */
+/** The heartbeat fields that report a node's running configuration and its configuration file. */
 
 /** A pushed configuration, as far as a node without it has to know it. */
 export interface PushedGroups {

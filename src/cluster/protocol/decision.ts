@@ -1,4 +1,4 @@
-/** What a node does about a group, and why: what a status shows of it. */
+/** A node's decision about a group and its reason, as `status` shows them. */
 
 import type { Rule } from "../../journal/rules.ts";
 /** What this node shall do about the group now. */

@@ -1,8 +1,9 @@
 /**
- * What goes into the pure core, and what comes out.
+ * The inputs and outputs of the pure core.
  *
- * The agent feeds {@linkcode ClusterEvent}s to `step` and carries out the {@linkcode ClusterEffect}s
- * **in order**: whatever stands after a `persist` may only happen once that `persist` is durable.
+ * The agent passes {@linkcode ClusterEvent}s to `step` and carries out the {@linkcode
+ * ClusterEffect}s **in sequence**. An effect that follows a `persist` must wait until that
+ * `persist` is durable.
  */
 import type { Config } from "../../config/types.ts";
 import type { FileMemory } from "./config_hints.ts";

@@ -1,4 +1,4 @@
-/** What a HEARTBEAT says about the groups of its sender, for those that wait for them. */
+/** The heartbeat fields that describe the sender's groups to nodes that are waiting for them. */
 
 /** `survivor`: what a node did in the epoch of the record that its voter holds, if that epoch is its own. */
 export interface Claim {

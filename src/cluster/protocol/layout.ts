@@ -1,4 +1,4 @@
-/** Digests by which nodes with different files recognize the same resource. */
+/** Digests by which nodes with different configuration files recognize the same resource. */
 import { createHash } from "node:crypto";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import type { Layout } from "./config_hints.ts";

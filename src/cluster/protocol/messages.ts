@@ -1,7 +1,7 @@
 /**
- * Words of the cluster protocol: records and messages.
+ * The records and messages of the cluster protocol.
  *
- * Times are milliseconds of one monotonic clock; the wall clock decides nothing.
+ * Times are milliseconds on one monotonic clock. No decision depends on the wall clock.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** The words of operators to the cluster. */
+/** The commands that administrators send to the cluster core. */
 
 /** What an operator asks for. Answered by a `commandDone` effect. */
 export type OperatorCommand =

@@ -1,6 +1,6 @@
 /**
- * The core's own small generator (mulberry32, Tommy Ettinger 2017, public domain): random back-off
- * must be replayable from a seed. Not for anything secret.
+ * The core's random number generator (mulberry32, Tommy Ettinger 2017, public domain). Random
+ * back-off must be replayable from a seed. Do not use this generator for secrets.
  */
 
 /** State of the generator: one 32-bit word. */

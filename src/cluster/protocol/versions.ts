@@ -1,11 +1,11 @@
 /**
- * Versions of the cluster protocol: what an agent can speak, and what all speak now.
+ * Versions of the cluster protocol: those that an agent supports, and the one that the cluster
+ * uses.
  *
- * Each agent says in its heartbeats which versions it speaks. The version in force stands in the
- * cluster's record; once every configured node says that it speaks a newer one, the leader raises it.
- * It is never lowered, since what was recorded under a newer version may be unreadable to an older
- * program. So nodes are upgraded one after the other, and the new version begins when the last one
- * has been.
+ * Each agent lists its supported versions in its heartbeats. The version in use is stored in the
+ * cluster's record, and the leader raises it when every configured node supports a newer one. It is
+ * never lowered, because an older program may be unable to read newer records. Nodes can therefore
+ * be upgraded one at a time, and the new version takes effect after the last upgrade.
  */
 import type { ClusterRecord, ProtocolRange } from "./messages.ts";
 
@@ -38,8 +38,9 @@ export function unfitFor(record: ClusterRecord | null, speaks: ProtocolRange): s
   const spoken = speaks.least === speaks.newest
     ? `version ${speaks.newest}`
     : `versions ${speaks.least} to ${speaks.newest}`;
-  return `the cluster speaks version ${inForce} of its protocol and this program ${spoken}; ` +
+  return `the cluster uses version ${inForce} of the cluster protocol, but this version of ` +
+    `bascule supports ${spoken}. ` +
     (inForce > speaks.newest
-      ? "install the newer program again"
-      : "install a version in between on every node first");
+      ? "Reinstall the newer version of bascule"
+      : "Install an intermediate version of bascule on every node first");
 }

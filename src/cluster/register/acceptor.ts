@@ -1,10 +1,11 @@
 /**
- * The voter: a CASPaxos acceptor (Rystsov 2018) for every register, which also refuses to take a
- * group from a node to any run of which it granted that less than deadtime ago.
+ * The voter: a CASPaxos acceptor (Rystsov 2018) for every register. In addition, it refuses to take
+ * a group away from a node if it granted the group to any agent process of that node less than
+ * `deadtime` ago.
  *
- * Whatever it answers is durable first: the `persist` effect stands before the answer. The refusal is
- * judged on what the message states (`takes`), not on this voter's older record, and at every ACCEPT,
- * also when a reader completes somebody else's value.
+ * Every answer is made durable first: the `persist` effect precedes the answer. The refusal is
+ * based on what the message states (`takes`), not on this voter's older record. It is checked at
+ * every ACCEPT, even when a reader completes another proposer's value.
  */
 import { compareBallots, sameRun } from "../protocol/ballot.ts";
 import type {
@@ -59,8 +60,9 @@ export function createAcceptor(
     const held = accepted.get(register)?.proposal.value;
     if (overtaken && !(record.kind === "accept" && isLater(record.proposal.value, held))) {
       throw new Error(
-        `the voter's log of ${register} goes backwards (n ${ballot.n} after ${before.n}); ` +
-          `move the voter's state away, the others will admit this voter anew`,
+        `voter.log is damaged: the votes for ${register} are out of order (${ballot.n} after ` +
+          `${before.n}). Move voter.log and voter.mark out of the state directory; the other ` +
+          "nodes will then readmit the node",
       );
     }
     if (!overtaken) promised.set(register, ballot);
@@ -75,8 +77,8 @@ export function createAcceptor(
   }
   if (voterId === null && log.length > 0) {
     throw new Error(
-      "the voter's log holds no identity; move the voter's state away, " +
-        "the others will admit this voter anew",
+      "voter.log is damaged: it contains no voter ID. Move voter.log and voter.mark out of the " +
+        "state directory; the other nodes will then readmit the node",
     );
   }
   voterId ??= freshId;

@@ -1,9 +1,9 @@
 /**
- * Voters that hold nothing in a register. Such a voter may have joined after the value was chosen, so
- * its answer (`noState`) is weaker than a promise. This file has the rules by which it counts.
+ * Voters that hold no value in a register. Such a voter may have joined after the value was chosen,
+ * so its answer (`noState`) is weaker than a promise. This file defines when that answer counts.
  *
- * They rest on `voters/voter_change.ts`: a list differs from the previous one by at most one new voter,
- * and every chosen value is held by a majority of the previous list.
+ * The rules rely on `voters/voter_change.ts`: a list of voters differs from the previous list by at
+ * most one new voter, and a majority of the previous list holds every chosen value.
  */
 import type { ClusterRecord, Voter } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";

@@ -1,9 +1,9 @@
 /**
- * Quorum mode `survivor`: what each node reports about the epoch in which it ran a group alone, and which of
- * two such epochs continues when the nodes hear each other again.
+ * Quorum mode `survivor`: what each node reports about the epoch in which it ran a group alone, and
+ * which of two such epochs continues when the nodes can reach each other again.
  *
- * A claim is only an input to a proposal. The verdict is the record that both voters accept, so the nodes
- * agree even if their claims change or arrive late.
+ * A claim is only an input to a proposal. The verdict is the record that both voters accept, so the
+ * nodes agree even if their claims change or arrive late.
  */
 import type { Claim, GroupHints } from "../protocol/group_hints.ts";
 import type { GroupRecord } from "../protocol/messages.ts";

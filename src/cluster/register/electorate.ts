@@ -1,4 +1,4 @@
-/** Which voters an operation is made under, and whether enough of them are heard. */
+/** Determines the voters of an operation, and whether enough of them are reachable. */
 import type { ClusterRecord, RegisterName, Voter } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isVoting, type Peer } from "../state/peer_state.ts";

@@ -1,13 +1,13 @@
 /**
- * Eras: what a forced quorum, or a promotion without a quorum, does to the registers.
+ * Eras: the effect on the registers of a forced quorum, or of a promotion without a quorum.
  *
- * A person decides that those who cannot be reached count no longer. The node begins a new era on its
- * own voter alone: the voters are this node, and every register is empty and begins anew. Messages of
- * another era are refused. Who hears of a higher era than its own freezes, and comes into it when one
- * of its nodes admits it as a voter: with that it forgets what it had accepted, and keeps its data.
+ * An administrator decides that the unreachable nodes no longer count. The node begins a new era as
+ * the only voter, and every register starts empty. Messages from a different era are refused. A
+ * node that learns of a higher era freezes, and joins that era when it is admitted as a voter. It
+ * then forgets the values that it had accepted, but keeps its data.
  *
- * Versions of an era begin above all of the eras before, so that "newer" stays "higher" for everybody
- * who remembers one. How an era begins is in `operator/new_era.ts`.
+ * The record versions of an era start above those of all earlier eras, so a newer record always has
+ * a higher version. `operator/new_era.ts` begins an era.
  *
  * @module
  */

@@ -1,10 +1,11 @@
 /**
- * The learner: a record is known chosen once a majority of its voters accepted it at one ballot. The
- * proposer counts those answers; the voters tell them to everybody who may run the group, so that a
- * successor acts on a release at once, without a read of its own.
+ * The learner. A record is known to be chosen once a majority of its voters has accepted it at one
+ * ballot. The proposer counts those answers. The voters also send them to every candidate of the
+ * group, so that a successor can act on a release immediately, without a read.
  *
- * A learned record is as good as one that was read, with two exceptions. It ends no doubt about an own
- * ACCEPT, and it is no sign of life: what an own pause or an operator asks for is a read begun later.
+ * A learned record is equivalent to one that was read, with two exceptions. It does not resolve
+ * doubt about this node's own ACCEPT. It also does not prove that the state is current, so a pause
+ * of the agent or an administrator's command still requires a fresh read.
  */
 import { sameBallot } from "../protocol/ballot.ts";
 import type { Accept, Accepted, Ballot } from "../protocol/messages.ts";

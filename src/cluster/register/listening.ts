@@ -1,6 +1,7 @@
 /**
- * A voter's log may come from a backup, and let its node decide alone for a time that is over: as `solo`, or as the
- * only voter of an era. A peer that lives says so (`voters/seen_votes.ts`), so a run listens first.
+ * Makes a newly started agent listen before it decides alone. Its voter log may come from a backup
+ * and wrongly show it as `solo` or as the only voter of an era. A live peer reports this
+ * (`voters/seen_votes.ts`).
  */
 import type { ClusterState } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";

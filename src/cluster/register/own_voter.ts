@@ -1,4 +1,4 @@
-/** Which voters the own voter believes in: by the cluster's record that it accepted last. */
+/** The list of voters according to the cluster record that the local voter accepted last. */
 import type { ClusterRecord } from "../protocol/messages.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";

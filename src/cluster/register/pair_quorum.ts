@@ -1,16 +1,16 @@
 /**
- * When one node of a pair decides alone. Two voters make a quorum only together; what the modes for
- * pairs add to it stands here.
+ * Determines when one node of a two-node cluster may decide alone. Two voters normally form a
+ * quorum only together, and the two-node quorum modes add exceptions.
  *
- * `fencing`: alone decides whom the record names `solo`, because its peer was off, or stopped and left
- * it its vote. Only a node that may be behind nothing can become that: it is **joint**, which means
- * that this very run has read every register together with its peer, while nobody was `solo`. So a
- * node that was fenced or has just booted never is, and a node that is joint can lose that only to a
- * peer that had it switched off.
+ * `fencing`: the node that the record names as `solo` decides alone, because its peer was fenced or
+ * handed over its vote at shutdown. Only a node that cannot have missed a decision may become
+ * `solo`. Such a node is **joint**: its current agent process has read every register together with
+ * its peer while neither node was `solo`. A node that was fenced or has just booted is therefore
+ * never joint, and a joint node stops being joint only if its peer fences it.
  *
- * `survivor`: a joint node takes a peer that falls silent for dead. Both may do so at once.
+ * `survivor`: a joint node treats a silent peer as dead. Both nodes may do so at the same time.
  *
- * How a node becomes joint is in `voters/joint.ts`.
+ * `voters/joint.ts` describes how a node becomes joint.
  *
  * @module
  */

@@ -1,11 +1,11 @@
 /**
- * Operations on a register, one at a time: messages to the voters, their answers, time, and what is known
- * in the end. What follows from the answers is in `register.ts`, what quorums add to that in `strategy.ts`.
+ * Runs operations on a register, one at a time. `register.ts` evaluates the voters' answers, and
+ * `strategy.ts` adds the quorum rules.
  *
- * A change is a compare-and-set on a **known-chosen** version: its PREPARE finds that version at a
- * majority, or something newer, which it then completes instead. So no value is ever built on one that
- * was not chosen. An operation whose ACCEPT left and whose outcome is unknown may take effect later: the
- * register is in doubt, and nothing is decided before a quorum read.
+ * A change is a compare-and-set on a version that is **known to be chosen**. Its PREPARE finds that
+ * version at a majority, or completes a newer value instead, so no value is ever built on one that
+ * was not chosen. An ACCEPT whose outcome is unknown may take effect later. The register is then in
+ * doubt, and nothing is decided before a quorum read.
  */
 import { formatBallot, sameBallot } from "../protocol/ballot.ts";
 import type {
@@ -225,8 +225,8 @@ function noteOlder(
   { change }: Attempt,
   version: number,
 ): void {
-  const text = `A majority of voters holds an older ${register.name} than was known chosen: ` +
-    `some voter's state was rolled back; nothing is decided in it`;
+  const text = `Most voters have an outdated cluster state (${register.name}), so it cannot be ` +
+    "changed. Check whether a node was restored from a backup or snapshot";
   const known = { version, known: change!.baseVersion };
   note(state, "error", "voters-rolled-back", text, known);
 }
@@ -323,8 +323,8 @@ function settle(
   register.wantRead = false;
   register.forceWriteBack = false;
   if (version < before) {
-    const text = `A quorum read of ${register.name} gave an older record than was known chosen: ` +
-      `some voter's state was rolled back; the newer one stays`;
+    const text = `The voters returned an outdated cluster state (${register.name}), which is ` +
+      "ignored. Check whether a node was restored from a backup or snapshot";
     note(state, "error", "voters-rolled-back", text, { version, known: before });
     return;
   }

@@ -1,6 +1,6 @@
 /**
- * What a quorum is. Everything that counts votes asks here, so that another quorum mode changes one
- * place: two quorums of any mode must share a voter that remembers.
+ * The definition of a quorum. All vote counting goes through this file, so a new quorum mode
+ * changes one place. In every mode, any two quorums must share a voter that remembers its votes.
  */
 import type { ClusterRecord, GroupRecord, Voter } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";

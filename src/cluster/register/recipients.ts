@@ -1,4 +1,4 @@
-/** Whom the messages of an operation on a register go to, and who comes first. */
+/** Selects the recipients of an operation's messages, and their order. */
 import type { ClusterRecord, Proposal } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt } from "../state/register_state.ts";

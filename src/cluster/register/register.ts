@@ -1,13 +1,13 @@
 /**
- * The proposer of a CASPaxos register as its paper has it (Rystsov 2018), and nothing else. Pure.
+ * The proposer of a CASPaxos register, exactly as in the paper (Rystsov 2018). The code is pure.
  *
- * PREPARE asks the voters for promises. Once enough came, the value of the highest ballot is the newest
- * that may be chosen: a change is built on it if that is what the change expects; anything else is
- * completed by an ACCEPT of its own, unless all promises agree on it already. A value is chosen once
- * enough voters accepted it.
+ * PREPARE asks the voters for promises. When enough have arrived, the value with the highest ballot
+ * is the newest that may have been chosen. A change is built on that value if it is the value that
+ * the change expects. Any other value is completed with its own ACCEPT, unless all promises already
+ * agree on it. A value is chosen once enough voters have accepted it.
  *
- * Whom to ask, which promises count, when it is enough and which value wins is for {@linkcode Strategy}
- * to say: there pairs, changes of the voters and eras have their cases.
+ * A {@linkcode Strategy} decides which voters to ask, which promises count, how many are enough and
+ * which value wins. It covers two-node clusters, voter changes and eras.
  */
 import { sameBallot } from "../protocol/ballot.ts";
 import type { Proposal, Refused } from "../protocol/messages.ts";

@@ -1,11 +1,11 @@
 /**
- * Which resources a voter has granted to which node.
+ * Tracks which resources a voter has granted to which node.
  *
- * A lease protects a group's name. While nodes run different files, one address, service or mount
- * may belong to different groups on them. So every grant also reserves the resources that the group
- * has in its owner's file. Voters report conflicting reservations in their heartbeats, and a node gains
- * no lease for a group while it knows of one. Two majorities share a voter, which tells at least
- * the later of two owners.
+ * A lease protects a group's name. While nodes use different configuration files, one address,
+ * service or mount may belong to different groups on different nodes. Every grant therefore also
+ * reserves the resources that the group has in its owner's file. Voters report conflicting
+ * reservations in their heartbeats, and a node gains no lease for a group while it knows of a
+ * conflict. Two majorities share a voter, which informs at least the later of two owners.
  */
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import type { ConfigHints, Layout, Reservation } from "../protocol/config_hints.ts";

@@ -1,4 +1,4 @@
-/** What an attempt that does not get on is worth: whether to wait for it, why it failed, when to try again. */
+/** Handles an attempt that makes no progress: whether to wait, why it failed, and when to retry. */
 import type { Refused } from "../protocol/messages.ts";
 import { nextBetween } from "../protocol/random.ts";
 import type { ClusterState } from "../state/cluster_state.ts";

@@ -1,7 +1,8 @@
 /**
- * Quorum mode `survivor`: two nodes that decided alone hear each other again. Their records may have
- * diverged; one of them continues as a whole, and the other is dropped. `claims.ts` prefers the node that
- * served the clients. A replica with writes of its own is kept until an operator discards it.
+ * Quorum mode `survivor`: two nodes that decided alone can reach each other again. Their records
+ * may have diverged, in which case one record continues as a whole and the other is dropped.
+ * `claims.ts` prefers the node that served the clients. A replica with diverged writes is kept
+ * until an administrator discards it.
  *
  * @module
  */
@@ -67,11 +68,18 @@ export function reunite(
   if (newest < value.version || others.every((other) => isSame(other, value))) {
     return withoutTakes(best.proposal);
   }
-  note(state, "info", "reunion", `Both nodes hold ${register} differently: one record goes on`, {
-    version: value.version,
-    other: newest,
-    by: best.ballot.node,
-  }, register === "cluster" ? {} : { group: register.slice("group:".length) });
+  note(
+    state,
+    "info",
+    "reunion",
+    `The cluster state (${register}) diverged between the two nodes, and one version was chosen`,
+    {
+      version: value.version,
+      other: newest,
+      by: best.ballot.node,
+    },
+    register === "cluster" ? {} : { group: register.slice("group:".length) },
+  );
   return { value: { ...value, version: newest + 1 } };
 }
 
@@ -130,11 +138,13 @@ export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat)
     group.notedParted = key;
     const [volume] = group.volumes;
     const ways = volume === undefined
-      ? "one of them stops now"
-      : `one of them stops now and keeps its data. If both have written, status says so: look at ` +
-        `both, then "bascule volume discard ${volume.name}" on the node whose data are to go`;
+      ? "One node is now stopping the group"
+      : "One node is now stopping the group and keeps its data. If both nodes have written, " +
+        `compare them with "bascule volume status ${volume.name}". Then run "bascule volume ` +
+        `discard ${volume.name}" on the node whose changes you want to DISCARD`;
     const text =
-      `Split brain: ${name} runs here and on ${peer.node}, as neither heard the other; ${ways}`;
+      `SPLIT BRAIN: group ${name} is running on both ${state.self.node} and ${peer.node}, ` +
+      `because the nodes could not reach each other. ${ways}`;
     note(state, "error", "split-brain", text, { epoch: group.epoch, other: epoch }, {
       group: name,
     });

@@ -1,6 +1,6 @@
 /**
- * Whether the voters that answer can still decide. `hasQuorum` counts by the record that is known to
- * be chosen, which is not enough while a change of the voters is incomplete.
+ * Checks whether the responding voters can still decide. `hasQuorum` counts by the record that is
+ * known to be chosen, which is not enough while a change of the voters is incomplete.
  */
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { holders } from "./blank_voters.ts";

@@ -1,7 +1,8 @@
 /**
- * Voters that remember a cluster of which the others know nothing: a machine that served in another one
- * brought its state along, or most voters lost theirs, as when servers are installed anew. Disks that were kept
- * tell which of both it is; a person has to say so.
+ * Detects voters that remember a cluster which the other nodes do not know. Either a machine kept
+ * its state from another cluster, or most voters lost their state, for example by being
+ * reinstalled. Replicas that still hold data indicate which case applies, and an administrator must
+ * resolve it.
  *
  * @module
  */
@@ -61,25 +62,27 @@ function keptBy(state: ClusterState, nodes: readonly string[]): StrangeState["ke
 }
 
 /** What an operator can do about it. */
-export function mendOf({ remember, blank, kept, unread }: StrangeState): string {
-  const [has, is] = remember.length === 1 ? ["has", "its"] : ["have", "their"];
+export function remedyOf({ remember, blank, kept, unread }: StrangeState): string {
+  const has = remember.length === 1 ? "has" : "have";
   const [who, others] = [remember.join(", "), blank.join(", ")];
   if (kept !== null) {
-    const its = blank.length === 1 ? "has lost its state" : "have lost their state";
-    return `${others} ${its} in the cluster that ${who} remembers, and kept ` +
-      `the data: say "bascule volume promote ${kept.volume} --force" on ${kept.node}`;
+    const its = blank.length === 1
+      ? "has lost its cluster state but kept its"
+      : "have lost their cluster state but kept their";
+    return `${others} ${its} data; only ${who} still ${has} the cluster state. To continue ` +
+      `with the data on ${kept.node}, run "bascule volume promote ${kept.volume} ` +
+      `--force" on ${kept.node}`;
   }
-  const state = `${who} ${has} the state of a cluster that ${others} ${
-    blank.length === 1 ? "does" : "do"
-  } not know`;
+  const state = `${who} ${has} the state of a cluster that is unknown to ${others}`;
   // Whoever forgets now may forget who has the newest data.
   if (unread.length > 0) {
-    return `${state}, and data on ${
+    return `${state}, and a replica cannot be opened on ${
       unread.join(", ")
-    } do not open: bascule status there says why; mend that first`;
+    }. Run "bascule status" ` +
+      `on ${unread.join(", ")} for the reason, and fix that problem first`;
   }
-  return `${state}: stop the agent there, move voter.log and voter.mark in ${is} state directory away, and ` +
-    "start it again";
+  return `${state}. On ${who}, stop the agent, move voter.log and voter.mark out of the state ` +
+    "directory, and start the agent again";
 }
 
 /**
@@ -96,10 +99,8 @@ export function awaitedAtFirst(state: ClusterState): string | null {
     return null;
   }
   const have = missing.length === 1 ? "has" : "have";
-  return `${
-    missing.join(", ")
-  } ${have} not been heard, and the others know of no decision of this cluster ` +
-    "yet: for the first one all have to be heard once";
+  return `${missing.join(", ")} ${have} not been reachable yet. A new cluster can only form when ` +
+    "all of its nodes are online at the same time";
 }
 
 /**
@@ -118,8 +119,8 @@ export function awaitedToAdmit(state: ClusterState): string | null {
   const has = blank.length === 1 ? "has" : "have";
   return `${
     blank.join(", ")
-  } ${has} a new state, or lost the old one, and no vote before a majority ` +
-    `of the others admits that: bring back ${away.join(", ")}`;
+  } ${has} a new or lost cluster state and cannot vote until admitted by ` +
+    `a majority of the other voters. Bring ${away.join(", ")} back online`;
 }
 
 function statedVersion(state: ClusterState, node: string): number | null {

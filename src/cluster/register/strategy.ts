@@ -1,6 +1,6 @@
 /**
- * What quorums of this cluster do beyond the textbook: votes that are lent, two nodes that meet again,
- * voters that take another's place, eras.
+ * This cluster's extensions to textbook quorums: lent votes, the reunion of two nodes, the
+ * replacement of voters, and eras.
  */
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";

@@ -1,16 +1,19 @@
 /**
- * A record in which one voter takes the place of another names the voters before it (`former`), since
- * majorities of the two lists need not meet. Whoever proposes it, its first proposer or a reader that
- * completes it, asks the voters before first, and the new one only when a majority of those has accepted
- * it. So a new voter that holds it proves that the voters before can choose nothing else.
+ * The replacement of one voter by another.
  *
- * Both lists are of one size, and a new voter promises nothing before it holds the record that lists it.
- * So promises of a majority of the new list either come from a majority of those before, or show the
- * record by a voter that proves it.
+ * The record lists the former voters (`former`), because majorities of the old and new lists need
+ * not intersect. Any node that proposes the record, including a reader that completes it, asks the
+ * former voters first. It asks the new voter only after a majority of them has accepted. A new
+ * voter that holds the record thus proves that the former voters cannot choose anything else.
  *
- * The voters before may complete it late, one of those that stay among them, when those after it have
- * gone on without that one. Their ballots say nothing against what was decided since: a later record
- * proves that the swap was chosen. Who finds one asks the voters after, and completes nothing else.
+ * Both lists have the same size, and a new voter promises nothing until it holds the record that
+ * lists it. Promises from a majority of the new list therefore either come from a majority of the
+ * former voters, or include a voter that proves the record.
+ *
+ * The former voters, including one that remains a voter, may complete the record late, after the
+ * new voters have moved on without that one. Their ballots do not override later decisions, because
+ * a later record proves that the replacement was chosen. A proposer that finds a later record asks
+ * the new voters and completes nothing else.
  */
 import { compareBallots } from "../protocol/ballot.ts";
 import type { ClusterRecord, Proposal, Voter } from "../protocol/messages.ts";

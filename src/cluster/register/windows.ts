@@ -1,6 +1,6 @@
 /**
- * A voter's windows: the times in which it lets nobody take a group from a node. One lasts deadtime, or, as a
- * hold, long enough for the owner's agent to restart in place.
+ * A voter's windows: the periods in which it refuses to take a group away from a node. A window
+ * lasts `deadtime`. A hold is a longer window, in which the owner's agent can restart in place.
  */
 import type { NodeRun, RegisterName, Takes } from "../protocol/messages.ts";
 import { type ClusterState, emit } from "../state/cluster_state.ts";

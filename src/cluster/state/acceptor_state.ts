@@ -1,4 +1,4 @@
-/** State of the own voter. */
+/** The state of the local voter. */
 import type { Reservation } from "../protocol/config_hints.ts";
 import type { Ballot, Grant, Proposal, RegisterName } from "../protocol/messages.ts";
 

@@ -1,4 +1,4 @@
-/** State of the core as one tree of plain objects, and the few ways every part may act on it. */
+/** The state of the core as one tree of plain objects, and the basic operations on it. */
 import { tiesOf } from "../../config/ties/ties.ts";
 import type { FileMemory } from "../protocol/config_hints.ts";
 import type { ClusterEffect } from "../protocol/events.ts";

@@ -1,4 +1,4 @@
-/** An operator's command while it is carried out. */
+/** The state of an administrator's command while it is in progress. */
 import type { RegisterName } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import type { Group } from "./group_state.ts";

@@ -1,4 +1,4 @@
-/** What this node remembers of one group. */
+/** This node's state for one group. */
 import type { Places } from "../../config/ties/placement.ts";
 import type { Ties } from "../../config/ties/ties.ts";
 import type { Decision } from "../protocol/decision.ts";
@@ -119,6 +119,8 @@ export interface Group {
   /** Newest version given in a `record` effect. */
   emittedVersion: number;
   decision: Decision;
+  /** For `groups/arrival.ts`: the last record seen, its owner, and the pending announcement. */
+  readonly arrival: { record: GroupRecord | null; from: string | null; text: string | null };
   /** When an own replica last got an order, see `groups/replica_orders.ts`. */
   orderedAt: number;
   /** Cleanups that the known record counts, and its version when the last one was seen there. */
@@ -184,8 +186,9 @@ export function createGroup(
     emittedVersion: 0,
     decision: {
       action: "wait",
-      why: { rule: "unread", text: "The group's record has not been read yet", known: {} },
+      why: { rule: "unread", text: "The state of the group has not been read yet", known: {} },
     },
+    arrival: { record: null, from: null, text: null },
     orderedAt: -Infinity,
     cleanups: 0,
     cleanedIn: 0,

@@ -1,4 +1,6 @@
-/** What a node of a pair knows of being alone, and of the fence that it asked for. */
+/**
+ * The state of a node in a two-node cluster: whether it may decide alone, and its fence requests.
+ */
 
 /** What this run knows of the pair. Volatile: it is worth nothing after a restart. */
 export interface Pair {

@@ -1,4 +1,4 @@
-/** What is known of the other nodes: which run of each is heard, how well, and what it said last. */
+/** The state of each peer: its current agent process, its reachability and its last heartbeat. */
 import type { Heartbeat } from "../protocol/messages.ts";
 
 /** Sequence numbers older than the newest by this much are dropped. */

@@ -1,4 +1,4 @@
-/** State of the proposer of one register, and what an operation on it is made of. */
+/** The state of one register's proposer, and the types that describe an operation. */
 import type {
   Ballot,
   ClusterRecord,

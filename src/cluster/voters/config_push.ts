@@ -1,9 +1,9 @@
 /**
- * Another configuration: the file proposes, the record decides.
+ * Configuration changes. A file only proposes a configuration; the cluster's record selects it.
  *
- * `config push` puts the hash of a configuration into the cluster's record. Every agent that has it on
- * its disk then runs it, wholly or, where something in it needs a restart, not at all before that.
- * The voters follow by the rule in `voter_change.ts`.
+ * `config push` stores the hash of a configuration in the cluster's record. Every agent that has
+ * this configuration on disk then applies all of it. If any part requires a restart, the agent
+ * applies none of it until the restart. The voters follow according to `voter_change.ts`.
  */
 import { reservationAgainst } from "../groups/conflicts.ts";
 import { changeMembers } from "../liveness.ts";
@@ -35,7 +35,9 @@ export function followPush(state: ClusterState): void {
     if (!file?.live || state.shutdown || state.acceptor.accepted.size > 0) return;
     const { config } = file;
     state.file = null;
-    const text = `This node is not in the cluster yet: it runs the configuration of its file, ` +
+    const text =
+      `${state.self.node} has not joined the cluster yet and applied its local configuration ` +
+      `file (${config.hash.slice(0, 12)})` +
       config.hash.slice(0, 12);
     note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     return run(state, config, []);
@@ -45,7 +47,7 @@ export function followPush(state: ClusterState): void {
     if (reservationAgainst(state, config) !== null) return;
     state.file = null;
     const left = state.config.nodes.filter(({ name }) => !config.nodes.some(sameName(name)));
-    const text = `The pushed configuration runs here from now: ${config.hash.slice(0, 12)}`;
+    const text = `${state.self.node} applied the pushed configuration ${config.hash.slice(0, 12)}`;
     note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     run(state, config, left);
   }
@@ -80,8 +82,8 @@ export function lacksFile(state: ClusterState, config: Config): string | null {
     if (stays && isAlive(peer) && peer.heartbeat !== null) {
       const { configHash, fileHash } = peer.heartbeat;
       if (configHash !== config.hash && fileHash !== config.hash) {
-        return `${peer.node} has not got this configuration: copy the file there, its agent looks at ` +
-          `it every second`;
+        return `${peer.node} does not have this configuration. Copy the configuration file to ` +
+          `${peer.node}; its agent checks for changes every second`;
       }
     }
   }
@@ -106,7 +108,8 @@ export function objectionToPush(state: ClusterState, config: Config): string | n
   }
   return config.nodes.some(({ name }) => name === state.self.node)
     ? null
-    : `${state.self.node} is not in it: push it from a node that stays`;
+    : `${state.self.node} is not in the new configuration. Run "bascule config push" on a node ` +
+      "that remains in the cluster";
 }
 
 /** What still needs a node that is to be removed. */
@@ -114,13 +117,14 @@ function whatUses(state: ClusterState, peer: Peer): string | null {
   for (const group of state.groups.values()) {
     const record = knownGroup(state, group);
     if (record?.owner?.node === peer.node) {
-      return `${peer.node} runs ${group.config.name}: empty it first with "bascule standby ${peer.node}"`;
+      return `${peer.node} is running group ${group.config.name}. Run "bascule standby ` +
+        `${peer.node}" first`;
     }
     for (const [volume, { upToDate }] of Object.entries(record?.volumes ?? {})) {
       const id = peer.heartbeat?.replicas[volume]?.replicaId;
       if (id !== undefined && upToDate.includes(id)) {
-        return `${peer.node} holds an up-to-date replica of ${volume}: stop its agent first, ` +
-          `then it leaves the in-sync set by itself`;
+        return `${peer.node} has an up-to-date replica of volume ${volume}. Stop the agent on ` +
+          `${peer.node} first; its replica then leaves the in-sync set automatically`;
       }
     }
   }
@@ -162,10 +166,10 @@ export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string
       : (state.membership.peers.get(name)?.heartbeat?.holds ?? 0) > 0
   );
   if (stale !== undefined) {
-    return `${stale}, which was a voter before, to forget that: stop its agent, move voter.log ` +
-      `and voter.mark in its state directory away, start it again`;
+    return `${stale}, a former voter, to be reset. On ${stale}, stop the agent, move ` +
+      "voter.log and voter.mark out of the state directory, and start the agent again";
   }
-  if (absent.length > 0) return `${absent.join(", ")} to come up and join the voters`;
+  if (absent.length > 0) return `${absent.join(", ")} to come online and join the voters`;
   const extra = record.voters.filter(({ node }) => !wanted.includes(node)).map(({ node }) => node);
   return extra.length > 0 ? `${extra.join(", ")} to leave the voters` : null;
 }

@@ -1,5 +1,5 @@
 /**
- * A voter's state that came with the clone of another node, or with the image that all were made from.
+ * Detects voter state that was copied from another node, by cloning or from a shared disk image.
  *
  * @module
  */
@@ -30,5 +30,7 @@ export function copiedVoter(
   const listed = value.voters.filter(({ voterId }) => voterId === identity);
   if (listed.length === 0 || listed.some(({ node }) => node === self)) return null;
   const owner = listed.find(({ node }) => nodes.some(({ name }) => name === node));
-  return owner === undefined ? null : `the voter's state is a copy of ${owner.node}'s`;
+  return owner === undefined
+    ? null
+    : `the voter state on ${self} is a copy of the state of ${owner.node}`;
 }

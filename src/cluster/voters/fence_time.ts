@@ -1,9 +1,10 @@
 /**
- * When a node of a pair fences a peer that does not answer.
+ * Decides when a node of a two-node cluster fences an unresponsive peer.
  *
- * It fences when anything waits for the peer's vote. Both nodes of a partitioned pair may come to
- * that conclusion, so they take turns that are `fence_delay` apart, and the node that can serve
- * best has the first turn. A later turn only delays the fence, because the peer may be dead.
+ * A node fences when anything is waiting for the peer's vote. Both nodes of a partitioned cluster
+ * may reach that conclusion, so they take turns that are `fence_delay` apart, and the node that can
+ * serve best has the first turn. A later turn only delays the fencing, because the peer may be
+ * dead.
  */
 import { gatherFacts } from "../groups/facts.ts";
 import { reachOf } from "../groups/calm.ts";

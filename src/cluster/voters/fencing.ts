@@ -1,12 +1,12 @@
 /**
- * Quorum mode `fencing`: a joint node whose peer does not answer has it switched off, and only when that is
- * *confirmed* does the peer's vote count for it, until the peer has copied every register and votes
- * again. An unconfirmed fence changes nothing: it is shown and tried again.
+ * Quorum mode `fencing`: a joint node fences a peer that does not respond. Only after the fencing
+ * is *confirmed* may the node use the peer's vote, until the peer has copied every register and
+ * votes again. Unconfirmed fencing changes nothing; it is reported and retried.
  *
- * The answer says that the peer was off at some moment since it was asked for. So whatever run of it
- * was heard before has ended; a later run is not joint and can decide nothing without this node. Two
- * nodes that fence each other cannot both be confirmed and alive: each would have been off before the
- * other was told so.
+ * A confirmation means that the peer was powered off at some time after the request. Every agent
+ * process of the peer that was seen earlier has therefore ended. A later process is not joint and
+ * can decide nothing without this node. Two nodes that fence each other cannot both receive a
+ * confirmation and be alive, because each would have been off before the other was told so.
  *
  * @module
  */
@@ -83,7 +83,7 @@ function watchPending(state: ClusterState, { node, attempt, at }: PendingFence):
     node,
     attempt,
     confirmed: false,
-    detail: "no answer came",
+    detail: "the fence command did not return a result",
   });
 }
 
@@ -103,15 +103,15 @@ export function handleFenced(
     fencing.detail = detail;
     const pause = Math.max(1000, timing.deadtime) * 2 ** Math.min(fencing.failures - 1, 10);
     fencing.retryAt = now + Math.min(RETRY_MOST, pause);
-    const text = `${node} could not be fenced, nothing is taken over: ${detail}`;
+    const text = `Fencing of ${node} failed, so ${state.self.node} cannot take over: ${detail}`;
     return note(state, "error", "fence-failed", text, known, { node });
   }
   forgetFailures(state);
   if (peer.incarnation > pending.incarnation) {
-    const text = `${node} was fenced and has come back already: it votes for itself`;
+    const text = `${node} was fenced and has already rejoined the cluster`;
     return note(state, "info", "fence-over", text, known, { node });
   }
-  lend(state, peer, `${node} is off for certain: its vote counts here until it votes again`, known);
+  lend(state, peer, `${node} was fenced. ${state.self.node} uses its vote until it rejoins`, known);
 }
 
 /** What did not succeed before matters no more. */

@@ -1,4 +1,4 @@
-/** Keeps what a node of a pair knows together with its peer, see `register/pair_quorum.ts`. */
+/** Tracks whether a node has read every register with its peer. See `register/pair_quorum.ts`. */
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
@@ -66,9 +66,10 @@ function noteBehind(state: ClusterState): void {
   if (behind === pair.behind) return;
   pair.behind = behind;
   if (!behind) return;
-  const text =
-    "The other node has decided something alone that is not known here: without it this " +
-    `node takes nothing; if it is lost for good, "bascule volume promote" goes on with what is here`;
+  const { node } = state.self;
+  const text = `The other node changed the cluster state alone, and ${node} has not received the ` +
+    `change, so ${node} cannot take over any group. If the other node is permanently lost, run ` +
+    `"bascule volume promote VOLUME --force" on ${node}`;
   note(state, "warning", "behind", text, {});
 }
 
@@ -82,7 +83,7 @@ function readSince(state: ClusterState, time: number): void {
 function becomeJoint(state: ClusterState, peer: Peer): void {
   state.pair.joint = true;
   const text =
-    `Every register has been read together with ${peer.node}: from now on this node may ` +
-    `go on without it, as the quorum mode says`;
+    `${state.self.node} has synchronized the cluster state with ${peer.node} and can now ` +
+    `continue if ${peer.node} fails`;
   note(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, { node: peer.node });
 }

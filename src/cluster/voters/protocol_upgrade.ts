@@ -1,4 +1,4 @@
-/** The step to the next version of the cluster protocol, once every node speaks it. */
+/** Raises the version of the cluster protocol once every node supports the newer version. */
 import type { ClusterRecord } from "../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
@@ -27,7 +27,7 @@ export function protocolChange(
 ): Change {
   const draft = () => {
     const text =
-      `Every node speaks version ${protocol} of the cluster protocol: it is in force from now`;
+      `All nodes support version ${protocol} of the cluster protocol, and the cluster now uses it`;
     note(state, "info", "protocol-raised", text, { before: protocolOf(record), now: protocol });
     return { proposal: { value: { ...record, version: record.version + 1, protocol } }, mints: [] };
   };
@@ -47,7 +47,9 @@ export function againstProtocol(
   ]);
   return [...nodes].flatMap((node) => {
     const spoken = node === self.node ? speaks : peers.get(node)?.heartbeat?.speaks;
-    if (spoken === undefined) return [`${node} has not been heard and may be too old, start it`];
-    return spoken.newest < protocol ? [`${node} is too old, upgrade it`] : [];
+    if (spoken === undefined) {
+      return [`${node} is unreachable and may run an older version (start its agent)`];
+    }
+    return spoken.newest < protocol ? [`${node} runs an older version (upgrade it)`] : [];
   }).join("; ") || null;
 }

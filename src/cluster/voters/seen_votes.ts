@@ -1,10 +1,11 @@
 /**
- * Voters that went back in time: a machine was restored from a backup or a snapshot, and has forgotten how
- * it voted since. Its vote could make old data count as the newest. So every node remembers, durably, how far
- * it saw each voter, and tells the one whose run began further back: that one has lost its state.
+ * Detects voters that were restored from a backup or snapshot and have forgotten later votes. The
+ * vote of such a node could make old data count as the newest. Every node therefore durably records
+ * the progress that it has seen of each voter. It notifies a voter whose agent started from an
+ * earlier point, and that voter treats its state as lost.
  *
- * How far a voter is grows with every promise, and the owner of a group asks for one now and then, so that
- * an older state shows even where nothing has happened since.
+ * A voter's progress grows with every promise. The owner of a group requests a promise
+ * periodically, so that an older state is detected even in an idle cluster.
  *
  * @module
  */
@@ -49,8 +50,8 @@ export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat)
     isFurther(before, votes.begun, era);
   if (isBehind && !peer.forgetful) {
     const text =
-      `The voter on ${peer.node} has forgotten how it voted: it was restored from a backup or ` +
-      "a snapshot, and counts for nothing until it votes under another id";
+      `${peer.node} has lost votes that it cast, so it was probably restored from a backup or ` +
+      "snapshot. Its vote does not count until it has been readmitted";
     const known = { voterId, votes: votes.begun, seen: before.votes };
     note(state, "error", "voter-restored", text, known, { node: peer.node });
   }
@@ -91,8 +92,8 @@ function judgeOwn(state: ClusterState, by: string, seen: SeenVotes | undefined):
   if (seen?.voterId !== acceptor.voterId || seen.run >= self.incarnation) return;
   if (!isFurther(seen, votesBegun, ownEra(state))) return;
   const reason =
-    `${by} remembers votes of this node that it has forgotten: it was restored from a ` +
-    "backup or a snapshot";
+    `${by} has seen votes that ${self.node} no longer has, so ${self.node} was probably ` +
+    "restored from a backup or snapshot";
   emit(state, { type: "forget", reason });
 }
 

@@ -1,6 +1,6 @@
 /**
- * The node that decides alone in a pair that fences: how it becomes `solo`, how it returns the
- * peer's vote, and how it leaves its own vote to the peer at a planned stop.
+ * The node that decides alone in a two-node cluster with fencing: how it becomes `solo`, how it
+ * returns the peer's vote, and how it hands its own vote to the peer at a planned shutdown.
  */
 import type { ClusterRecord } from "../protocol/messages.ts";
 import { isPast } from "../register/era.ts";
@@ -37,7 +37,7 @@ export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Pee
   const register = state.registers.get("cluster")!;
   if (!isFree(state, register) || needsRead(register)) return;
   const { node } = state.self;
-  const text = `This node decides alone from now on, until ${peer.node} votes again`;
+  const text = `${node} is running the cluster alone until ${peer.node} rejoins`;
   note(state, "warning", "solo", text, { version: record.version + 1 }, { node });
   startChange(state, register, electorate(record, node), soloChange(record, "solo", node));
 }
@@ -58,7 +58,8 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer):
     const grant = group.votes.get(peer.node) ?? -Infinity;
     if (isServing(group) && now - grant > timing.lease / 2) return;
   }
-  const text = `${peer.node} has copied every register: from now on both votes are needed again`;
+  const text =
+    `${peer.node} has caught up with the cluster state, so both votes are required again`;
   note(state, "info", "solo-over", text, { version: record.version + 1 }, { node: peer.node });
   startChange(state, cluster, electorate(record, null), soloChange(record, "solo-over", undefined));
 }
@@ -106,7 +107,7 @@ export function handOver(state: ClusterState): boolean {
   if (!shareRegisters(state, record, peer)) return false;
   const register = state.registers.get("cluster")!;
   if (isFree(state, register) && !needsRead(register)) {
-    const text = `This node stops and leaves its vote to ${peer.node}`;
+    const text = `${self.node} is shutting down and hands its vote to ${peer.node}`;
     note(state, "info", "hand-over", text, { version: record.version + 1 }, { node: peer.node });
     const change = soloChange(record, "hand-over", peer.node);
     startChange(state, register, electorate(record, null), change);

@@ -1,8 +1,9 @@
 /**
- * The one rule by which voters change. The target is the nodes of the configuration in force, each with
- * the voter id that it states. The leader makes one step towards it at a time: one voter comes, one goes,
- * or both. A node that lost its state, one that an era left behind and one that a push added all join
- * this way. `tests/cluster/voter_change_model_test.ts` checks the conditions of a step.
+ * The single rule by which voters change. The target is the set of nodes in the current
+ * configuration, each with the voter ID that it reports. The leader moves towards the target one
+ * step at a time: it adds a voter, removes one, or replaces one. A node that lost its state, a node
+ * that a new era left behind and a node that a push added all join in this way.
+ * `tests/cluster/voter_change_model_test.ts` checks the conditions of a step.
  */
 import type { ClusterRecord, Voter } from "../protocol/messages.ts";
 import { unfitFor } from "../protocol/versions.ts";
@@ -150,18 +151,18 @@ function noteStep(state: ClusterState, record: ClusterRecord, { comes, goes }: S
   const known = { votersVersion: record.votersVersion + 1 };
   if (comes !== undefined && comes.node === goes?.node) {
     const { node, voterId } = comes;
-    const text = `The voter on ${node} lost its state and is admitted anew`;
+    const text = `${node} lost its cluster state and is being readmitted as a voter`;
     const ids = { before: goes.voterId, now: voterId, ...known };
     return note(state, "warning", "admit-voter", text, ids, { node });
   }
   if (comes !== undefined && goes === undefined && record.dropped?.includes(comes.node)) {
-    const text = `${comes.node} is heard again and joins the era as a voter`;
+    const text = `${comes.node} is reachable again and is being readmitted as a voter`;
     return note(state, "warning", "admit-voter", text, known, { node: comes.node });
   }
   const change = comes === undefined
-    ? `${goes!.node} leaves the voters`
+    ? `${goes!.node} is being removed from the voters`
     : goes === undefined
-    ? `${comes.node} joins the voters`
-    : `${comes.node} takes the place of ${goes.node} among the voters`;
-  note(state, "info", "change-voter", `${change}, as the pushed configuration says`, known);
+    ? `${comes.node} is being added to the voters`
+    : `${comes.node} is replacing ${goes.node} as a voter`;
+  note(state, "info", "change-voter", `${change}, as the pushed configuration specifies`, known);
 }

@@ -1,11 +1,12 @@
 /**
- * What happens in the cluster's register without an operator: reads, the first record, and the
- * leader's changes (see `voter_change.ts`).
+ * Automatic operations on the cluster's register: reads, the first record, and the leader's changes
+ * (see `voter_change.ts`).
  *
- * Voters are those of the record; the configuration only proposes the first ones. The first record
- * needs every configured voter once. A voter that lost its state comes back with another id and has
- * no vote until a majority of the others put that id into the record: copying state is not
- * enough, since promises it forgot still live in other proposers.
+ * The record defines the voters; the configuration only proposes the initial ones. The first record
+ * requires every configured voter to be reachable once. A voter that lost its state returns with a
+ * new ID, and has no vote until a majority of the others has put that ID into the record. Copying
+ * the state would not be enough, because other proposers may still rely on promises that the voter
+ * has forgotten.
  */
 import { createHash } from "node:crypto";
 import type { ClusterRecord } from "../protocol/messages.ts";
@@ -150,7 +151,7 @@ function makeFirstRecord(state: ClusterState, register: Register): void {
     baseVersion: 0,
     draft: () => ({ proposal: { value }, mints: [] }),
   };
-  const text = "Every configured voter is heard: the cluster's first record is proposed";
+  const text = "All configured nodes are online: creating the initial cluster state";
   note(state, "info", "first-record", text, { voters: voters.length, lineage });
   startChange(state, register, electorate, change);
 }

@@ -55,7 +55,10 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   await blow(owner);
   // A reload succeeds even so.
   assert.doesNotMatch(await log(), /the agent was not restarted/);
-  await lab.until("the group runs again", async () => (await log()).includes("web runs here"));
+  await lab.until(
+    "the group runs again",
+    async () => / running +.*[Gg]roup web /.test(await log()),
+  );
   await waitForCommits(lab);
   await lab.waitInSync();
   assert.equal(await identities(owner), before);

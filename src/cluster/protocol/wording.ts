@@ -1,0 +1,52 @@
+/** Phrases that several messages of the cluster core share. */
+import type { NodeRun } from "./messages.ts";
+import type { OperatorCommand } from "./operator_command.ts";
+
+/**
+ * The reason of a failure after which resources of the group may still be running. Heartbeats carry
+ * this text and released versions compare it, so it must not change. Display it with `failureText`.
+ */
+export const UNCLEAN_STOP = "it did not stop in order";
+
+/** The reason of a group's failure, as it is shown to users. */
+export function failureText(reason: string): string {
+  return reason === UNCLEAN_STOP ? "the group did not stop cleanly" : reason;
+}
+
+/** A duration in seconds, such as `0.5 s`. */
+export function seconds(milliseconds: number): string {
+  return `${Math.round(milliseconds / 10) / 100} s`;
+}
+
+/** Completes the sentence "The group has …". */
+export function activeNodeText(owner: NodeRun | null): string {
+  return owner === null ? "no active node" : `${owner.node} as its active node`;
+}
+
+/** Completes the sentence "An administrator requested …". */
+export function requestText(command: OperatorCommand): string {
+  switch (command.type) {
+    case "standby":
+      return `${command.on ? "" : "the end of "}standby mode for ${command.node}`;
+    case "move":
+      return `a switchover of group ${command.group}${command.to ? ` to ${command.to}` : ""}`;
+    case "unmove":
+      return `automatic placement of group ${command.group}`;
+    case "cleanup":
+    case "stop":
+    case "start":
+      return `a ${command.type} of group ${command.group}`;
+    case "maintenance":
+      return `${command.on ? "" : "the end of "}maintenance mode`;
+    case "push":
+      return "a configuration push";
+    case "hold":
+      return "a restart of the agent";
+    case "confirmOff":
+      return `that ${command.node} be treated as powered off`;
+    case "forceQuorum":
+      return "a forced quorum";
+    case "promote":
+      return `a forced promotion of group ${command.group}`;
+  }
+}
