@@ -1,96 +1,112 @@
-/** Rules about an agent and the machine that it runs on. */
+/** Event rules about the agent and the machine that it runs on. */
 import { type Explanation, news, now, soon } from "./explanation.ts";
 
 /** The agent itself. */
 export const AGENT_RULES = {
-  "agent-started": news("The agent is up."),
-  "agent-ended": news("The agent ended in order."),
+  "agent-started": news("The agent has started."),
+  "agent-ended": news("The agent has shut down cleanly."),
   "agent-failed": now(
-    "The agent cannot go on: it stops what runs here and ends.",
-    "The line says why; systemd starts it again.",
+    "The agent cannot continue. It stops the node's groups and exits.",
+    "Fix the cause that the message reports. systemd restarts the agent.",
   ),
   "scheduling": soon(
-    "The agent is scheduled as any other process: under load it may be taken for dead.",
-    "Let it have real-time priority, as the line says, or write `realtime = false`.",
+    "The agent has no real-time priority, or cannot lock its memory. Under heavy load, other " +
+      "nodes may declare the node dead.",
+    "Grant the capability that the message names. To run without real-time priority, set " +
+      "`realtime = false`.",
   ),
   "state-directory": now(
-    "Nothing can be written to the state directory, so this node cannot vote.",
-    "Make room there, or mend the disk.",
+    "The state directory is not writable, so the node cannot vote.",
+    "Free space on that file system, or repair its disk.",
   ),
-  "state-directory-good": news("The state directory can be written to again."),
+  "state-directory-good": news("The state directory is writable again."),
   "alert-failed": soon(
-    "The alert command did not end well.",
-    "Run it by hand with a text as its input.",
+    "The alert command failed and will be retried. This event is also logged when the command " +
+      "works again.",
+    "Run the alert command manually with some text on its standard input.",
   ),
   "status-port": soon(
-    "The status page is served, or cannot be; the line says why.",
-    "See who has that port.",
+    "The status page is being served, or could not be served. The message reports which.",
+    "If the port could not be opened, check whether another process is using it.",
   ),
   "status-refused": soon(
-    "Somebody from outside the allowed networks asked for the status page.",
-    "Add the network to `allow` in `[status]` if it may look.",
+    "A client outside the allowed networks requested the status page.",
+    "If the client should have access, add its network to `allow` in `[status]`.",
   ),
 } satisfies Record<string, Explanation>;
 
-/** What lets nothing of a group run beyond its lease. */
+/** The guard, which keeps a group from running beyond its lease. */
 export const GUARD_RULES = {
   "guard-froze": soon(
-    "The programs of a group stand still, since its lease has ended and another node may take it.",
-    "Bring back a node or a link: they go on when the lease is back.",
+    "The guard froze the processes of a group, because the lease expired and another node may " +
+      "take over.",
+    "Restore the failed node or link. The processes resume when the lease is renewed.",
   ),
-  "guard-thawed": news("The lease is back, and the programs of the group go on."),
+  "guard-thawed": news("The lease was renewed, and the processes of the group have resumed."),
   "guard-ended": soon(
-    "The guard killed the programs of a group, so that they do not run on two nodes; the line says when and why.",
-    "See in the log of that time what ended the agent, held it up or cut it off.",
+    "The guard killed the processes of a group so that they do not run on two nodes. The " +
+      "message reports when and why.",
+    "Check the log at that time to see why the agent exited, stalled or lost its network.",
   ),
   "guard-lost": soon(
-    "The guard of a group ended before its time, and the agent starts another.",
-    "See who ends processes named `lease-guard`.",
+    "The guard of a group exited unexpectedly, and the agent is starting a new guard.",
+    "Find out what kills processes named `lease-guard`.",
   ),
   "guard-limited": soon(
-    "A group has no cgroup, so its guard knows processes only by their environment and their parents.",
+    "A group has no cgroup, so its guard can identify processes only by their environment and " +
+      "parent.",
     "Mount cgroup v2, and run the agent as root or in a unit with `Delegate=yes`.",
   ),
   "guard-absent": soon(
-    "Nothing ends the programs of a group if this agent dies, hangs or is cut off.",
-    "Run the executable with the launcher, and leave room in the runtime directory.",
+    "A group has no guard. Its processes would keep running if the agent crashed, hung or lost " +
+      "its network.",
+    "Run the `bascule` executable, which includes the launcher, and make sure that the runtime " +
+      "directory has free space.",
   ),
 } satisfies Record<string, Explanation>;
 
-/** What resets a machine whose agent is gone. */
+/** The watchdog, which resets a node whose agent has stopped responding. */
 export const WATCHDOG_RULES = {
-  "watchdog-armed": news("The watchdog resets this machine if its agent falls silent."),
-  "watchdog-off": news("The watchdog is off, since no group runs here."),
+  "watchdog-armed": news(
+    "The watchdog is armed. It resets the node if the agent stops responding.",
+  ),
+  "watchdog-off": news(
+    "The watchdog is disarmed, because the node runs no group or the cluster is in maintenance " +
+      "mode.",
+  ),
   "watchdog-fired": soon(
-    "The watchdog reset this machine before its last boot.",
-    "See in the log of that time what held the agent up.",
+    "The last reboot of the node was caused by the watchdog.",
+    "Check the log from before the reboot to see why the agent stalled.",
   ),
   "watchdog-deaf": now(
-    "The watchdog takes no sign of life and may reset this machine.",
-    "Move the groups away; look at the driver in the kernel's log.",
+    "The watchdog does not accept keepalives and may reset the node.",
+    "Move the groups to another node, and check the kernel log for errors from the watchdog " +
+      "driver.",
   ),
   "watchdog-failed": now(
     "The watchdog cannot be used.",
-    "Load its driver, or name the right device; `bascule check` looks for it.",
+    "Load the watchdog driver, or configure the correct device. `bascule check` verifies the " +
+      "device.",
   ),
   "watchdog-left": now(
-    "Agents died, and what they ran may still be there: the watchdog is about to reset this machine.",
-    "Start the agent at once: it stops what is left.",
+    "The agent exited or crashed, and resources may still be running. The watchdog is about to " +
+      "reset the node.",
+    "Start the agent immediately. It stops the remaining resources.",
   ),
   "watchdog-stays": soon(
-    "The watchdog cannot be switched off: it resets this machine if no agent is started in time.",
-    "Load its driver with `nowayout=0`.",
+    "The watchdog cannot be disarmed. It resets the node unless an agent is started in time.",
+    "Load the watchdog driver with `nowayout=0`.",
   ),
   "watchdog-timeout": soon(
-    "The watchdog has another timeout than the configuration says.",
-    "Write one that the device takes.",
+    "The watchdog device uses a different timeout from the configured one.",
+    "Configure a timeout that the device supports.",
   ),
   "self-fence": now(
-    "Something of a group could not be stopped, so this machine resets itself.",
-    "After the boot, see what did not stop.",
+    "A resource could not be stopped, so the node is resetting itself.",
+    "After the reboot, find out why the resource did not stop.",
   ),
   "self-fence-failed": now(
-    "This machine should have reset itself, and did not.",
-    "End what the line names by hand, or switch the machine off.",
+    "The node tried to reset itself and failed.",
+    "Stop the resource that the message names manually, or power off the node.",
   ),
 } satisfies Record<string, Explanation>;

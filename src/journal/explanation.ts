@@ -1,25 +1,25 @@
-/** What the manual says of a rule of the journal. */
+/** The documentation of one event rule. */
 
-/** One rule: what has happened where it stands in the journal, and what a person does about it. */
+/** What an event means, and what an administrator should do about it. */
 export interface Explanation {
-  /** When a person should look: never, within a day, or at once. */
+  /** How soon an administrator should act: not at all, within a day, or immediately. */
   readonly urgency: "none" | "soon" | "now";
   readonly means: string;
-  /** What to do; absent: nothing. */
-  readonly mend?: string;
+  /** The action to take. It is absent if no action is needed. */
+  readonly remedy?: string;
 }
 
-/** Nothing to do. */
+/** An event that needs no action. */
 export function news(means: string): Explanation {
   return { urgency: "none", means };
 }
 
-/** The cluster copes with it, and is weaker until it is mended. */
-export function soon(means: string, mend: string): Explanation {
-  return { urgency: "soon", means, mend };
+/** The cluster keeps working, but is degraded until the problem is fixed. */
+export function soon(means: string, remedy: string): Explanation {
+  return { urgency: "soon", means, remedy };
 }
 
-/** Something is down, or will be at the next trouble. */
-export function now(means: string, mend: string): Explanation {
-  return { urgency: "now", means, mend };
+/** A service is down, or will be after the next failure. */
+export function now(means: string, remedy: string): Explanation {
+  return { urgency: "now", means, remedy };
 }

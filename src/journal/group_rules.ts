@@ -1,195 +1,234 @@
-/** Rules about groups: why one runs where it does, and how its resources fare. */
+/** Event rules about groups: their placement, their lifecycle and their resources. */
 import { type Explanation, news, now, soon } from "./explanation.ts";
 
-/** Decisions: also in `bascule explain`, as the rule that applies now. */
+/** Decisions. `bascule explain` also shows them as the rule that currently applies. */
 export const DECISION_RULES = {
-  "serving": news("The node owns the group and serves it."),
-  "owned": news("Another node owns the group and may still hold its lease."),
+  "serving": news("The node is the active node of the group."),
+  "owned": news("Another node is the active node of the group, and its lease has not expired."),
   "sole": soon(
-    "No majority is heard, but only this node has the newest data: it serves on.",
-    "Bring the other voters back.",
+    "The node has no quorum, but it runs the group because it has the only up-to-date data.",
+    "Restore the other voters.",
   ),
   "frozen": now(
-    "The node owns the group and has no lease: addresses are gone and I/O waits.",
-    "Bring back a majority of the voters, or the network between them.",
+    "The group is suspended because the active node has no lease. Its virtual IP addresses are " +
+      "removed and its I/O waits.",
+    "Restore a majority of the voters, or the network between them.",
   ),
   "no-quorum": now(
-    "No majority of the voters is heard, so nothing is taken or moved.",
-    "`bascule status` lists the missing nodes. Restore one of them, or run `bascule quorum force` if they are permanently lost.",
+    "A majority of the voters is unreachable, so no group is started, moved or failed over.",
+    "`bascule status` lists the missing nodes. Restore one of them, or run `bascule quorum " +
+      "force` if they are permanently lost.",
   ),
-  "quorum-new": news("A majority is heard just now; others may be heard in a moment."),
-  "unread": news("What was decided about the group has not been read yet."),
-  "maintenance": news("The cluster is in maintenance: groups stay as they are."),
-  "maintenance-over": news("Maintenance is over: the cluster decides again."),
-  "take": news("The node takes the group over; the line says from whom, and why it may."),
-  "restart-in-place": news(
-    "The agent replaces its program; its groups are held for it, and go on.",
+  "quorum-new": news(
+    "Quorum was just regained. The node waits briefly in case more nodes become reachable.",
   ),
-  "adopted": news("What an earlier run of the agent left of the group goes on under this one."),
-  "not-adopted": news("What an earlier run left of the group is ended; the line says why."),
-  "first-take": news("The group runs for the first time."),
+  "unread": news("The node has not read the state of the group yet."),
+  "maintenance": news(
+    "The cluster is in maintenance mode. No group is started, stopped, moved or failed over.",
+  ),
+  "maintenance-over": news("Maintenance mode has ended, and the cluster manages its groups again."),
+  "take": news("The node is taking over the group. The message reports why it may do so."),
+  "restart-in-place": news("The agent is restarting in place. Its groups keep running."),
+  "adopted": news(
+    "The restarted agent has adopted the resources that the previous agent process left running.",
+  ),
+  "not-adopted": news(
+    "The resources that the previous agent process left running cannot be adopted and are being " +
+      "stopped. The message reports why.",
+  ),
+  "first-take": news("The group is being started for the first time."),
   "first-take-waits": now(
-    "The group never ran, and a replica of its volumes is missing.",
-    "`bascule volume create` on the node that the line names, or start that node.",
+    "The group has never run, and a replica of one of its volumes is missing.",
+    "Start the node that the message names, or run `bascule volume create VOLUME` on that node.",
   ),
   "first-take-conflict": now(
-    "The group never ran, and its replicas hold different data.",
-    "Say whose count: `bascule volume promote` with `--force` on that node.",
+    "The group has never run, and its replicas contain different or unusable data.",
+    "Follow the message. To choose between different data, run `bascule volume promote VOLUME " +
+      "--force` on the node whose data you want to use.",
   ),
   "config-differs": soon(
-    "A group waits until all nodes run the same configuration, because it is new, or because another " +
-      "node has one of its resources in a different group.",
-    "Copy the file to every node and run `bascule config push`.",
+    "A group is waiting for all nodes to have the same configuration, either because the group " +
+      "is new or because another node has one of its resources in a different group.",
+    "Copy the configuration file to every node and run `bascule config push`.",
   ),
   "booting": news(
-    "The node has just started and waits until it has heard the others, or `initdead`.",
+    "The agent has just started. It waits until all nodes have been reachable, or until " +
+      "`initdead` has passed.",
   ),
-  "after-you": news("Another node comes first; this one takes the group if that does not."),
-  "other-takes": news("Another node is to take the group."),
+  "after-you": news(
+    "Another node has priority to start the group. The node takes over if the other node does not.",
+  ),
+  "other-takes": news("Another node is expected to start the group."),
   "no-candidate": now(
-    "No node can run the group; the line says what speaks against each.",
-    "Mend one of the reasons. After a failure `bascule cleanup` lets the group be tried at once.",
+    "No node can run the group. The message gives the reason for each node.",
+    "Fix one of the reasons. After a failure, run `bascule cleanup GROUP` to retry immediately.",
   ),
-  "moved": news("An operator moved the group."),
+  "moved": news("An administrator requested a switchover of the group."),
   "operator-stop": news(
-    "An operator stopped the group: until `bascule start` only its volumes are served.",
+    "An administrator stopped the group. Only its volumes are served until you run `bascule " +
+      "start GROUP`.",
   ),
-  "operator-start": news("An operator started the group that was stopped."),
-  "after": news("The group waits for those that it stands `after`, which are on their way up."),
+  "operator-start": news("An administrator started a stopped group."),
+  "after": news("The group is waiting for the groups in its `after` list, which are starting."),
   "out-of-order": soon(
-    "The group starts though one that it stands `after` does not run.",
-    "`bascule explain` says why that one does not.",
+    "The group is starting although a group in its `after` list is not running.",
+    "Run `bascule explain` to see why the other group is not running.",
   ),
-  "makes-room": news("The group leaves its node, as `together_with` or `never_with` asks."),
-  "awaits-room": news("The group waits until one that it is tied to has left its node."),
-  "standby": news("The node is in standby, and its groups go elsewhere."),
-  "failback": news("The group goes back to a preferred node."),
-  "failback-soon": news("A preferred node is back; the group goes there after a while."),
+  "makes-room": news(
+    "The group is leaving its node because of a colocation constraint (`together_with` or " +
+      "`never_with`).",
+  ),
+  "awaits-room": news(
+    "The group is waiting for another group to move, because of a colocation constraint.",
+  ),
+  "standby": news("The node is in standby mode, so its groups move to other nodes."),
+  "failback": news("The group is moving back to a preferred node."),
+  "failback-soon": news(
+    "A preferred node is available again. The group will move back to it after a delay.",
+  ),
   "failback-config": soon(
-    "The group stays, since the preferred node runs another configuration.",
-    "Copy the file to every node and say `bascule config push`.",
+    "Failback is postponed because the preferred node has a different configuration.",
+    "Copy the configuration file to every node and run `bascule config push`.",
   ),
   "connectivity": soon(
-    "The group goes to a node that reaches more ping targets.",
-    "Look at the network of the node that it leaves.",
+    "The group is moving to a node that reaches more ping targets.",
+    "Check the network of the node that the group is leaving.",
   ),
   "connectivity-soon": soon(
-    "Another node reaches more ping targets. If that lasts, the group goes there.",
-    "Look at the network of the node that runs the group.",
+    "Another node reaches more ping targets. If this persists, the group moves to that node.",
+    "Check the network of the active node.",
   ),
   "resync-first": soon(
-    "The node that has the newest data cannot run the group. It only brings them to one that can.",
-    "See in `bascule status` that it gets on.",
+    "The node that has the newest data cannot run the group. It is resynchronizing a node that " +
+      "can.",
+    "Check the progress of the resync with `bascule status`.",
   ),
   "resync-first-soon": news(
-    "No node has the newest data and can run the group; one will bring them.",
+    "No node that can run the group has all of the newest data. A resync will start shortly.",
   ),
-  "resync-first-ends": news("The group is released again; the line says why."),
-  "resynced": news("Another node has the newest data now and runs the group."),
+  "resync-first-ends": news(
+    "The node held the group only for a resync and is releasing it. The message reports why.",
+  ),
+  "resynced": news("The resync is complete, and the resynchronized node will now run the group."),
 } satisfies Record<string, Explanation>;
 
-/** The life of a group on a node. */
+/** The lifecycle of a group on a node. */
 export const LIFE_RULES = {
-  "start": news("The group starts here."),
-  "running": news("All of the group is up here."),
-  "stop": news("The group stops here; the line says why."),
-  "released": news("The group was stopped in order: another node may take it at once."),
+  "start": news("The node is starting the group."),
+  "running": news(
+    "All resources of the group are running on the node. After a failover or switchover, the " +
+      "message names the previous node and, if it is known, the reason.",
+  ),
+  "stop": news("The node is stopping the group. The message reports why."),
+  "released": news("The group was stopped cleanly, so another node can take over immediately."),
   "ended": soon(
-    "The group was ended by force here, or not stopped in order.",
-    "Lines before this one say what did not stop.",
+    "The group was stopped by force, did not stop cleanly, or stopped without being released.",
+    "Check the preceding events for the reason.",
   ),
   "deposed": soon(
-    "Another node owns the group by now: what runs here is stopped by force.",
-    "See why this node was not heard, or stood still.",
+    "The node is no longer the active node of the group, so it is stopping the group's " +
+      "resources by force.",
+    "Find out why the node was unreachable or paused.",
   ),
-  "deposed-idle": news("Another node owns the group, and nothing of it ran here."),
-  "yield": news("A takeover that was half made is given way to."),
+  "deposed-idle": news(
+    "The node lost the group while none of the group's resources were running on it.",
+  ),
+  "yield": news("The node is allowing an interrupted failover to complete."),
   "lease-lost": now(
-    "No majority granted the lease in time: the group's addresses go and its I/O waits.",
-    "See which voters were not heard, and why.",
+    "The group is suspended, because its lease was not renewed in time or another node has " +
+      "taken over. Its virtual IP addresses are removed and its I/O waits.",
+    "Find out which voters were unreachable, and why.",
   ),
   "lease-back": news(
-    "A majority grants the lease again, and nobody had taken over: the group goes on.",
+    "The lease was renewed before another node took over, so the group has resumed.",
   ),
   "failed": now(
-    "The group failed on this node and is kept off it for a while; the line says why.",
-    "Mend the reason, then `bascule cleanup` lets the group be tried at once.",
+    "The group failed on the node and is temporarily banned from it. The message reports why.",
+    "Fix the cause, then run `bascule cleanup GROUP` to lift the ban immediately.",
   ),
   "failed-held": soon(
-    "Something failed in maintenance, and is left as it is until that ends.",
-    "Start it, or leave it to the cluster by `bascule maintenance off`.",
+    "A resource failed in maintenance mode. The cluster takes no action until maintenance mode " +
+      "ends.",
+    "Start the resource manually, or run `bascule maintenance off` to let the cluster recover it.",
   ),
-  "failure-aged": news("The group may run on this node again."),
+  "failure-aged": news("The ban has expired, so the group may run on the node again."),
   "shrink": soon(
-    "A replica is not up to date any more: what is written now goes without it.",
-    "Bring its node back; it is synchronized by itself.",
+    "The volume is degraded: a replica was removed from the in-sync set and no longer receives " +
+      "writes.",
+    "Restore the replica's node, disk or network. The replica is then resynchronized " +
+      "automatically.",
   ),
-  "grow": news("A replica is up to date again and counts for every write."),
+  "grow": news("A replica is in sync again and was added to the in-sync set."),
   "unflushed": soon(
-    "The machine lost its power, and the disk's cache may have lost the last unflushed writes.",
-    "Check the data of programs that do not flush.",
+    "The node lost power, so the most recent unflushed writes may have been lost from the " +
+      "disk's cache.",
+    "Check the data of applications that do not flush their writes.",
   ),
   "copied-replica": now(
-    "The disk is a copy of another node's replica and serves nothing.",
-    "`bascule volume create` with `--keep-data` makes it a replica of its own.",
+    "The disk is a copy of another node's replica and is not used.",
+    "On the node with the copy, run `bascule volume create VOLUME --keep-data` to make it an " +
+      "independent replica.",
   ),
-  "command": news("An operator asked for something."),
-  "shutdown": news("The agent stops; its groups are stopped and released."),
+  "command": news("An administrator ran a command."),
+  "shutdown": news("The agent is shutting down. It stops and releases its groups."),
   "shutdown-unreleased": soon(
-    "The agent ended before its groups were stopped and released. Others take them after deadtime.",
-    "Lines before this one say what did not stop.",
+    "The agent exited before its groups were stopped and released. Other nodes can take over " +
+      "after `deadtime`.",
+    "Check the preceding events to see which resource did not stop, or whether quorum was lost.",
   ),
 } satisfies Record<string, Explanation>;
 
-/** What the resources of a group do. */
+/** The resources of a group. */
 export const RESOURCE_RULES = {
-  "resource": news("What a resource says of itself."),
-  "output": news("What a program of a resource has printed: see `bascule logs`."),
-  "resource-start": news("A resource is up."),
-  "resource-stop": news("A resource is stopped."),
+  "resource": news("A message from a resource."),
+  "output": news("Output of a resource's program. `bascule logs` shows all of it."),
+  "resource-start": news("A resource has started."),
+  "resource-stop": news("A resource has stopped."),
   "resource-forcedStop": soon(
-    "A resource did not stop by itself and was ended by force.",
-    "Raise its `stop_timeout` if it only needs longer.",
+    "A resource was stopped by force.",
+    "If the resource only needs more time to stop, increase its `stop_timeout`.",
   ),
-  "resource-back": news("A resource that had failed in maintenance runs again."),
+  "resource-back": news("A resource that failed in maintenance mode is running again."),
   "restart": soon(
-    "A resource failed and is started again in place.",
-    "Its own log says why it failed.",
+    "A resource failed and is being restarted on the same node.",
+    "Check the resource's own log for the cause.",
   ),
   "restarts-used-up": now(
-    "A resource failed again and again: the group goes to another node.",
-    "Mend it, then say `bascule cleanup`.",
+    "A resource failed and has no restarts left, so the group fails over.",
+    "Fix the resource, then run `bascule cleanup GROUP`.",
   ),
   "start-failed": now(
-    "A resource did not start, so the group cannot run here.",
-    "Mend what the line names, then say `bascule cleanup`.",
+    "A resource did not start, so the group cannot run on the node.",
+    "Fix the cause that the message reports, then run `bascule cleanup GROUP`.",
   ),
   "stop-failed": soon(
-    "A resource did not stop in time, and is ended by force.",
-    "Raise its `stop_timeout` if it only needs longer.",
+    "A resource did not stop normally and is being stopped by force.",
+    "If the resource only needs more time to stop, increase its `stop_timeout`.",
   ),
   "stop-unclean": now(
-    "A resource withstood being ended by force and may still run. The group does not come back here.",
-    "End it by hand, then say `bascule cleanup`.",
+    "A resource survived a forced stop and may still be running. The group is banned from the " +
+      "node.",
+    "Stop the resource manually, then run `bascule cleanup GROUP`.",
   ),
   "suspend-failed": now(
-    "An address could not be taken from its interface though the lease is lost.",
-    "Take it away by hand: `ip address del`.",
+    "A virtual IP address could not be removed from its interface after the lease was lost.",
+    "Remove the address manually with `ip address del`.",
   ),
   "resume-failed": now(
-    "An address could not be given back to its interface.",
-    "Look at the interface; the resource is started again by itself.",
+    "A virtual IP address could not be restored to its interface.",
+    "Check the interface. The resource is restarted automatically.",
   ),
   "leftover-swept": news(
-    "Something that an earlier run of the agent had left was stopped or removed.",
+    "A resource that the previous agent process left behind was stopped or removed.",
   ),
   "leftover-stays": now(
-    "Something that an earlier run of the agent left cannot be stopped.",
-    "End it by hand; the group may run here then.",
+    "A resource that the previous agent process left behind cannot be stopped.",
+    "Stop the resource manually. The group can then run on the node.",
   ),
   "stray-stopped": soon(
-    "At the end of maintenance or at a cleanup, a resource was running on a node where the cluster had not started it. The agent stopped it.",
-    "Find out who started it, and check whether it changed any data.",
+    "At the end of maintenance mode or at a cleanup, a resource was running on a node where the " +
+      "cluster had not started it. The agent stopped it.",
+    "Find out who started the resource, and check whether it changed any data.",
   ),
   "stray-stays": now(
     "A resource is running on a node where the cluster has not started it, and the agent cannot stop it. It may run twice.",

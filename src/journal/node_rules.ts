@@ -1,170 +1,208 @@
-/** Rules about nodes, their links, and what they share. */
+/** Event rules about nodes, links, voters and the configuration. */
 import { type Explanation, news, now, soon } from "./explanation.ts";
 
-/** Who is heard, and over what. */
+/** The reachability of nodes and links. */
 export const LINK_RULES = {
-  "peer-alive": news("The node is heard, for the first time or again after it counted as dead."),
-  "peer-back": news("The node was silent for warntime, and is heard again."),
+  "peer-alive": news("The node is reachable, for the first time or after it was declared dead."),
+  "peer-back": news("The node was silent for `warntime` and is responding again."),
   "peer-late": soon(
-    "Nothing was heard of the node for warntime.",
-    "If it comes often, look at the network and at the load of both machines.",
+    "No heartbeat has arrived from the node for `warntime`.",
+    "If this happens often, check the network and the load on both nodes.",
   ),
   "peer-dead": now(
-    "Nothing was heard of the node for deadtime on any link. Others take its groups over.",
-    "See whether the machine is on and reached; `bascule status` says which links are down.",
+    "No heartbeat has arrived from the node on any link for `deadtime`. Its groups fail over if " +
+      "another node can run them.",
+    "Check whether the node is powered on and reachable. `bascule status` shows which links are " +
+      "down.",
   ),
-  "peer-restarted": news("The agent there was started again; groups that it had may go on there."),
-  "peer-stopped": news("The node is gone, as it had announced."),
-  "peer-stopping": news("The node is about to end, as it had announced."),
-  "peer-fit": news("The node may run groups again."),
+  "peer-restarted": news(
+    "The agent on the node has restarted. Its groups may continue on that node.",
+  ),
+  "peer-stopped": news("The node has completed a planned shutdown."),
+  "peer-stopping": news("The node is performing a planned shutdown."),
+  "peer-fit": news("The node can run groups again."),
   "peer-unfit": soon(
-    "The node votes and may run no group; the line says why.",
-    "Mend what the line names, on that node.",
+    "The node votes but cannot run any group. The message reports why.",
+    "Fix the reported problem on that node.",
   ),
-  "link-up": news("A link to the node carries frames again."),
+  "link-up": news("Heartbeats are arriving from the node on this link."),
   "link-down": soon(
-    "A link to the node carries nothing; others may.",
-    "Look at that network: cable, switch, firewall (UDP port of the link), address.",
+    "No heartbeats are arriving from the node on this link. Other links may still work.",
+    "Check that network: cable, switch, firewall (the link's UDP port) and address.",
   ),
-  "link-bound": news("An own link has its address and listens."),
+  "link-bound": news("The agent is listening on the local address of a link."),
   "link-unbound": soon(
-    "An own link has no address yet, or its port is taken. It is tried again each second.",
-    "Give the interface the address that `links` names for this node.",
+    "The local address of a link does not exist, or its port is in use. The agent retries every " +
+      "second.",
+    "Configure the address that `links` specifies for the node on its interface, or free the port.",
   ),
   "frames-refused": soon(
-    "Datagrams came that are not of this cluster: another key, another cluster's name, or noise.",
-    "Compare `/etc/bascule/key` and the cluster's name on all nodes.",
+    "The agent rejected packets that use a different key or cluster name, or that are not " +
+      "heartbeats.",
+    "Compare `/etc/bascule/key` and the cluster name on all nodes.",
   ),
   "other-deadtime": now(
-    "The node runs with another deadtime, so nothing that it says is taken.",
-    "Stop all agents, copy one file to every node, and start them.",
+    "The node uses a different `deadtime`, so its heartbeats are rejected.",
+    "Stop all agents, copy the same configuration file to every node, and start the agents again.",
   ),
   "other-protocol": now(
-    "The node speaks a version of the cluster's protocol that this program does not know.",
-    "Upgrade the older one of both.",
+    "The node uses a version of the cluster protocol that the local agent does not support.",
+    "Upgrade bascule on the node that has the older version.",
   ),
   "later-run": now(
-    "The others have heard a later run of this node and refuse this one: its clock was set back and its " +
-      "state lost, or another machine runs under its name.",
-    "Write the number that the line names into the file `incarnation`, as it says, and start the agent.",
+    "Other nodes reject this agent because they have seen a newer agent process with the same " +
+      "node name. Either the node's clock was set back and its state was lost, or a second " +
+      "machine uses its name.",
+    "If there is no second machine, stop the agent, write the number from the message to the " +
+      "file `incarnation` in the state directory, and start the agent.",
   ),
   "earlier-run": now(
-    "The others hear another machine that runs under this node's name and was there first.",
-    "Stop the agent here, or give this machine a name and addresses of its own.",
+    "Other nodes reject this agent because another machine was already running with the same " +
+      "node name.",
+    "Stop the agent on the machine that logged the event, or give that machine its own node " +
+      "name and addresses.",
   ),
   "two-machines": now(
-    "Two machines run under one name, as when a server was cloned. The one that was there first goes on.",
-    "Stop the agent on the copy, or give it a name and addresses of its own.",
+    "Two machines use the same node name, for example because a server was cloned. The first " +
+      "machine continues.",
+    "Stop the agent on the clone, or give the clone its own node name and addresses.",
   ),
   "own-pause": soon(
-    "This agent did not run for longer than its lease: the machine stood still, or was overloaded.",
-    "Look for a snapshot of the virtual machine, a migration, or a lack of memory at that time.",
+    "The agent was paused for longer than its lease, because the machine was suspended or " +
+      "overloaded.",
+    "Check for a virtual machine snapshot, a live migration or a memory shortage at that time.",
   ),
   "slow-effect": soon(
-    "Something on this node held the agent up, mostly a slow disk under its state directory.",
-    "Put `[paths] state` on a disk that others leave alone.",
+    "An operation delayed the agent. The usual cause is a slow disk under the state directory.",
+    "Move the state directory (`state` in `[paths]`) to a less busy disk.",
   ),
   "ping-unable": soon(
-    "The kernel lets this agent ask no ping target, so they count for nothing.",
-    "Run the agent as root, or let `net.ipv4.ping_group_range` admit its group.",
+    "The kernel does not allow the agent to send pings, so the ping targets are ignored.",
+    "Run the agent as root, or add its group to `net.ipv4.ping_group_range`.",
   ),
 } satisfies Record<string, Explanation>;
 
-/** Who votes, and what the nodes have in common. */
+/** Voters, fencing, the configuration and keys. */
 export const VOTER_RULES = {
-  "first-record": news("All voters are heard for the first time: the cluster begins."),
+  "first-record": news(
+    "All voters are reachable for the first time, and the cluster is being formed.",
+  ),
   "admit-voter": soon(
-    "A voter had lost its state, or was left behind by a forced promotion, and votes again.",
-    "If nobody installed the machine anew, look at its disk.",
+    "A voter that lost its state, or was excluded by a forced quorum or promotion, is being " +
+      "readmitted.",
+    "If the node lost its state and was not reinstalled or restored, check its disk.",
   ),
-  "change-voter": news("A pushed configuration names other voters: one of them comes or goes."),
+  "change-voter": news(
+    "A voter is being added, removed or replaced, as a pushed configuration specifies.",
+  ),
   "voter-state-lost": now(
-    "The file with this node's votes is gone or damaged. It votes again when the others have admitted it.",
-    "Look at the disk under the state directory. Never put `voter.log` back from a backup.",
+    "The file that stores the node's votes is missing or damaged. The node votes again when the " +
+      "other nodes have readmitted it.",
+    "Check the disk under the state directory. Never restore `voter.log` from a backup.",
   ),
-  "voter-log-torn": news("The last vote before a crash was cut off. Nobody had heard of it."),
+  "voter-log-torn": news(
+    "The last vote before a crash was only partly written. It was never sent, so nothing is lost.",
+  ),
   "voter-restored": soon(
-    "The voter there was put back from a backup or a snapshot, and counts for nothing for now.",
-    "It begins anew by itself. Never put `voter.log` and `voter.mark` back from a backup.",
+    "The node was restored from a backup or snapshot, so its vote temporarily does not count.",
+    "The node is readmitted automatically. Never restore `voter.log` or `voter.mark` from a " +
+      "backup.",
   ),
   "voters-rolled-back": now(
-    "A majority remembers less than was decided: several voters were put back from backups.",
-    "See which machines were restored; only a person can say whose data are the newest.",
+    "A majority of the voters has an outdated cluster state, because several voters were " +
+      "restored from backups.",
+    "Find out which nodes were restored. An administrator must decide which node has the newest " +
+      "data.",
   ),
   "behind": now(
-    "The other node of the pair decided something alone that is not known here.",
-    "Bring that node back. If it is lost for good: `bascule volume promote` goes on with what is here.",
+    "In a two-node cluster, the other node changed the cluster state alone, and the local node " +
+      "has not received the change.",
+    "Restore the other node. If it is permanently lost, run `bascule volume promote VOLUME " +
+      "--force` on the remaining node. Writes that only the lost node has are then lost.",
   ),
   "joint": news(
-    "Both nodes of a pair have compared all records: each may go on without the other.",
+    "The nodes of a two-node cluster have synchronized the cluster state, so either node can " +
+      "continue if the other fails.",
   ),
   "solo": soon(
-    "This node of a pair decides alone, since the other one is off for certain.",
-    "Bring the other node back.",
+    "One node of a two-node cluster is running the cluster alone, because the other node is " +
+      "known to be off.",
+    "Restore the other node.",
   ),
-  "solo-over": news("Both nodes of a pair vote again."),
-  "reunion": news("The nodes of a pair had decided apart; one record goes on."),
+  "solo-over": news("Both nodes of a two-node cluster are voting again."),
+  "reunion": news(
+    "The cluster state diverged between the nodes of a two-node cluster, and one version was " +
+      "chosen.",
+  ),
   "fence": soon(
-    "The other node does not answer, and is fenced so that this node can continue alone.",
-    "Find out why the node stopped answering, then start it.",
+    "The other node is not responding and is being fenced, so that the local node can continue " +
+      "alone.",
+    "Find out why the node stopped responding, then start it.",
   ),
   "fence-confirmed": soon(
-    "The other node is off for certain: by its power switch, or because a person said so.",
-    "Start it when it is mended.",
+    "The other node is known to be off, because fencing succeeded or an administrator confirmed " +
+      "it.",
+    "Repair the node, then start it.",
   ),
   "fence-failed": now(
-    "The other node could not be switched off, so nothing is taken over.",
-    "Switch it off by hand, then say `bascule confirm-off` with its name.",
+    "The other node could not be fenced, so no failover takes place.",
+    "Power off the other node manually, then run `bascule confirm-off NODE` on the remaining node.",
   ),
-  "fence-over": news("A fenced node is back and votes for itself."),
-  "fence-output": news("What the command that switches a node off has printed."),
-  "confirmed-off": news("A person stated that the node is off."),
+  "fence-over": news("A fenced node has rejoined the cluster and votes again."),
+  "fence-output": news("Output of the fence command."),
+  "confirmed-off": news("An administrator confirmed that the node is powered off."),
   "survivor-mode": soon(
-    'With `quorum = "survivor"` a cut between both nodes lets both serve.',
+    'With `quorum = "survivor"`, a network partition lets both nodes run a group (split brain).',
     "Add a witness on a third machine.",
   ),
   "boot-alone": soon(
-    "With `boot_alone` a node that starts alone may serve old data.",
+    "With `boot_alone`, a node that starts alone may serve outdated data.",
     "Add a witness on a third machine.",
   ),
   "era": now(
-    "An operator forced the quorum, or a promotion without a quorum. Earlier decisions of the cluster no longer apply.",
+    "An administrator forced the quorum, or a promotion without a quorum. Earlier decisions of " +
+      "the cluster no longer apply.",
     "Restore or replace the other nodes. They rejoin automatically.",
   ),
   "protocol-raised": news(
-    "All nodes run a newer program: its version of the protocol is in force.",
+    "All nodes have been upgraded, and the cluster now uses a newer version of the cluster " +
+      "protocol.",
   ),
-  "config": news("This node runs another configuration from now on."),
+  "config": news("The node has applied a new configuration."),
   "config-file": soon(
-    "The file differs from what runs, or is not valid any more.",
-    "`bascule check` shows mistakes; `bascule config push` brings the file into force.",
+    "The configuration file differs from the running configuration, or is no longer valid.",
+    "Run `bascule check` to list any errors, and `bascule config push` to apply the file.",
   ),
   "old-file": now(
-    "This node missed a push that changed a group's addresses or volumes, and does not take that group.",
-    "Copy the pushed file here, and restart the agent.",
+    "The node missed a configuration push that changed a group's addresses or volumes, so it " +
+      "cannot take over that group.",
+    "Copy the current configuration file to the node and restart its agent.",
   ),
   "outsider": soon(
-    "A machine with the cluster's key speaks under a name that the configuration of the others does not have.",
-    "If it was replaced, stop its agent; if it was renamed, give it the present file; if it is new, push.",
+    "A machine has the cluster key but uses a node name that is not in the configuration.",
+    "If the machine was replaced, stop its agent. If it was renamed, copy the current " +
+      "configuration file to it. If it is new, run `bascule config push`.",
   ),
   "unready": soon(
-    "This machine lacks something that a group needs: a takeover would fail here.",
-    "Install or bring up what the line names.",
+    "A requirement of a group is missing on the node, so a failover to that node would fail.",
+    "Install or start the item that the message names.",
   ),
-  "ready": news("This machine has again what a group needs."),
-  "keys-read": news("The key file was read anew."),
+  "ready": news("The node meets the requirements of the group again."),
+  "keys-read": news("The key file was reloaded."),
   "keys-refused": soon(
-    "The key file is not good, and the keys of before go on.",
-    "The line says what is wrong with it.",
+    "The key file was not reloaded, and the agent continues to use the previous keys.",
+    "Fix the problem that the message reports.",
   ),
   "key-still-used": soon(
-    "A node still uses a key that was removed from the key file. It is admitted until it goes offline.",
+    "A node still uses a key that was removed from the key file. The node is admitted until it goes offline.",
     "Copy the current key file to that node, or run `bascule restart` on every other node to lock it out.",
   ),
   "key-revoked": soon(
     "A node is refused because it uses a key that was removed from the key file.",
     "If the node should be a member, copy the current key file to it.",
   ),
-  "key-change": news("Frames to the node are sealed with another key from now on."),
-  "register-retry": news("An attempt to decide something did not succeed and is made again."),
+  "key-change": news("Messages to the node now use a different key."),
+  "register-retry": news(
+    "An attempt to read or change the cluster state failed and is being retried.",
+  ),
 } satisfies Record<string, Explanation>;

@@ -1,29 +1,34 @@
-/** The manual's page about the journal, made of the rules: `docs/reference/events.md`. */
+/** Generates the event reference, `docs/reference/events.md`, from the rules. */
 import type { Explanation } from "./explanation.ts";
 import { CHAPTERS } from "./rules.ts";
 
-/** When a person should look, in words. */
+/** How soon an administrator should act, in words. */
 export const URGENCIES: Readonly<Record<Explanation["urgency"], string>> = {
-  none: "nothing to do",
-  soon: "look within a day",
-  now: "look at once",
+  none: "No action is needed",
+  soon: "Act within a day",
+  now: "Act immediately",
 };
 
-const OPENING = `# Messages
+const OPENING = `# Event reference
 
-Each line of the journal (\`bascule events\`) and of the log names the rule that it is written
-under. \`bascule explain --rule RULE\` says the same as this page. **Now** means look at once,
-**soon** within a day; where neither stands there is nothing to do.
+Every entry in the event log (\`bascule events\`) and in the agent's log includes the name of a rule,
+such as \`peer-dead\`. This page explains each rule and the action to take.
+\`bascule explain --rule RULE\` prints the same explanation.
+
+An action marked **Immediately** means that a service is down or at risk. An action marked
+**Within a day** means that the cluster still works but may be degraded. An event without an action
+is informational. In commands, replace \`GROUP\`, \`VOLUME\` and \`NODE\` with the names from the
+message.
 `;
 
 /** The whole page. */
 export function messagesPage(): string {
   const chapters = Object.entries(CHAPTERS).map(([title, rules]) => {
-    const rows = Object.entries<Explanation>(rules).map(([rule, { urgency, means, mend }]) => {
-      const when = urgency === "none" ? "" : `**${urgency === "now" ? "Now" : "Soon"}**: `;
-      return `| \`${rule}\` | ${means}${mend === undefined ? "" : ` ${when}${mend}`} |`;
+    const rows = Object.entries<Explanation>(rules).map(([rule, { urgency, means, remedy }]) => {
+      const when = urgency === "now" ? "Immediately" : "Within a day";
+      return `| \`${rule}\` | ${means} | ${remedy === undefined ? "" : `**${when}:** ${remedy} `}|`;
     });
-    return `## ${title}\n\n| rule | what it means |\n| --- | --- |\n${rows.join("\n")}\n`;
+    return `## ${title}\n\n| Rule | Meaning | Action |\n| --- | --- | --- |\n${rows.join("\n")}\n`;
   });
   return [OPENING, ...chapters].join("\n");
 }

@@ -1,6 +1,6 @@
 /**
- * Every rule of the journal, with what it means: what `bascule explain --rule` and the manual say. A line can
- * only be written under one of these.
+ * Every rule of the event log with its explanation, as `bascule explain --rule` and the manual show
+ * it. An event can be logged only under one of these rules.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { DECISION_RULES, LIFE_RULES, RESOURCE_RULES } from "./group_rules.ts";
 import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
 import { CLIENT_RULES, DISK_RULES, REPLICA_RULES } from "./volume_rules.ts";
 
-/** By what they are about, in the manual's order. */
+/** The rules by subject, in the order of the manual. */
 export const CHAPTERS = {
   "Decisions about groups": DECISION_RULES,
   "Groups on a node": LIFE_RULES,

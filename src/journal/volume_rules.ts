@@ -1,202 +1,236 @@
-/** Rules about volumes: replicas, their disks, and those who use them. */
+/** Event rules about volumes: replicas, their disks and their clients. */
 import { type Explanation, news, now, soon } from "./explanation.ts";
 
-/** What a replica is, and how it gets on with the other one. */
+/** The roles of replicas, and replication between them. */
 export const REPLICA_RULES = {
-  "open": news("The replica's disk is open."),
-  "promoted": news("The replica is Primary: clients read and write here."),
-  "demoted": news("The replica is Secondary again."),
+  "open": news("The replica's disk has been opened."),
+  "promoted": news("The replica is now Primary and serves reads and writes."),
+  "demoted": news("The replica is now Secondary."),
   "demoted-by-force": soon(
-    "The replica had to let its clients go at once; what was under way counts as not written.",
-    "Lines before this one say why.",
+    "The replica was demoted by force. Requests that were in progress were not acknowledged.",
+    "Check the preceding events for the cause.",
   ),
   "promote-refused": now(
-    "The replica cannot be Primary; the line says why.",
-    "`bascule volume status` shows what it holds; the other node may have newer data.",
+    "The replica cannot become Primary. The message reports why.",
+    "Check the replicas with `bascule volume status`. The other node may have newer data.",
   ),
-  "moved-on": news("The Primary goes on in a new epoch; nothing stopped."),
-  "record": news("The replica knows which ones are up to date."),
+  "moved-on": news("The Primary continues in a new epoch without interruption."),
+  "record": news("The replica has learned which replicas are in sync."),
   "connected": news("The replicas are connected."),
   "session-lost": soon(
-    "The replicas are not connected any more. They connect again by themselves.",
-    "If it comes often, look at the replication network and at the other node's disk.",
+    "The replicas are no longer connected. They reconnect automatically.",
+    "If this happens often, check the replication network and the other node's disk.",
   ),
   "link-lost": soon(
-    "The connection between the replicas ended, or none came about.",
-    "Look at the replication network: cable, firewall (TCP port of `address`), MTU.",
+    "The replication connection was closed or could not be established.",
+    "Check the replication network: cable, firewall (the TCP port of `address`) and MTU.",
   ),
-  "link-path": news("The replicas are connected over this address."),
+  "link-path": news("The replicas are connected through the reported address."),
   "link-width": soon(
-    "Long packets do not arrive on the replication network, so short ones are sent.",
-    "Give all cards and switches on the way the same MTU.",
+    "Large packets are lost on the replication network (MTU mismatch), so smaller packets are " +
+      "used. This event is also logged when large packets work again.",
+    "Set the same MTU on all network interfaces and switches along the path.",
   ),
-  "link-accept": soon("A connection of the other replica was not taken.", "The line says why."),
-  "link-refused": news("A connection that could not prove the cluster's key was refused."),
+  "link-accept": soon(
+    "A connection from the other replica could not be accepted.",
+    "Fix the cause that the message reports.",
+  ),
+  "link-refused": news(
+    "A replication connection was refused because it did not authenticate with the cluster key.",
+  ),
   "sync-decision": news(
-    "It is decided what the other replica is sent: nothing, what changed, or all.",
+    "The replicas have determined which resync is needed: none, the changed blocks, or all blocks.",
   ),
-  "resync-done": news("The other replica has everything again."),
+  "resync-done": news("The resync has finished."),
   "resync-stalled": soon(
-    "The resync stood still and begins anew from where it was.",
-    "Look at the other node's disk and at the replication network.",
+    "The resync made no progress and is being resumed from its last position.",
+    "Check the other node's disk and the replication network.",
   ),
   "resync-incomplete": now(
-    "Some blocks cannot be read here, so the other replica cannot become up to date.",
-    "Write these blocks anew (restore the files), or replace this disk after a move.",
+    "Some blocks cannot be read on the Primary, so the other replica cannot become up to date.",
+    "Rewrite these blocks by restoring the affected files, or replace the disk after a switchover.",
   ),
   "split-brain": now(
-    "Both replicas were written to apart from each other. Nothing is copied until a person decides.",
-    "Look at both, then say `bascule volume discard` on the node whose data are to go.",
+    "Split brain: both nodes ran the group, or both replicas were written independently. If the " +
+      "data has diverged, replication stops until an administrator decides.",
+    "Compare the replicas with `bascule volume status VOLUME`. Then run `bascule volume discard " +
+      "VOLUME` on the node whose changes you want to discard.",
   ),
   "unrelated": now(
-    "The replicas have nothing in common, or the Primary's disk is an old copy.",
-    "Look at both, then say `bascule volume discard` on the node whose data are to go.",
+    "The replicas have no common history, or the Primary's disk is an old copy.",
+    "Compare the replicas with `bascule volume status VOLUME`. Then run `bascule volume discard " +
+      "VOLUME` on the node whose data you want to discard.",
   ),
-  "discard": news("An operator gave up the data of this replica for the other one's."),
+  "discard": news(
+    "An administrator discarded the data of the replica. It will be overwritten from the other " +
+      "replica.",
+  ),
   "disconnected": news(
-    "An operator disconnected the replicas; `bascule volume connect` ends that.",
+    "An administrator disconnected the replicas. Run `bascule volume connect VOLUME` to " +
+      "reconnect them.",
   ),
   "decline": soon(
-    "The replica here lets no Primary connect; the line says why.",
-    "Mend what it names.",
+    "The local replica refused a connection from the Primary. The message reports why.",
+    "Fix the cause that the message reports.",
   ),
-  "declined": soon("The other replica declined; the line says why.", "Mend what it names."),
+  "declined": soon(
+    "The other replica refused the connection. The message reports why.",
+    "Fix the cause that the message reports.",
+  ),
   "protocol": now(
-    "The other node sent something that makes no sense.",
-    "Compare the versions of the program on both nodes, and report it.",
+    "The other node sent an invalid replication message.",
+    "Compare the versions of bascule on both nodes, and report the problem as a bug.",
   ),
-  "verify-begin": news("All blocks of both replicas are compared."),
-  "verify-resume": news("A comparison goes on where it had stopped."),
-  "verify-end": news("An operator stopped the comparison."),
+  "verify-begin": news("A verification has started. It compares all blocks of both replicas."),
+  "verify-resume": news("An interrupted verification has resumed."),
+  "verify-end": news("An administrator stopped the verification."),
   "verify-done": soon(
-    "The comparison is finished; the line says what was found.",
-    "If blocks differ: `bascule volume verify --repair`.",
+    "The verification has finished. The message reports the result.",
+    "If blocks differ, run `bascule volume verify VOLUME --repair`.",
   ),
   "verify-differs": soon(
-    "A block is not the same on both replicas.",
-    "`bascule volume verify --repair` copies what differs; then look at both disks and their memory.",
+    "A block differs between the replicas.",
+    "Run `bascule volume verify VOLUME --repair` to copy the differing blocks. Then check the " +
+      "disks and memory of both nodes.",
   ),
   "resize": soon(
-    "The volume does not grow yet; the line says what it waits for.",
-    "Mend what it names.",
+    "The volume cannot grow yet. The message reports why.",
+    "Fix the cause that the message reports.",
   ),
-  "grown": news("The replica has grown."),
+  "grown": news("The replica has been enlarged."),
   "hand-over": soon(
-    "A disk failed and the group is to move; or, in a pair, a node stops and leaves its vote to the other.",
-    "Replace the disk that the line names.",
+    "A disk failed, so the group must fail over. In a two-node cluster with fencing, this event " +
+      "is also logged when a node shuts down and hands its vote to the other node.",
+    "If the message reports a failed disk, replace that disk.",
   ),
 } satisfies Record<string, Explanation>;
 
 /** The disk under a replica. */
 export const DISK_RULES = {
   "disk-failed": now(
-    "The disk under the replica failed and is not used any more.",
-    "Look at the kernel's log. After a replacement: `bascule volume create`.",
+    "The replica's disk failed and is no longer used.",
+    "Check the kernel log. After replacing the disk, run `bascule volume create VOLUME` on that " +
+      "node.",
   ),
   "detach": now(
-    "The disk of the Primary failed: it goes on through the other node's.",
-    "Move the group, replace the disk, then `bascule volume create`.",
+    "The Primary's disk failed. The Primary continues by using the other node's replica.",
+    "Move the group to the other node, replace the disk, and run `bascule volume create VOLUME` " +
+      "on the node with the new disk.",
   ),
-  "detached": news("The Primary serves through the other node's disk."),
-  "reattach": news("A disk that had failed is tried again."),
+  "detached": news(
+    "The Primary is diskless and serves all requests from the other node's replica.",
+  ),
+  "reattach": news("The agent will retry a disk that failed."),
   "disk-silent": now(
-    "The disk answers nothing, and whoever needs it waits.",
-    "Look at the kernel's log, the controller and the cable.",
+    "The disk is not responding, and requests that need it are waiting.",
+    "Check the kernel log, the disk controller and the cable.",
   ),
-  "disk-answers": news("The disk answers again."),
+  "disk-answers": news("The disk is responding again."),
   "disk-full": now(
-    "The file system under the replica is full: writes wait.",
-    "Make room there; writes go on by themselves.",
+    "The file system that holds the replica is full, so writes are waiting.",
+    "Free space on that file system. Writes then resume automatically.",
   ),
-  "disk-room": news("There is room again, and writes go on."),
+  "disk-room": news("The file system has free space again, and writes have resumed."),
   "read-error": soon(
-    "Blocks cannot be read on this disk; the other replica stands in.",
-    "Run `bascule volume verify --repair`, and think of replacing the disk.",
+    "Some blocks cannot be read from the disk. The other replica is used for them where possible.",
+    "Run `bascule volume verify VOLUME --repair`, and consider replacing the disk.",
   ),
   "read-repaired": soon(
-    "A block that could not be read was written anew from the other replica.",
-    "Think of replacing the disk.",
+    "An unreadable block was rewritten from the other replica.",
+    "Consider replacing the disk.",
   ),
   "unreadable": now(
-    "No replica can read a block: a client got an I/O error.",
-    "Restore the file that it belongs to.",
+    "No replica can read a block, so a client received an I/O error.",
+    "Restore the affected file from a backup.",
   ),
   "disk-changed": now(
     "Another program has held or written the replica's disk. The replica cannot take over until " +
       "all its blocks have been compared with an up-to-date replica.",
     "Find the cause with `bascule check --host`. If no other replica is up to date, check the " +
-      "data and run `bascule volume accept`.",
+      "data and run `bascule volume accept VOLUME`.",
   ),
-  "disk-accepted": news("An operator accepted a disk that was changed outside bascule."),
+  "disk-accepted": news("An administrator accepted a disk that was changed outside bascule."),
   "metadata-damage": soon(
-    "Parts of the replica's metadata were unreadable; more is copied than needed.",
-    "Think of replacing the disk.",
+    "Parts of the replica's metadata were unreadable, so the resync copies more blocks than usual.",
+    "Consider replacing the disk.",
   ),
-  "volume-failed": now("The volume cannot be opened; the line says why.", "Mend what it names."),
-  "volume-open": news("The volume could be opened after all."),
+  "volume-failed": now(
+    "The volume cannot be opened. The message reports why.",
+    "Fix the cause that the message reports.",
+  ),
+  "volume-open": news("The volume has been opened after an earlier failure."),
   "state": soon(
-    "The agent cannot note how far the replica is.",
-    "Look at the disk under the state directory.",
+    "The agent cannot record the state of the replica.",
+    "Check the path that the message names, and the disk under the state directory.",
   ),
   "end-unclean": news(
-    "The volume ended without its last note; a little more is compared at the start.",
+    "The volume was closed without being marked clean, so the next resync covers a few more " +
+      "blocks.",
   ),
 } satisfies Record<string, Explanation>;
 
 /** Clients of exports, and the kernel's device. */
 export const CLIENT_RULES = {
   "export-listen": now(
-    "The export cannot be served; the line says why. It is tried again.",
-    "See who has that port or socket.",
+    "The NBD export cannot be served. The message reports why, and the agent keeps retrying.",
+    "Check whether another process is using the port or socket.",
   ),
   "export-accept": soon(
-    "A client was not taken.",
-    "Raise `connections` of the export if there are many.",
+    "An NBD client's connection could not be accepted.",
+    "If the connection limit was reached, increase `connections` for the export.",
   ),
   "export-refused": soon(
-    "A client from outside the allowed networks was refused.",
-    "Add its network to `allow` if it may write to the volume.",
+    "An NBD client outside the allowed networks was refused.",
+    "If the client should be able to write to the volume, add its network to `allow`.",
   ),
   "export-client": news(
-    "A client broke the rules of NBD, or hung up in the middle, and was let go.",
+    "An NBD client violated the protocol or disconnected during a request, and its connection " +
+      "was closed.",
   ),
   "export-overdue": now(
-    "A request waited for longer than `freeze_limit`: its client got an error.",
-    "See why the disk or the lease was away for so long.",
+    "A request waited longer than `freeze_limit`, so its client received an error.",
+    "Find out why the disk, the other replica or the lease was unavailable for so long.",
   ),
   "export-freeze-limit": now(
-    "I/O was frozen for longer than `freeze_limit`: clients get errors until it thaws.",
-    "Bring back a majority of the voters.",
+    "I/O has been frozen for longer than `freeze_limit`. Clients receive errors until I/O resumes.",
+    "Restore a majority of the voters.",
   ),
   "export-left-clients": soon(
-    "Clients of the node before could not be told that it is gone; they wait for their own time-out.",
-    "Restart clients that hang.",
+    "Connections of clients to the previous active node could not be reset. Those clients wait " +
+      "until they time out.",
+    "Restart any clients that hang.",
   ),
   "tls-credentials": now(
-    "No client can be served over TLS: certificate or key cannot be used.",
-    "`bascule check` names the files and what is wrong.",
+    "The TLS certificate or key cannot be used, so no client can connect over TLS.",
+    "Run `bascule check` to see which file is at fault.",
   ),
   "tls-handshake": soon(
-    "A client could not agree on TLS.",
-    "Compare its certificates and versions.",
+    "The TLS handshake with a client failed.",
+    "Check the client's certificates and TLS version.",
   ),
   "tls-relay": soon(
-    "The thread for TLS broke down and is started anew.",
-    "If it comes again, report it.",
+    "The TLS thread crashed and is being restarted.",
+    "If this happens again, report it as a bug.",
   ),
-  "device": soon("The kernel's device of the volume could not be set up.", "The line says why."),
+  "device": soon(
+    "The volume's kernel block device could not be set up.",
+    "Fix the cause that the message reports.",
+  ),
   "device-lost": now(
-    "Somebody else disconnected the kernel's device.",
-    "Leave `nbd-client -d` to the agent; `bascule move` sets it up anew.",
+    "Another program disconnected the volume's kernel block device.",
+    "Do not run `nbd-client -d` on the device. Run `bascule move GROUP` to set up the device " +
+      "again.",
   ),
   "device-open": soon(
-    "The kernel's device was disconnected while somebody had it open.",
-    "End the programs that the line names before a move.",
+    "The kernel block device was disconnected while a process had it open.",
+    "Stop the processes that the message names before the next switchover.",
   ),
   "device-reconnect": soon(
-    "The kernel's device has lost its connection and gets no new one yet.",
-    "It is tried again; look at the kernel's log if it stays so.",
+    "The kernel block device lost its connection and has not reconnected yet.",
+    "The agent keeps retrying. If the problem persists, check the kernel log.",
   ),
-  "device-reconnected": news("The kernel's device has a new connection; nothing was lost."),
-  "device-users": news("It could not be found out who uses the kernel's device."),
+  "device-reconnected": news("The kernel block device has reconnected. No data was lost."),
+  "device-users": news(
+    "The agent could not determine which processes use the kernel block device.",
+  ),
 } satisfies Record<string, Explanation>;

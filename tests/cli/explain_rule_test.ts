@@ -4,7 +4,7 @@ import { bascule } from "./program.ts";
 Deno.test("explain --rule says what a line of the journal means, without an agent", async () => {
   assert.deepEqual(await bascule("explain", "--rule", "peer-back"), [
     0,
-    "peer-back: The node was silent for warntime, and is heard again.\n  nothing to do\n",
+    "peer-back: The node was silent for `warntime` and is responding again.\n  No action is needed\n",
     "",
   ]);
   const [, told] = await bascule("explain", "--rule", "peer-dead", "--json");

@@ -1,4 +1,4 @@
-/** The manual's page of messages and the program's rules are one. `BASCULE_REWRITE=1` writes the page anew. */
+/** The event reference matches the rules. `BASCULE_REWRITE=1` regenerates the page. */
 
 import assert from "node:assert/strict";
 import { messagesPage } from "../../src/journal/page.ts";
@@ -7,13 +7,13 @@ import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
 const PAGE = new URL("../../docs/reference/events.md", import.meta.url);
 
-Deno.test("the page of messages says what the program says", () => {
+Deno.test("the event reference matches the rules", () => {
   if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(PAGE, messagesPage());
-  assert.equal(Deno.readTextFileSync(PAGE), messagesPage(), "BASCULE_REWRITE=1 writes it anew");
+  assert.equal(Deno.readTextFileSync(PAGE), messagesPage(), "BASCULE_REWRITE=1 regenerates it");
 });
 
-Deno.test("no rule is explained that nothing writes", () => {
-  // Nobody can write another one: the compiler sees to that.
+Deno.test("every explained rule is used in the sources", () => {
+  // The compiler already rejects rules that are not explained.
   const sources = filesUnder().filter((path) => /^src\/(?!journal\/).*\.ts$/.test(path));
   const code = sources.map(textOf).join("");
   const unused = [...RULES.keys()].filter((rule) =>
@@ -22,10 +22,10 @@ Deno.test("no rule is explained that nothing writes", () => {
   assert.deepEqual(unused, []);
 });
 
-Deno.test("every explanation is a sentence, and what needs somebody says what to do", () => {
-  for (const [rule, { urgency, means, mend }] of RULES) {
+Deno.test("every explanation is a sentence, and every urgent rule has a remedy", () => {
+  for (const [rule, { urgency, means, remedy }] of RULES) {
     assert.match(means, /^[A-Z].*\.$/s, rule);
-    assert.equal(mend === undefined, urgency === "none", rule);
-    if (mend !== undefined) assert.match(mend, /^[A-Z`].*\.$/s, rule);
+    assert.equal(remedy === undefined, urgency === "none", rule);
+    if (remedy !== undefined) assert.match(remedy, /^[A-Z`].*\.$/s, rule);
   }
 });

@@ -14,11 +14,12 @@ export function runExplainRule(rule: string, json: boolean): number {
       EXIT.usage,
     );
   }
-  const { urgency, means, mend } = explanation;
-  if (json) printLine(JSON.stringify({ rule, urgency, means, mend: mend ?? null }, null, 2));
+  const { urgency, means, remedy } = explanation;
+  // The JSON key `mend` is a released interface.
+  if (json) printLine(JSON.stringify({ rule, urgency, means, mend: remedy ?? null }, null, 2));
   else {
     printLine(`${rule}: ${means}`);
-    printLine(`  ${URGENCIES[urgency]}${mend === undefined ? "" : `: ${mend}`}`);
+    printLine(`  ${URGENCIES[urgency]}${remedy === undefined ? "" : `: ${remedy}`}`);
   }
   return EXIT.done;
 }
