@@ -219,6 +219,7 @@ const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "tags.ts",
     "task_queue.ts",
     "disk",
+    "split_text.ts",
     "parting.ts",
     "context.ts",
     "history",

@@ -1,4 +1,4 @@
-/** Reading and building the short messages of the handshake, where allocation is allowed. */
+/** Parses and builds the short messages of the handshake, where allocation is allowed. */
 import { MAX_STRING } from "./constants.ts";
 
 const encoder = new TextEncoder();

@@ -1,4 +1,4 @@
-/** The client's side of one NBD connection: requests to bytes, bytes to finished requests. */
+/** The client side of an NBD connection. It encodes requests and decodes their replies. */
 import { Reader } from "./bytes.ts";
 import { ClientHandshake, type NbdClientOptions, type NbdExportInfo } from "./client_handshake.ts";
 import {
@@ -208,7 +208,7 @@ export class NbdClient {
     this.#withPending(header.uint64(), (pending) => {
       this.#gatherer.expect(new Uint8Array(16), (bytes) => {
         const rest = new Reader(bytes);
-        if (rest.uint64() !== pending.offset) return this.#fail("a reply of another offset");
+        if (rest.uint64() !== pending.offset) return this.#fail("a reply has a wrong offset");
         this.#chunk(pending, type, rest.uint64(), done);
       });
     });

@@ -134,11 +134,11 @@ export class ClientHandshake {
       const header = new Reader(bytes);
       const [high, low] = NBD_MAGIC.OPTION_REPLY;
       if (header.uint32() !== high || header.uint32() !== low) {
-        return this.#fail("an option reply does not begin with its magic");
+        return this.#fail("an option reply has an invalid magic number");
       }
       const option = header.uint32();
       if (option !== this.#option) {
-        return this.#fail(`a reply to option ${option} where ${this.#option} was asked`);
+        return this.#fail(`expected a reply to option ${this.#option}, not to option ${option}`);
       }
       const type = header.uint32();
       const length = header.uint32();
@@ -206,12 +206,12 @@ export class ClientHandshake {
     const message = decodeString(data);
     const reason = message ? message : `error 0x${type.toString(16)}`;
     this.#ask(NBD_OPT.ABORT, new Writer());
-    this.#fail(`export ${JSON.stringify(this.#options.exportName)} is refused: ${reason}`);
+    this.#fail(`the server refused export ${JSON.stringify(this.#options.exportName)}: ${reason}`);
   }
 
   #ready(): void {
     const size = this.#size;
-    if (size === undefined) return this.#fail("the server did not tell the export's size");
+    if (size === undefined) return this.#fail("the server did not report the export's size");
     if (!Number.isSafeInteger(size)) return this.#fail(`an export of ${size} bytes is too large`);
     this.#events.ready({
       size,

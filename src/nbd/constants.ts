@@ -1,4 +1,4 @@
-/** Numbers of the NBD protocol, by the names the specification (doc/proto.md) gives them. */
+/** The constants of the NBD protocol, named as in its specification (doc/proto.md). */
 
 /** Magic numbers; those of 64 bits as two halves, most significant first. */
 export const NBD_MAGIC = {

@@ -63,9 +63,9 @@ const NO_WORDS = new Uint8Array(0);
 const WORDS: readonly (Uint8Array | undefined)[] = Object.entries({
   EPERM: "the export is read-only",
   EIO: "the volume has been frozen for too long, or its disk failed",
-  ENOSPC: "the range ends beyond the volume",
+  ENOSPC: "the range extends beyond the end of the volume",
   EOVERFLOW: "the request is longer than the maximum payload",
-  ENOTSUP: "zeroing would take as long here as writing zeroes",
+  ENOTSUP: "fast zeroing is not supported by this volume",
 }).reduce<Uint8Array[]>((words, [name, text]) => {
   words[NBD_ERROR[name as keyof typeof NBD_ERROR]] = new TextEncoder().encode(text);
   return words;

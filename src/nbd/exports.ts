@@ -1,4 +1,4 @@
-/** What the server tells clients about an export. */
+/** The information that the server gives clients about an export. */
 import { HeaderStyle, MAX_PAYLOAD, NBD_FLAG } from "./constants.ts";
 import type { ExportTable, NbdContext, NbdExport, NbdNegotiated } from "./types.ts";
 
@@ -31,7 +31,7 @@ export function assertExport(entry: NbdExport): void {
     powerOfTwo(minimumBlock) && minimumBlock <= 65536,
     `minimum block size ${minimumBlock} is not a power of two up to 65536`,
   );
-  check(size % minimumBlock === 0, `size ${size} is no multiple of block size ${minimumBlock}`);
+  check(size % minimumBlock === 0, `size ${size} is not a multiple of block size ${minimumBlock}`);
   check(
     powerOfTwo(preferredBlock) && preferredBlock >= Math.max(512, minimumBlock),
     `preferred block size ${preferredBlock} is not a power of two from 512 and the minimum up`,

@@ -1,4 +1,4 @@
-/** Fills expected buffers from a stream of bytes, however the stream is cut into pieces. */
+/** Fills buffers of known length from a byte stream that arrives in arbitrary pieces. */
 
 /** What to do with a buffer that is full; it may expect the next one. */
 export type GatherStep = (filled: Uint8Array) => void;

@@ -162,7 +162,7 @@ export class Handshake {
     const length = header.getUint32(12);
     this.#option = header.getUint32(8);
     if (header.getUint32(0) !== high || header.getUint32(4) !== low) {
-      return this.#break("an option does not begin with its magic");
+      return this.#break("an option has an invalid magic number");
     }
     if (++this.#options > this.#limits.options) {
       return this.#break(`more than ${this.#limits.options} options`);
@@ -244,7 +244,7 @@ export class Handshake {
         return this.#startTls();
       case NBD_OPT.STRUCTURED_REPLY:
         if (this.#style === HeaderStyle.Extended) {
-          return this.#refuse(NBD_REP.ERR_EXT_HEADER_REQD, "extended headers are negotiated");
+          return this.#refuse(NBD_REP.ERR_EXT_HEADER_REQD, "extended headers are already in use");
         }
         this.#style = HeaderStyle.Structured;
         return this.#acknowledge();
@@ -258,7 +258,7 @@ export class Handshake {
       case NBD_OPT.SET_META_CONTEXT:
         return this.#contexts(data);
       default:
-        throw new Error(`option ${option} was let through and has no answer`);
+        throw new Error(`option ${option} was accepted but has no handler`);
     }
   }
 
@@ -267,7 +267,7 @@ export class Handshake {
       case TlsStage.None:
         return this.#refuse(NBD_REP.ERR_POLICY, "this export is not served over TLS");
       case TlsStage.Running:
-        return this.#refuse(NBD_REP.ERR_INVALID, "TLS is running already");
+        return this.#refuse(NBD_REP.ERR_INVALID, "TLS is already active");
       case TlsStage.Required:
         this.#acknowledge();
         this.#outcome = { kind: "tls", clientFlags: this.#flags };
@@ -276,13 +276,13 @@ export class Handshake {
 
   #exportName(data: Uint8Array): void {
     // This option knows no error reply; closing is all that the protocol leaves.
-    if (this.#tls === TlsStage.Required) return this.#break("an export is asked for before TLS");
+    if (this.#tls === TlsStage.Required) return this.#break("the client skipped the required TLS");
     if (this.#stopping) return this.#break("the server is shutting down");
     if (this.#style === HeaderStyle.Extended) {
       return this.#break("EXPORT_NAME after extended headers were negotiated");
     }
     const name = decodeString(data);
-    if (name === undefined) return this.#break("an export name that is no valid string");
+    if (name === undefined) return this.#break("the export name is not a valid string");
     const entry = this.#exports.find(name);
     if (entry === undefined) return this.#break(`no export is named ${JSON.stringify(name)}`);
     const negotiated = this.#negotiated(name, entry);

@@ -1,20 +1,21 @@
 /**
- * The NBD protocol (Network Block Device, doc/proto.md of the NBD project), the way a volume is
- * served to clients: bytes to requests, replies to bytes. No sockets, no clock, no promises.
+ * The NBD protocol (Network Block Device, doc/proto.md of the NBD project), through which clients
+ * use a volume. This module parses requests and encodes replies, without sockets, clocks or
+ * promises.
  *
- * A connection begins with *negotiation* (fixed newstyle): the client asks for options, one at a
- * time, and last for an export. Where TLS is required, STARTTLS comes first, and what was negotiated
- * before it is forgotten. Then comes *transmission*: requests with a header of 28 bytes (32 with the
- * extension EXTENDED_HEADERS), a WRITE's payload after it, each answered in any order under the
- * client's cookie.
+ * A connection begins with *negotiation* (fixed newstyle): the client requests options one at a
+ * time, and finally an export. If TLS is required, STARTTLS comes first, and anything negotiated
+ * before it is discarded. *Transmission* follows. Each request has a header of 28 bytes (32 with
+ * EXTENDED_HEADERS), and a WRITE also has a payload. Replies carry the client's cookie and may be
+ * sent in any order.
  *
- * - {@link NbdSession} is the server's side of one connection. It hands the caller's
- *   {@link NbdSink} valid requests only; everything else it rejects, as the protocol says, or
- *   drops the connection. `handshake.ts` and `options.ts` are its first phase, `requests.ts` the
- *   rules of its second.
- * - `replies.ts` writes replies into the caller's buffers: `encodeReadHeader` and `encodeReply` are
- *   all that plain service needs, the chunk encoders serve sparse reads and block status.
- * - {@link NbdClient} is the client's side, as the command line and the tests use it.
+ * - {@link NbdSession} is the server side of one connection. It passes only valid requests to the
+ *   caller's {@link NbdSink}. For anything else, it sends an error or closes the connection, as the
+ *   protocol specifies. `handshake.ts` and `options.ts` implement negotiation, and `requests.ts`
+ *   validates requests.
+ * - `replies.ts` writes replies into the caller's buffers. Basic service needs only
+ *   `encodeReadHeader` and `encodeReply`. The chunk encoders are for sparse reads and block status.
+ * - {@link NbdClient} is the client side, which the command line and the tests use.
  *
  * @module
  */

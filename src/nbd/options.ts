@@ -1,4 +1,4 @@
-/** The data of the handshake's options: reading them, and building the replies. */
+/** Parses the options of the handshake and builds their replies. */
 import { encodeString, Reader, Writer } from "./bytes.ts";
 import { MAX_PAYLOAD, NBD_INFO, NBD_MAGIC, NBD_REP } from "./constants.ts";
 import { contextsOf } from "./exports.ts";

@@ -1,4 +1,4 @@
-/** The data of one WRITE on their way to where the sink wants them. */
+/** Delivers the payload of one WRITE to the buffers that the sink provides. */
 import { Views } from "../wire/views.ts";
 import type { NbdSink, NbdTarget } from "./sink.ts";
 

@@ -1,4 +1,4 @@
-/** Requests of the transmission phase: the header's fields, and the rules a request must meet. */
+/** The header fields and the validation of requests in the transmission phase. */
 import {
   EXTENDED_REQUEST_BYTES,
   HeaderStyle,

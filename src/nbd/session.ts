@@ -1,4 +1,4 @@
-/** The server's side of one NBD connection, from the first byte to the last. */
+/** The server side of one NBD connection, covering both negotiation and transmission. */
 import {
   EXTENDED_REQUEST_BYTES,
   HeaderStyle,
@@ -256,7 +256,7 @@ export class NbdSession {
         this.#clientFlags = outcome.clientFlags;
         // What was sent before the answer came in the clear: it must not be taken as from within.
         if (at < end) {
-          this.#drop("bytes follow STARTTLS before it was granted");
+          this.#drop("the client sent data before STARTTLS was acknowledged");
           break;
         }
         this.#close();
@@ -302,7 +302,7 @@ export class NbdSession {
     const whole = this.#headerBytes === REQUEST_BYTES
       ? request.parse(bytes, at)
       : request.parseExtended(bytes, at);
-    if (!whole) return this.#drop("a request does not begin with its magic");
+    if (!whole) return this.#drop("a request has an invalid magic number");
     if (request.type === NBD_CMD.DISC) return this.#finish();
     if (request.payload > MAX_PAYLOAD) {
       return this.#drop(`a payload of ${request.payload} bytes is longer than 32 MiB`);

@@ -1,4 +1,4 @@
-/** What a session asks of whoever has the data. */
+/** The interface through which a session passes requests to the storage. */
 import type { NbdError } from "./errors.ts";
 import type { NbdRequest } from "./requests.ts";
 import type { NbdNegotiated } from "./types.ts";

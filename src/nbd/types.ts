@@ -1,4 +1,4 @@
-/** What an {@link NbdSession} is told and what it calls: exports, limits, the sink. */
+/** The types that configure an {@link NbdSession}, such as its exports and limits. */
 import type { HeaderStyle } from "./constants.ts";
 
 /** One export, as the data plane offers it. */

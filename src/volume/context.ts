@@ -1,6 +1,6 @@
 /**
- * What the parts of a volume share: its identity on the disk, its role, what the cluster told it,
- * the time, and the count of I/O that must end before a role may change.
+ * The state that all parts of a volume share: its identity on disk, its role, the latest orders
+ * from the cluster, the time, and the count of I/O that must finish before the role can change.
  */
 import { WITHDRAWN } from "../cluster/protocol/events.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
@@ -136,7 +136,7 @@ export class VolumeContext {
       const tag = this.callbacks.tag((errno) => {
         // It is written through: that flushes the data, too, where they are on the same disk.
         const kept = !this.init.internalMetadata;
-        if (errno !== 0) this.fail(`writing metadata at ${offset} failed`, errno, kept);
+        if (errno !== 0) this.fail(`writing the metadata at offset ${offset} failed`, errno, kept);
         else if (this.failure === null) done();
       });
       this.io.writeMeta(tag, this.regionShift + offset, bytes);
@@ -179,6 +179,16 @@ export class VolumeContext {
   namePeer(node: string): void {
     this.init = { ...this.init, peers: [node] };
     this.changed = true;
+  }
+
+  /** The name of this node, for messages. */
+  get node(): string {
+    return this.init.node;
+  }
+
+  /** The name of the other replica's node, for messages. */
+  get peerNode(): string {
+    return this.init.peers[PEER] ?? "the other node";
   }
 
   /** This replica's id. */
@@ -278,7 +288,8 @@ export class VolumeContext {
     if (!kept && !this.cacheLost) this.cacheLost = this.changed = true;
     if (this.failure !== null) return;
     const reason = `${what}: ${diskErrorText(errno)}`;
-    this.note("error", "disk-failed", `the local disk failed: ${reason}`, { errno });
+    const text = `the disk of ${this.node} failed and is no longer used: ${reason}`;
+    this.note("error", "disk-failed", text, { errno });
     this.giveUp(reason);
   }
 

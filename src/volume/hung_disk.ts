@@ -1,11 +1,11 @@
 /**
- * A Primary's disk that does not answer at all, while its peer holds everything: it counts as failed, and
- * `on_io_error` says how the group goes on.
+ * Handles a Primary whose disk stops responding while its peer is in sync. The disk is considered
+ * failed, and `on_io_error` determines how the group continues.
  *
- * What the kernel has of it by then ends at some time or never, and may reach the disk or a buffer until it
- * does. So nobody waits for it, nothing more is asked of this disk, what ends late is nothing to whoever has
- * the same place by then, and a READ gets its data in another buffer. The replica is whole again only when
- * it was opened anew, and for that the kernel must have let go of the disk.
+ * Requests that the kernel already holds may complete late or never, and may modify the disk or a
+ * buffer until then. So nothing waits for them, no further requests go to the disk, late
+ * completions are ignored, and a READ receives its data in a different buffer. The replica is
+ * usable again only after it is reopened, which requires the kernel to have released the disk.
  */
 
 import { Detach, type VolumeContext } from "./context.ts";
@@ -62,7 +62,7 @@ export function judgeSilence(
 function giveUp(context: VolumeContext, parts: HungDiskParts): void {
   parts.walks.stop();
   context.hung = true;
-  context.fail(`nothing has ended for ${Math.round(context.silentFor / 1000)} s`, ETIMEDOUT);
+  context.fail(`no I/O has completed for ${Math.round(context.silentFor / 1000)} s`, ETIMEDOUT);
   for (const op of parts.table.ops) {
     if (op.state === OpState.Running && !op.localDone) waitNoLonger(parts, op);
   }

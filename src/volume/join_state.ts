@@ -1,9 +1,9 @@
 /**
- * How far a replica is on its way into the in-sync set, as one state machine. Pure.
+ * The pure state machine that tracks a replica while it joins the in-sync set.
  *
- * From before JOIN is sent the replica counts: no write or FLUSH is answered without it. It stops counting
- * when the session is lost, unless GROW was asked. That may be chosen at any time, whoever is connected, so
- * from then on only a record settles it.
+ * The replica counts as a member from just before JOIN is sent: no write or FLUSH is acknowledged
+ * without it. It stops counting when the session is lost, unless GROW has been requested. A GROW
+ * can be chosen at any time, regardless of the connection, so from then on only a record decides.
  *
  * | state | JOIN sent | JOINED | GROW asked | record that settles it | session lost | epoch ended |
  * | --- | --- | --- | --- | --- | --- | --- |

@@ -1,15 +1,17 @@
 /**
- * A FLUSH that asks for nothing new is answered at once.
+ * Acknowledges a FLUSH immediately if it has nothing new to flush.
  *
- * A FLUSH is about the writes that were answered before it. If an earlier FLUSH has succeeded, and all writes
- * answered since it *began* had FUA, each of them is stable already. What was under way when it began counts
- * as later: it may have reached a disk behind the flush.
+ * A FLUSH covers the writes that were acknowledged before it. If an earlier FLUSH succeeded, and
+ * every write acknowledged since it *began* had FUA, all of them are already stable. A write that
+ * was in progress when it began counts as later, because it may have reached a disk after the
+ * flush.
  *
- * What an earlier run or another Primary has answered is not known here. So nothing is taken for stable at
- * first, nor after any change of who counts, which each promotion is.
+ * The writes that a previous agent process or another Primary acknowledged are unknown. So nothing
+ * is assumed to be stable at first, or after any change of membership, including a promotion.
  *
- * A database's log is one write, one FLUSH, and so on. While clients go on so, the write is given FUA, and
- * both take one round trip to the replica. A wrong guess costs a flush of the disks, and nothing rests on it.
+ * A database log alternates between one write and one FLUSH. While clients follow this pattern, the
+ * write is given FUA, so the pair needs one round trip to the peer. A wrong guess costs one disk
+ * flush and does not affect correctness.
  */
 
 /** A FLUSH so soon after the answer to a write is one that its client waits for, milliseconds. */

@@ -1,8 +1,10 @@
-/** What an operator may want of a volume here: connect, disconnect, discard, accept, verify, resize. */
+/** Carries out operator commands: connect, disconnect, discard, accept, verify and resize. */
 
 import { PEER, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { acceptChange } from "./history/outside_change.ts";
+import { keepPrimary, keepSecondary } from "./split_text.ts";
+import { disconnectedText } from "./parting.ts";
 import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
@@ -29,7 +31,7 @@ export function operate(
     return done(null);
   }
   if (what === "accept") return acceptChange(context, done);
-  if (!context.hasPeer) return done("the volume has one replica only");
+  if (!context.hasPeer) return done("this command needs two replicas, but the volume has only one");
   const peer = init.peers[PEER]!;
   const primary = role === "Primary";
   context.changed = true;
@@ -40,33 +42,39 @@ export function operate(
       return done(null);
     case "disconnect":
       parting.disconnected = true;
-      context.note("warning", "disconnected", "disconnected by an operator", { peer });
+      context.note("warning", "disconnected", disconnectedText(init), { peer });
       if (primary) source.reconsider();
       else target.close();
       return done(null);
     case "discard":
       if (primary) {
+        const nodes = { volume: init.name, primary: init.node, secondary: peer };
         return done(
-          `it is Primary here: discard on ${peer}. To keep what ${peer} has instead, say "bascule ` +
-            `standby ${init.node}", on ${peer} "bascule volume promote ${init.name} --force", and ` +
-            `then this again`,
+          `nothing was discarded, because ${init.node} is Primary and serves the ` +
+            `volume. ${keepPrimary(nodes)}. ${keepSecondary(nodes)}`,
         );
       }
       if (parting.split === null) {
         return done(
-          "nothing is known of other data: see bascule volume status; " +
-            `if ${peer} was not met yet, connect first`,
+          `nothing was discarded, because ${init.node} has not detected a split brain. Check ` +
+            `"bascule volume status ${init.name}". If the replicas are disconnected, run ` +
+            `"bascule volume connect ${init.name}" on ${init.node} and ${peer} first`,
         );
       }
       return superblock.update({ discard: true }, () => {
-        context.note("warning", "discard", `the data here are given up for those of ${peer}`, {
-          ownBlocks: context.bitmap.count,
-        });
+        const text = `an operator discarded the changes on ${init.node}. Its replica will ` +
+          `be overwritten with the data of ${peer}`;
+        context.note("warning", "discard", text, { ownBlocks: context.bitmap.count });
         context.changed = true;
         done(null);
       });
     default:
-      if (!primary) return done(`the Primary leads a verify: ask on ${peer}`);
+      if (!primary) {
+        return done(
+          `${init.node} is not Primary. Run this command on ${peer} while ` +
+            "it serves the volume",
+        );
+      }
       return done(
         what === "verify-cancel"
           ? walks.verify.cancel()

@@ -1,11 +1,10 @@
 /**
- * How fast blocks are copied or compared while clients go on.
+ * Limits the rate of a resync or verification while clients are working.
  *
- * Without clients there is no limit but the configured ceiling. With clients the limit follows their
- * latency: it falls while their requests take longer than `latencyFactor` times what they take without
- * any copying, and rises otherwise. What they take without is measured: every few seconds the copying
- * pauses for a moment. The limit never falls below a share of the best rate that was ever reached, so
- * a resync under load ends in a time that can be foretold.
+ * Without clients, only the configured ceiling applies. With clients, the limit falls while their
+ * requests take more than `latencyFactor` times their baseline latency, and rises otherwise. To
+ * measure the baseline, copying pauses briefly every few seconds. The limit never falls below a
+ * fraction of the best rate reached, so a resync under load finishes in a predictable time.
  */
 
 import type { ResyncSettings } from "../config/types.ts";

@@ -1,12 +1,13 @@
 /**
- * Why two replicas do not come together: an operator disconnected them, or both have data that the
- * other lacks. Both sides hold, and show, the same: what each has, since when, and the way out.
+ * Tracks why two replicas are not connected: an operator disconnected them, or they have diverged.
+ * Both nodes keep and show the same facts: what each replica wrote, when, and how to resolve it.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DirtyBitmap } from "./disk/bitmap.ts";
 import type { Geometry } from "./disk/layout.ts";
 import type { SuperblockWriter } from "./disk/writer.ts";
+import { splitText } from "./split_text.ts";
 import type { Split, VolumeInit } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
@@ -18,6 +19,9 @@ interface OwnReplica {
   readonly bitmap: DirtyBitmap;
   readonly lastWrite: number;
   readonly epoch: number;
+  readonly role: "Primary" | "Secondary";
+  readonly node: string;
+  readonly peerNode: string;
   /** The next report differs. */
   changed: boolean;
   /** One line for the log and the journal. */
@@ -46,10 +50,10 @@ export class Parting {
 
   /** Why there is no connection and none is tried, for status; null: there may be one. */
   get shown(): string | null {
-    return this.disconnected ? "disconnected by an operator" : this.reason;
+    return this.disconnected ? disconnectedText(this.#context.init) : this.reason;
   }
 
-  /** Whether the Primary dials: refused replicas are met now and then, somebody may have mended them. */
+  /** Whether the Primary dials. It retries a diverged replica, which may have been discarded. */
   get hopeful(): boolean {
     return !this.disconnected && (this.reason === null || this.split !== null);
   }
@@ -86,20 +90,22 @@ export class Parting {
 
   /** Both have data of their own. `key`: what is noted once. `tracked`: the bits name every difference. */
   part(reason: string, peer: SplitView, tracked: boolean, rule: Rule, key: string): void {
-    const { init, layout } = this.#context;
+    const { init, layout, superblock, role, node, peerNode } = this.#context;
     const { own } = this;
     const blocks = tracked ? Math.min(layout.blocks, own.dirtyBlocks + peer.dirtyBlocks) : null;
     this.reason = reason;
     this.split = { reason, blocks, own, peer };
     this.#context.changed = true;
-    if (this.#told === key) return;
-    this.#told = key;
-    const text = `${reason}: no replication; what one side holds has to be given up, there, with ` +
-      `bascule volume discard ${init.name}`;
+    // The advice depends on which node serves, so it is logged again after a change of role.
+    if (this.#told === `${role} ${key}`) return;
+    this.#told = `${role} ${key}`;
+    const [primary, secondary] = role === "Primary" ? [node, peerNode] : [peerNode, node];
+    const text = splitText({ volume: init.name, primary, secondary }, reason, rule === "unrelated");
     this.#context.note("error", rule, text, {
       peer: init.peers[0]!,
       ownBlocks: own.dirtyBlocks,
       peerBlocks: peer.dirtyBlocks,
+      lineage: superblock.value.lineage,
     });
   }
 
@@ -114,8 +120,15 @@ export class Parting {
     if (this.#told === why) return;
     this.#told = why;
     const known = { peer: context.init.peers[0]!, epoch, own: context.epoch };
-    context.note("warning", "declined", `the replica declined: ${why}`, known);
+    const text = `${context.peerNode} refused replication from ${context.node}: ${why}`;
+    context.note("warning", "declined", text, known);
   }
+}
+
+/** Why there is no replication after `bascule volume disconnect` on this node, and the fix. */
+export function disconnectedText({ name, node }: VolumeInit): string {
+  return `an operator disconnected the replica on ${node}. To resume replication, run ` +
+    `"bascule volume connect ${name}" on ${node}`;
 }
 
 /** What a side holds, as it says. */

@@ -1,6 +1,4 @@
-/**
- * What a volume reports of itself: only what is durable, for others act upon it.
- */
+/** Builds the report of a volume from its durable state only, because other nodes act on it. */
 import { leftBehind } from "./history/generations.ts";
 import type { DiskState } from "../cluster/protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";

@@ -1,6 +1,6 @@
 /**
- * For how long a disk has owed answers and given none. Time counts as far as somebody was there to hear:
- * after a pause of the process, or of the machine, the answers may only have to be picked up.
+ * Measures how long a disk has had outstanding requests without completing any. Pauses of the
+ * process or the machine do not count, because completions may be waiting to be collected.
  */
 export class Silence {
   readonly #most: number;

@@ -1,6 +1,6 @@
 /**
- * Tags of the I/O that a volume starts: what the completion belongs to, in the low two bits, and its
- * index above them.
+ * Tags for the I/O that a volume starts. The low two bits hold the kind of operation, and the
+ * remaining bits hold its index.
  */
 
 /** To whom a completion goes. */

@@ -1,6 +1,6 @@
 /**
- * Changes of a replica's role and identity, one at a time: each may take several disk operations, and
- * none may start before the one before it is durable.
+ * Serializes changes of a replica's role and identity. Each may take several disk operations, and
+ * none may start before the previous one is durable.
  */
 export class TaskQueue {
   readonly #tasks: ((done: () => void) => void)[] = [];

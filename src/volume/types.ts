@@ -1,11 +1,11 @@
 /**
- * The seams of the pure volume: what it is told, and the narrow interface through which it acts.
+ * The interfaces of the pure volume: its inputs, and the narrow interface through which it acts.
  *
- * One `Volume` is one node's replica of one volume. The data plane (a Worker in production, the
- * simulator in tests) feeds it client requests, disk completions, replication frames and orders from
- * the cluster, and carries out its calls on {@linkcode VolumeIo}. Every call that takes a `tag` is
- * answered exactly once by `done(tag, errno)`. Payload bytes are never looked at here: they travel as
- * handles of buffers that the data plane owns. Nothing is allocated per request on the hot path.
+ * A `Volume` is one node's replica of one volume. The data plane (a Worker in production, the
+ * simulator in tests) passes it client requests, disk completions, replication frames and cluster
+ * orders, and carries out its calls on {@linkcode VolumeIo}. Every call that takes a `tag` is
+ * completed exactly once by `done(tag, errno)`. The volume never reads payloads: it passes handles
+ * of buffers that the data plane owns. Nothing is allocated per request on the hot path.
  *
  * @module
  */
@@ -74,7 +74,7 @@ export interface VolumeIo {
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void;
   /**
    * Is there room for a volume of `size` bytes with `metadata` bytes of metadata? Files are made longer.
-   * Returns what is missing, and the mend, or null.
+   * Returns the problem and its fix, or null.
    */
   room(size: number, metadata: number): string | null;
 
@@ -171,7 +171,7 @@ export interface VolumeReport extends ReplicaReport {
 export interface GrowthReport {
   /** Bytes, as in the configuration. */
   readonly size: number;
-  /** What stands against it, and the mend; null: nothing is known to. */
+  /** The problem that delays it, with its fix. Null if no problem is known. */
   readonly problem: string | null;
 }
 

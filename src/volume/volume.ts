@@ -1,22 +1,22 @@
 /**
- * One node's replica of one volume: the pure machine that the data plane drives.
+ * One node's replica of one volume, as a pure state machine that the data plane drives.
  *
- * Each folder stands on those before it: `disk/` has the metadata region; `history/` says who lacks what,
- * and who may be Primary; `requests/` carries out what clients ask, with the activity log; `size/` makes
- * the volume larger; `copying/` is resync and verify; `target/` and `source/` are the replica's and the
- * Primary's end of the connection; `roles/` promotes and demotes.
+ * Each folder depends only on earlier ones: `disk/` (metadata), `history/` (which replica is out of
+ * date, and which may be Primary), `requests/` (client requests and the activity log), `size/`
+ * (resizing), `copying/` (resync and verification), `target/` and `source/` (the Secondary's and
+ * the Primary's ends of the link), and `roles/` (promotion and demotion).
  *
- * The data plane calls the methods below as things happen, one at a time, and carries out what they
- * call on {@linkcode VolumeIo}; no method of `VolumeIo` may call back into the volume before it
- * returned. All time comes from {@linkcode Volume.tick}.
+ * The data plane calls the methods below one at a time, and carries out the calls that they make on
+ * {@linkcode VolumeIo}. No method of `VolumeIo` may call back into the volume before it has
+ * returned. The only source of time is {@linkcode Volume.tick}.
  *
- * Connections: at most one per peer counts. Before `connected` or `accepted` is called for a peer to
- * which an older connection stands, the data plane has closed the older one; no `disconnected` and
- * no frame of it follows. After `hangUp` the same holds.
+ * There is at most one connection per peer. The data plane closes any older connection before it
+ * calls `connected` or `accepted`, and delivers neither `disconnected` nor frames for it
+ * afterwards. The same applies after `hangUp`.
  *
- * Buffers: the buffer of a `request` belongs to the client side until `answer`; what is still being
- * sent or written then keeps its own hold. The buffer of a received frame belongs to the volume,
- * which gives it back by `release`, as it does with what it got by `acquire`.
+ * The buffer of a `request` belongs to the client side until `answer`. Sends and writes that are
+ * still in progress keep their own reference. The volume owns the buffers of received frames and
+ * those that it gets from `acquire`, and returns them with `release`.
  *
  * @module
  */
@@ -115,7 +115,7 @@ export interface Volume {
 export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume {
   if (init.peers.length > 1) {
     const count = init.peers.length + 1;
-    throw new Error(`volume ${init.name}: ${count} replicas; a volume has one or two, remove some`);
+    throw new Error(`volume ${init.name}: ${count} replicas are configured, but the limit is two`);
   }
   const found = readMetadata(metadata, { volume: init.name, size: init.size });
   const foreign = foreignReplica(found.superblock, init);
@@ -416,7 +416,7 @@ class VolumeMachine implements Volume {
       else if (isWalk(op)) this.#walks.localDone(op, errno);
       else this.#flushes.localDone(op, errno);
     } else if (errno !== 0) {
-      this.#context.fail("I/O of an ending role failed", errno);
+      this.#context.fail("an I/O request failed during the demotion", errno);
     }
     this.#context.dataIoEnded();
   }

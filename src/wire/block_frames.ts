@@ -1,6 +1,6 @@
 /**
- * What precedes the data of frames about scattered blocks: which blocks they are, and what is known of
- * their content. All numbers are big-endian; block numbers count from the header's offset.
+ * The heads of frames that cover scattered blocks. A head lists the blocks and describes their
+ * content. Numbers are big-endian, and block numbers are relative to the offset in the header.
  *
  * ```
  * runs      n × { u32 first block, u32 blocks }, ascending, never overlapping
@@ -9,9 +9,10 @@
  * DIFFERS   ⌈b/8⌉ bytes: a bit per block that differs, then 32 bytes SHA-256 of the other blocks
  * ```
  *
- * In all of them the header's length is 4096 × b. CRC-32 is cheap and proves a difference; that blocks
- * are equal is claimed by the SHA-256 over all blocks whose CRC agrees, which the asking side checks.
- * So nobody's data can be made to look alike, and the costly sum is taken only where it saves sending.
+ * In all these frames, the length in the header is 4096 × b. CRC-32 is cheap and proves that blocks
+ * differ. Equality is proved by the SHA-256 of all blocks whose CRC matches, which the requesting
+ * side checks. Different data therefore cannot be crafted to look equal, and the expensive hash is
+ * computed only where it avoids a transfer.
  */
 
 /** Bytes of a block. */

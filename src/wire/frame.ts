@@ -1,13 +1,13 @@
 /**
- * Codecs of everything that leaves a node: pure functions between typed values and bytes.
+ * The codecs for everything that leaves a node, as pure functions between typed values and bytes.
  *
- * - `frame.ts` (here): authenticated UDP frames between agents, heartbeats and register messages;
- * - `link_auth.ts`: the mutual challenge that opens a replication link;
+ * - `frame.ts`: authenticated UDP frames between agents, for heartbeats and register messages;
+ * - `link_auth.ts`: the mutual authentication that opens a replication link;
  * - `replication.ts`: the frames on that link;
- * - `voter_log.ts`: the append-only log in which a voter keeps its promises;
- * - `messages.ts`, `shape.ts`: complete checks of what was received, so that the core may trust it.
+ * - `voter_log.ts`: the append-only log in which a voter stores its promises;
+ * - `messages.ts`, `shape.ts`: full validation of received values, so that the core can trust them.
  *
- * An agent frame is one datagram, all numbers big-endian:
+ * An agent frame is one datagram. All numbers are big-endian:
  *
  * ```
  * offset size
@@ -24,8 +24,8 @@
  * 40+n+m 32  HMAC-SHA256 (RFC 2104) with the key of that id over everything before
  * ```
  *
- * The MAC is checked before any of the body is parsed. Replays and older incarnations are genuine
- * frames: dropping them is the core's business.
+ * The MAC is checked before the body is parsed. Replayed frames and frames from older incarnations
+ * are authentic, so the cluster core is responsible for dropping them.
  *
  * @module
  */
@@ -115,29 +115,29 @@ export function openFrame(
     return refused("short", `${size} bytes, not ${HEADER_BYTES + MAC_BYTES} to ${MAX_DATAGRAM}`);
   }
   const view = new DataView(datagram.buffer, datagram.byteOffset, size);
-  if (view.getUint32(0) !== MAGIC) return refused("magic", "not a frame of this protocol");
+  if (view.getUint32(0) !== MAGIC) return refused("magic", "not a bascule packet");
   const version = view.getUint16(4);
   if (version < 1 || version > FRAME_VERSION) {
-    const mend = version > FRAME_VERSION ? "; upgrade this node" : "";
+    const fix = version > FRAME_VERSION ? ". Upgrade the receiving node" : "";
     return refused(
       "version",
-      `protocol version ${version}, this agent reads 1 to ${FRAME_VERSION}${mend}`,
+      `protocol version ${version}, but the receiver supports only 1 to ${FRAME_VERSION}${fix}`,
     );
   }
   const nodeBytes = view.getUint16(6);
   const bodyBytes = view.getUint32(36);
   const stated = HEADER_BYTES + nodeBytes + bodyBytes + MAC_BYTES;
-  if (stated !== size) return refused("short", `${size} bytes, the header says ${stated}`);
+  if (stated !== size) return refused("short", `${size} bytes, but the header specifies ${stated}`);
   const cluster = datagram.subarray(12, 12 + CLUSTER_BYTES);
   if (!timingSafeEqual(cluster, clusterHash(clusterName))) {
-    return refused("cluster", "a frame of another cluster");
+    return refused("cluster", "the packet is from a different cluster");
   }
   const keyId = view.getUint32(8);
   const key = keys.get(keyId);
-  if (key === undefined) return refused("key", `key id ${keyId} is not among this node's keys`);
+  if (key === undefined) return refused("key", `the receiving node has no key ${keyId}`);
   const signed = datagram.subarray(0, size - MAC_BYTES);
   if (!timingSafeEqual(macOf(key, signed), datagram.subarray(size - MAC_BYTES))) {
-    return refused("hmac", `authentication failed under key id ${keyId}`);
+    return refused("hmac", `authentication with key ${keyId} failed`);
   }
   const incarnation = view.getBigUint64(20);
   const seq = view.getBigUint64(28);

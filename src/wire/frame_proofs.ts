@@ -1,10 +1,11 @@
 /**
- * A proof in each frame of a replication link that is not encrypted: who sits on the path may read, and
- * changes nothing.
+ * Authenticates each frame of an unencrypted replication link. An attacker on the path can read the
+ * frames but cannot modify them.
  *
- * Bytes 36 to 51 of the header are the GMAC (NIST SP 800-38D) of its bytes 0 to 35 and the payload. Keys and
- * nonces are those of link_seal.ts, a frame for a record: one that is repeated, left out, moved or sent back
- * fails. The header's CRC is that of the header without the proof.
+ * Bytes 36 to 51 of the header hold the GMAC (NIST SP 800-38D) of its bytes 0 to 35 and the
+ * payload. Keys and nonces are used as in `link_seal.ts`, with a frame in place of a record, so a
+ * frame that is replayed, omitted, reordered or reflected fails. The header's CRC is computed
+ * without the proof.
  */
 import { createCipheriv } from "node:crypto";
 import type { SealKeys } from "./link_keys.ts";

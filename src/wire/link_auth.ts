@@ -1,6 +1,6 @@
 /**
- * The mutual challenge that opens a replication link: both ends prove that they hold the cluster's
- * key before any other byte is believed.
+ * The mutual challenge that opens a replication link. Both ends prove that they hold the cluster
+ * key before any other data is trusted.
  *
  * ```
  * initiator                              acceptor
@@ -10,17 +10,19 @@
  *   PROOF    proof of the initiator ─────▶
  * ```
  *
- * A proof is HMAC-SHA256 over a label of the role and everything said so far: both names, both
- * nonces, the volume and the offered versions. So a proof sent back to its sender fails (other
- * label), a recorded one fails (other nonce), and nobody in between can talk both ends into an older
- * version. An acceptor that will not go on says REFUSED with a code, for the other side's log only.
+ * A proof is an HMAC-SHA256 over a role label and everything exchanged so far: both names, both
+ * nonces, the volume and the offered versions. A reflected proof fails because of the label, a
+ * replayed proof fails because of the nonce, and an attacker cannot force an older version. An
+ * acceptor that rejects the connection sends REFUSED with a code, which the other side only logs.
  *
- * Where both ends want it, what follows the challenge is encrypted (link_seal.ts), with two keys that
- * HKDF-SHA256 makes of the cluster's key for this connection: salt SHA-256(HELLO, CHALLENGE), info
- * "bascule link 1 seal " and the role of the sender. Otherwise each frame has a proof (frame_proofs.ts) if
- * one end wants that, so that it can be switched on node by node.
+ * If both ends request encryption, everything after the challenge is encrypted (`link_seal.ts`).
+ * HKDF-SHA256 derives two keys for the connection from the cluster key, with the salt
+ * SHA-256(HELLO, CHALLENGE) and the info "bascule link 1 seal " followed by the sender's role.
+ * Otherwise, each frame carries a proof (`frame_proofs.ts`) if either end requests it, so proofs
+ * can be enabled one node at a time.
  *
- * Every message, all numbers big-endian: 4 magic "BSLK", 1 type, 1 zero, 2 bytes that follow. Then
+ * Numbers are big-endian. Every message begins with the magic "BSLK" (4 bytes), the type (1), a
+ * zero (1) and the length of the rest (2). The rest is:
  *
  * ```
  * 1 HELLO      2 oldest version, 2 newest version, 4 key id, 8 cluster hash, 32 nonce,
@@ -33,6 +35,7 @@
 
 import { timingSafeEqual } from "node:crypto";
 import { clusterHash } from "./frame.ts";
+import { REFUSAL_ADVICE } from "./link_advice.ts";
 import { type ConnectionKeys, connectionKeys, proofOf, Protection } from "./link_keys.ts";
 import { LINK_VERSIONS, PROOFS_SINCE } from "./link_versions.ts";
 import {
@@ -210,10 +213,10 @@ class Initiator extends Side {
     const reader = new Reader(whole);
     if (type === Type.Refused) {
       const reason = REASONS[reader.uint8() - 1] ?? "protocol";
-      throw new Refusal(reason, `the peer refused: ${ADVICE[reason]}`);
+      throw new Refusal(reason, `the peer refused the connection: ${REFUSAL_ADVICE[reason]}`);
     }
     if (type !== Type.Challenge) {
-      throw new Refusal("protocol", `message ${type} where CHALLENGE was due`);
+      throw new Refusal("protocol", `expected CHALLENGE, but received message type ${type}`);
     }
     const version = reader.uint16();
     const nonce = reader.bytes(NONCE_BYTES);
@@ -226,11 +229,14 @@ class Initiator extends Side {
       throw new Refusal("version", `the peer chose version ${version}, which was not offered`);
     }
     if (sameBytes(nonce, this.#nonce)) {
-      throw new Refusal("self", "the peer sent back this node's own nonce");
+      throw new Refusal("self", `the peer echoed the nonce of ${this.#names.node}`);
     }
     const wanted = proofOf(this.#key, "acceptor", this.opening, claims);
     if (!timingSafeEqual(proof, wanted)) {
-      throw new Refusal("proof", "the peer does not hold the same key under the same key id");
+      throw new Refusal(
+        "proof",
+        `the peer and ${this.#names.node} have different keys. Compare their key files`,
+      );
     }
     admit(peer, this.#names);
     const protection = agree(this.#names, peer, flags, version);
@@ -275,7 +281,9 @@ class Acceptor extends Side {
 
   protected override handle({ type, whole }: MessageBytes): LinkStep {
     if (this.#due !== undefined) return this.#checkProof(type, whole, this.#due);
-    if (type !== Type.Hello) throw new Refusal("protocol", `message ${type} where HELLO was due`);
+    if (type !== Type.Hello) {
+      throw new Refusal("protocol", `expected HELLO, but received message type ${type}`);
+    }
     return this.#answerHello(whole);
   }
 
@@ -294,23 +302,26 @@ class Acceptor extends Side {
     if (version < Math.max(oldest, LINK_VERSIONS.oldest)) {
       throw new Refusal(
         "version",
-        `the peer speaks versions ${oldest} to ${newest}, this node ${LINK_VERSIONS.oldest} to ` +
-          `${LINK_VERSIONS.newest}`,
+        `the peer supports protocol versions ${oldest} to ${newest}, but ${this.#names.node} ` +
+          `supports ${LINK_VERSIONS.oldest} to ${LINK_VERSIONS.newest}`,
       );
     }
     if (!sameBytes(cluster, clusterHash(this.#names.cluster))) {
-      throw new Refusal("cluster", "a peer of another cluster");
+      throw new Refusal("cluster", "the peer belongs to a different cluster");
     }
     const key = this.#keys.keys.get(keyId);
     if (key === undefined) {
-      throw new Refusal("key", `the peer's key id ${keyId} is not among this node's keys`);
+      throw new Refusal(
+        "key",
+        `the peer uses key ${keyId}, which ${this.#names.node} does not have`,
+      );
     }
     if (sameBytes(nonce, this.#nonce)) {
-      throw new Refusal("self", "the peer sent back this node's own nonce");
+      throw new Refusal("self", `the peer echoed the nonce of ${this.#names.node}`);
     }
     admit(peer, this.#names);
     if (!this.#names.volumes.includes(volume)) {
-      throw new Refusal("volume", `${peer} asks for volume ${volume}, which is not served here`);
+      throw new Refusal("volume", `${this.#names.node} does not serve volume ${volume} to ${peer}`);
     }
     const protection = agree(this.#names, peer, flags, version);
     const claims = message(
@@ -332,12 +343,14 @@ class Acceptor extends Side {
     whole: Uint8Array,
     due: Due,
   ): LinkStep {
-    if (type !== Type.Proof) throw new Refusal("protocol", `message ${type} where PROOF was due`);
+    if (type !== Type.Proof) {
+      throw new Refusal("protocol", `expected PROOF, but received message type ${type}`);
+    }
     const reader = new Reader(whole);
     const proof = reader.bytes(PROOF_BYTES);
     reader.end();
     if (!timingSafeEqual(proof, due.proof)) {
-      throw new Refusal("proof", `${due.peer} does not hold the key it named`);
+      throw new Refusal("proof", `authentication of ${due.peer} failed: its key is different`);
     }
     const { peer, volume, version, keys } = due;
     return { verdict: "ok", send: NOTHING, peer, volume, version, ...keys, rest: NOTHING };
@@ -350,20 +363,6 @@ class Acceptor extends Side {
   }
 }
 
-/** What a REFUSED code means to the one who is refused. */
-const ADVICE: Readonly<Record<LinkRefusal, string>> = {
-  protocol: "it did not understand this node",
-  version: "it speaks no version that this node speaks; upgrade the older of the two",
-  cluster: "it belongs to another cluster",
-  key: "it does not have this node's active key; copy the key file to it",
-  volume: "it does not serve this volume; compare the configuration files",
-  node: "its configuration does not name this node as a replica; compare the configuration files",
-  self: "it took this node for itself",
-  proof: "it holds another key under this key id; compare the key files",
-  encryption: "only one of the two has encrypt = true, or it is too old for authenticate; " +
-    "compare the configuration files and the versions",
-};
-
 function wishOf({ encrypt, authenticate }: LinkNames): Protection {
   return encrypt ? Protection.Encrypted : authenticate ? Protection.Proved : Protection.None;
 }
@@ -371,25 +370,27 @@ function wishOf({ encrypt, authenticate }: LinkNames): Protection {
 /** Never less than this node wants. */
 function agree(names: LinkNames, peer: string, flags: number, version: number): Protection {
   const own = wishOf(names);
-  if (flags > Protection.Proved) throw new Refusal("protocol", `${peer} sent the flags ${flags}`);
+  if (flags > Protection.Proved) {
+    throw new Refusal("protocol", `${peer} sent unknown flags ${flags}`);
+  }
   const encrypts = flags === Protection.Encrypted;
   if (encrypts !== (own === Protection.Encrypted)) {
     throw new Refusal(
       "encryption",
-      `${peer} wants the link ${encrypts ? "encrypted" : "plain"}, this node does not; ` +
-        "compare `encrypt` in the configuration files",
+      `${peer} has encrypt = ${encrypts}, but ${names.node} has encrypt = ${!encrypts}. Use ` +
+        "the same value in both configuration files",
     );
   }
   const agreed = Math.max(own, flags);
   if (agreed === Protection.Proved && version < PROOFS_SINCE) {
-    throw new Refusal("version", `${peer} is too old for authenticate = true; upgrade it first`);
+    throw new Refusal("version", `${peer} is too old for authenticate = true. Upgrade it first`);
   }
   return agreed;
 }
 
 function admit(peer: string, names: LinkNames): void {
-  if (peer === names.node) throw new Refusal("self", `the peer calls itself ${peer}, as this node`);
+  if (peer === names.node) throw new Refusal("self", `both ends of the link are named ${peer}`);
   if (!names.peers.includes(peer)) {
-    throw new Refusal("node", `${peer} is none of the nodes expected here`);
+    throw new Refusal("node", `${names.node} does not expect a connection from ${peer}`);
   }
 }

@@ -1,4 +1,4 @@
-/** What two replicas say to each other on a replication link. */
+/** The types of the messages that two replicas exchange on a replication link. */
 import type { ReplicationProtocol } from "../config/types.ts";
 
 /** Data frames of the replication link. The codec is `wire/replication.ts`. */

@@ -1,4 +1,4 @@
-/** What the challenge of a replication link (link_auth.ts) makes of the cluster's key. */
+/** Derives the proofs and session keys of a replication link from the cluster key. */
 import { createHash, createHmac, hkdfSync } from "node:crypto";
 import { uint32 } from "./link_messages.ts";
 

@@ -1,6 +1,5 @@
 /**
- * The bytes of the link's challenge: message framing, reading and building. The layout stands in
- * `link_auth.ts`.
+ * Parses and builds the messages of the link's challenge. `link_auth.ts` describes their layout.
  */
 
 const MAGIC = 0x42534c4b;
@@ -55,13 +54,13 @@ export interface MessageBytes {
 export function takeMessage(buffer: Uint8Array): MessageBytes | undefined {
   const magic = uint32(MAGIC);
   if (magic.some((byte, at) => at < buffer.length && buffer[at] !== byte)) {
-    throw new Refusal("protocol", "the other end does not speak the replication link's protocol");
+    throw new Refusal("protocol", "the peer does not use the bascule replication protocol");
   }
   if (buffer.length < HEADER_BYTES) return undefined;
   const view = new DataView(buffer.buffer, buffer.byteOffset);
   const size = view.getUint16(6);
   if (size > MAX_PAYLOAD || view.getUint8(5) !== 0) {
-    throw new Refusal("protocol", `a message of ${size} bytes, the most is ${MAX_PAYLOAD}`);
+    throw new Refusal("protocol", `a message has ${size} bytes, but the limit is ${MAX_PAYLOAD}`);
   }
   const end = HEADER_BYTES + size;
   if (buffer.length < end) return undefined;
@@ -81,7 +80,7 @@ export class Reader {
   /** The next so many bytes. */
   bytes(size: number): Uint8Array {
     const end = this.at + size;
-    if (end > this.#bytes.length) throw new Refusal("protocol", "a message ends too early");
+    if (end > this.#bytes.length) throw new Refusal("protocol", "a message is truncated");
     const found = this.#bytes.subarray(this.at, end);
     this.at = end;
     return found;
@@ -105,11 +104,11 @@ export class Reader {
   /** A name with its length before it. */
   name(): string {
     const bytes = this.bytes(this.uint8());
-    if (bytes.length === 0) throw new Refusal("protocol", "an empty name");
+    if (bytes.length === 0) throw new Refusal("protocol", "a name is empty");
     try {
       return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
     } catch {
-      throw new Refusal("protocol", "a name that is not UTF-8");
+      throw new Refusal("protocol", "a name is not valid UTF-8");
     }
   }
 

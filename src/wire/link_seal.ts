@@ -1,5 +1,5 @@
 /**
- * AES-256-GCM on a replication link: after the challenge every byte travels in records.
+ * AES-256-GCM on a replication link. After the challenge, all data is sent in records.
  *
  * ```
  * offset size
@@ -8,10 +8,10 @@
  *  n-12  16  tag; the 4 bytes of n are authenticated with it
  * ```
  *
- * The nonce is the number of the record in its direction, from 0, in 12 bytes: with keys that are made
- * for this connection and one direction only (link_auth.ts) none is ever used twice, and a record
- * that is repeated, left out or moved does not open. Both ends count, so both go on to the next key at
- * the same record, without a message.
+ * The nonce is the number of the record in its direction, counted from 0, in 12 bytes. Keys are
+ * specific to one connection and one direction (`link_auth.ts`), so no nonce is reused, and a
+ * record that is replayed, omitted or reordered fails to decrypt. Both ends count records, so both
+ * switch to the next key at the same record without a message.
  */
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";

@@ -1,10 +1,11 @@
 /**
- * Complete shapes of what agents say to each other and of what a voter stores. What passes here may
- * be trusted by the cluster core: every field is present, of its type and within its bounds, and a
- * register's value is of the kind that its name promises.
+ * Validates the messages between agents and the records that a voter stores. The cluster core can
+ * trust a validated value: every field is present, has the right type and is within bounds, and the
+ * value of a register matches the kind that its name implies.
  *
- * HEARTBEATs are hints, so unknown fields of a newer agent are dropped. Register messages and log
- * records with unknown fields are refused: a voter must store exactly what it accepts.
+ * HEARTBEATs are only hints, so unknown fields from a newer agent are dropped. Register messages
+ * and log records with unknown fields are rejected, because a voter must store exactly what it
+ * accepts.
  */
 import type { Reservation } from "../cluster/protocol/config_hints.ts";
 import type {

@@ -1,7 +1,7 @@
 /**
- * Complete checks of values that came from outside: a shape either rebuilds the value from its known
- * parts alone or throws {@linkcode ShapeError}. Rebuilding is what keeps `__proto__` and surprises of
- * the sender out: nothing of the parsed JSON survives but strings, numbers and booleans.
+ * Validates external values. A shape either rebuilds the value from its known parts or throws
+ * {@linkcode ShapeError}. Rebuilding excludes `__proto__` and unexpected fields, because only the
+ * strings, numbers and booleans of the parsed JSON are kept.
  */
 
 /** What is wrong, and where in the value. */
@@ -40,7 +40,7 @@ function refuse(path: string, wanted: string, value: unknown): never {
     : typeof value === "number" || typeof value === "boolean"
     ? String(value)
     : `of type ${typeof value}`;
-  throw new ShapeError(`${path} must be ${wanted}, it is ${shown}`);
+  throw new ShapeError(`${path} must be ${wanted}, but it is ${shown}`);
 }
 
 /** A string of `min` to `max` UTF-16 units. */

@@ -1,6 +1,6 @@
 /**
- * Datagrams on a line that carries bytes only: the framing of SLIP (RFC 1055). What noise has spoilt is passed
- * on as well; whoever takes the datagrams authenticates them.
+ * Frames datagrams on a serial line with SLIP (RFC 1055). Corrupted datagrams are also passed on,
+ * because the receiver authenticates them.
  */
 
 const END = 0xc0;

@@ -1,7 +1,6 @@
 /**
- * Parts of one area of memory, as typed arrays that are kept for the next time: requests use the same few
- * places again and again, and to make an array costs more than most of what is done with it, the garbage
- * collector's part not counted.
+ * Caches typed-array views of one memory area. Requests reuse the same few ranges, and creating a
+ * view costs more than most operations on it, even without garbage collection.
  */
 
 /** Views that are kept; a power of two. */

@@ -1,26 +1,27 @@
 /**
- * Codec of the voter's append-only log and of the mark beside it.
+ * The codec for a voter's append-only log and its mark file.
  *
- * A voter that answered a PREPARE or ACCEPT must never forget it: two slots of which the newer is
- * bad would fall back to the older one and take a promise back. So the log only grows, and every
- * record carries a checksum chained over all before it. A second file, the mark, says up to which
- * length the log was answered for. A bad record at or beyond the mark is a write torn by a crash:
- * nobody heard of it, it is cut. A bad record below the mark is lost state: such a voter must not
- * vote before the others have put its new id into the record.
+ * A voter must never forget a PREPARE or ACCEPT that it has answered. With two alternating slots,
+ * damage to the newer one would restore the older one and revoke a promise. So the log only grows,
+ * and each record has a checksum that is chained over all earlier records. A second file, the mark,
+ * holds the length up to which the log has been acknowledged. A damaged record at or beyond the
+ * mark is a write that a crash tore. It was never acknowledged, so it is truncated. A damaged
+ * record below the mark is lost state, and that voter must not vote until the others have recorded
+ * its new id.
  *
- * The log, all numbers big-endian:
+ * The log has this layout, with big-endian numbers:
  *
  * ```
  * header  4 magic "BSVL", 4 version, 4 generation, 8 base length, 16 checksum of these 20 bytes
  * record  4 length of the JSON, JSON (UTF-8), 16 checksum of (previous checksum, length, JSON)
  * ```
  *
- * Zeros may follow the last record, for the next ones to be written over.
+ * Zeros may follow the last record, and later records overwrite them.
  *
- * Checksums are the first 16 bytes of SHA-256. `generation` counts the rewrites of the log; `base
- * length` is what the rewrite held when it was renamed into place, already durable: it stands in for
- * the mark between the rename and the mark's next update. The mark is 16 bytes: 4 generation, 8
- * length, 4 CRC-32 of these 12.
+ * Checksums are the first 16 bytes of SHA-256. `generation` counts the rewrites of the log. `base
+ * length` is the durable length of the rewritten log when it was renamed into place. It replaces
+ * the mark between the rename and the next update of the mark. The mark has 16 bytes: the
+ * generation (4), the length (8) and the CRC-32 of those 12 bytes (4).
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
@@ -135,7 +136,8 @@ export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   if (header.version < 1 || header.version > VERSION) {
     return bad(
       "foreign",
-      `version ${header.version} of the voter log, this executable reads 1 to ${VERSION}`,
+      `the voter log has version ${header.version}, but this version of bascule reads only 1 ` +
+        `to ${VERSION}`,
     );
   }
   const { records, state, damage } = readRecords(bytes, header);
@@ -143,12 +145,12 @@ export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   if (typeof answered === "string") return { ...bad("lost", answered), records };
   const validLength = state.length;
   if (validLength < answered) {
-    const detail = `the log is good up to byte ${validLength}, answers were given up to byte ` +
-      `${answered}: ${damage || "it is too short"}`;
+    const detail = `the log is intact up to byte ${validLength}, but votes were acknowledged up ` +
+      `to byte ${answered}: ${damage || "the file is truncated"}`;
     return { records, validLength, verdict: "lost", detail };
   }
   if (damage === "") return { records, validLength, verdict: "ok", detail: "", state };
-  const detail = `${damage} at byte ${validLength}, after everything that was answered for`;
+  const detail = `${damage} at byte ${validLength}, after the last acknowledged vote`;
   return { records, validLength, verdict: "torn", detail, state };
 }
 
@@ -194,9 +196,9 @@ interface Header {
 }
 
 function readHeader(bytes: Uint8Array): Header | string {
-  if (bytes.length < HEADER_BYTES) return `${bytes.length} bytes are too short for a voter log`;
+  if (bytes.length < HEADER_BYTES) return `the voter log is truncated to ${bytes.length} bytes`;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (view.getUint32(0) !== MAGIC) return "this is no voter log";
+  if (view.getUint32(0) !== MAGIC) return "the file is not a voter log";
   const stored = bytes.subarray(HEADER_FIELDS, HEADER_BYTES);
   if (!sameBytes(checksumOf(bytes.subarray(0, HEADER_FIELDS)), stored)) {
     return "the header's checksum does not match";
@@ -231,7 +233,7 @@ function readRecords(
       ? decodeBody(body)
       : undefined;
     if (record === undefined) {
-      damage = "a bad record";
+      damage = "a damaged record";
     } else {
       records.push(record);
       checksum = found;
@@ -246,12 +248,13 @@ function answeredLength(header: Header, mark: LogMark | null, found: number): nu
   if (mark === null) {
     return found === 0 && header.baseLength === HEADER_BYTES
       ? header.baseLength
-      : "the mark of the answered length is missing or bad";
+      : "the mark file, which records the acknowledged length, is missing or damaged";
   }
   if (mark.generation === header.generation) return Math.max(mark.length, header.baseLength);
   // A crash between the rename of a rewritten log and the update of the mark.
   if (mark.generation === header.generation - 1) return header.baseLength;
-  return `the log is of generation ${header.generation}, its mark of generation ${mark.generation}`;
+  return `the log has generation ${header.generation}, but its mark file has generation ` +
+    `${mark.generation}`;
 }
 
 function encodeBody(record: VoterLogRecord): Uint8Array {

@@ -19,7 +19,7 @@ Deno.test("an agent knows its own devices from all others, and takes only free o
     connect(4, "\n");
     connect(6, owner.backend);
     assert.deepEqual(owner.own(), [6]);
-    assert.match(owner.of(4)!, /^somebody else, pid 1/);
+    assert.match(owner.of(4)!, /^process 1\b/);
     assert.deepEqual([owner.free([]), owner.free([5])], [5, 7]);
     // A kernel that keeps no names; one thread has connected both.
     connect(7);

@@ -120,11 +120,11 @@ Deno.test(
     const again = () => createReplica(volume, "a", HOW);
     assert.throws(
       again,
-      new RegExp(`replica of volume data already \\(id ${first.replicaId}.*--force`),
+      new RegExp(`already holds a replica of volume data \\(id ${first.replicaId}.*--force`),
     );
     assert.throws(
       () => createReplica(volume, "a", { ...HOW, keepData: true }),
-      /replica of volume data already/,
+      /already holds a replica of volume data/,
     );
     assert.equal(readReplica(volume, "a").replicaId, first.replicaId);
     const second = createReplica(volume, "a", { ...HOW, force: true });
@@ -139,7 +139,12 @@ Deno.test(
     const volume = volumeIn(directory);
     const disk = `${directory}/disk`;
     const cases: [string, number, Uint8Array, RegExp][] = [
-      ["one byte far inside", 40 * MIB + 5, Uint8Array.of(1), /holds data: .*--keep-data.*--force/],
+      [
+        "one byte far inside",
+        40 * MIB + 5,
+        Uint8Array.of(1),
+        /holds data\. .*--keep-data.*--force/,
+      ],
       ["ext4", 0x438, Uint8Array.of(0x53, 0xef), /holds an ext2, ext3 or ext4 file system/],
       ["xfs", 0, new TextEncoder().encode("XFSB"), /holds an XFS file system/],
       ["swap", 4086, new TextEncoder().encode("SWAPSPACE2"), /holds swap space/],
@@ -191,14 +196,14 @@ Deno.test(
     const keep = { ...HOW, keepData: true };
     assert.throws(
       () => createReplica(volumeIn(directory), "a", keep),
-      /data from byte 67108864 on, where the metadata would go: .*meta_disk/,
+      /after byte 67108864, which the metadata would overwrite\. .*meta_disk/,
     );
     const volume = volumeIn(directory, `${directory}/meta`);
     createReplica(volume, "a", keep);
     assert.deepEqual(Deno.readFileSync(`${directory}/disk`), data);
     assert.equal(Deno.statSync(`${directory}/meta`).size, META);
     assert.equal(readReplica(volume, "a").blank, "no");
-    assert.throws(() => createReplica(volume, "a", keep), /meta holds a replica/);
+    assert.throws(() => createReplica(volume, "a", keep), /meta already holds a replica/);
   }),
 );
 
@@ -207,10 +212,13 @@ Deno.test(
   withDirectory((directory) => {
     Deno.writeTextFileSync(`${directory}/meta`, "somebody's notes");
     const volume = volumeIn(directory, `${directory}/meta`);
-    assert.throws(() => createReplica(volume, "a", HOW), /meta, the meta_disk, holds data/);
+    assert.throws(() => createReplica(volume, "a", HOW), /the meta_disk \S+meta holds data/);
     assert.throws(() => Deno.statSync(`${directory}/disk`), Deno.errors.NotFound);
     assert.equal(Deno.readTextFileSync(`${directory}/meta`), "somebody's notes");
-    assert.throws(() => createReplica(volume, "w", HOW), /no replica on w: run this on a and b/);
+    assert.throws(
+      () => createReplica(volume, "w", HOW),
+      /no replica on w\. Run this command on a and b/,
+    );
     const nowhere = volumeIn(`${directory}/missing`);
     assert.throws(() => createReplica(nowhere, "a", HOW), /mkdir -p .*missing/);
   }),
@@ -255,7 +263,7 @@ Deno.test(
     data.close();
     Deno.copyFileSync(`${directory}/disk`, `${directory}/disk-b`);
 
-    assert.throws(() => createReplica(volume, "b", HOW), /holds a replica of volume data already/);
+    assert.throws(() => createReplica(volume, "b", HOW), /already holds a replica of volume data/);
     const made = createReplica(volume, "b", { force: false, keepData: true });
     assert.equal(made.copied, true);
     const { replicaId, blank, state } = readReplica(volume, "b");
@@ -265,7 +273,7 @@ Deno.test(
     // Its own replica is nobody's copy.
     assert.throws(
       () => createReplica(volume, "b", { force: false, keepData: true }),
-      /holds a replica of volume data already/,
+      /already holds a replica of volume data/,
     );
   }),
 );

@@ -77,7 +77,7 @@ await deviceTest("ext4", "fstab lines and mounts of a backing disk are reported"
 
   const created = await bascule(loop, "volume", "create", "data", "--keep-data");
   assert.deepEqual(linesIn(created), ["1", "2", "3", "4"], created);
-  assert.match(created, /replica \w+ made on/);
+  assert.match(created, /created replica \w+ on/);
   await must("mount", [device, path]);
   const checked = await bascule(loop, "check");
   assert.deepEqual(linesIn(checked), ["1", "2", "3", "4"], checked);

@@ -82,7 +82,7 @@ withMachines(
     const steps = again.match(/^ {2}(mkdir|#|.*--keep-data).*/gm)!.join("\n");
     assert.match(
       (await machines.on("a", "sh", "-ec", steps)).join(),
-      /^0,.*kept: the volume begins/s,
+      /^0,.*kept as the initial content/s,
     );
     assert.equal(await machines.sh("cat a/etc/*"), files);
   },

@@ -14,7 +14,7 @@ const VOLUME: VolumeStatus = {
   peers: [{ node: "node2", disk: "DUnknown", outOfSyncBytes: 0 }],
 };
 const SPLIT = {
-  reason: "the target was written apart from the source",
+  reason: "both were written independently",
   blocks: 8,
   own: { dirtyBlocks: 3, lastWrite: Date.UTC(2026, 0, 2, 3, 4, 5), primarySince: 0 },
   peer: { dirtyBlocks: 5, lastWrite: 0, primarySince: Date.UTC(2026, 0, 3) },
@@ -23,20 +23,27 @@ const SPLIT = {
 Deno.test("before a discard both sides are summed up: how much differs, who wrote when", () => {
   assert.deepEqual(splitLines(VOLUME, "node1"), []);
   assert.deepEqual(splitLines({ ...VOLUME, split: SPLIT }, "node1"), [
-    "volume data: both replicas have data of their own (the target was written apart from the " +
-    "source); at most 8 blocks of 4 KiB differ",
-    "  node1: 3 blocks written since, the last about 2026-01-02T03:04:05.000Z",
-    "  node2: 5 blocks written since; " +
-    "Primary since 2026-01-03T00:00:00.000Z",
+    "volume data: SPLIT BRAIN: the replicas on node1 and node2 have diverged (both were written " +
+    "independently). They differ in at most 8 blocks of 4 KiB.",
+    "  node1 (serving): 3 blocks changed since the replicas diverged, " +
+    "last write at about 2026-01-02T03:04:05.000Z",
+    "  node2: 5 blocks changed since the replicas diverged, " +
+    "last promoted at 2026-01-03T00:00:00.000Z",
+    '  To keep the data of node2 and DISCARD the changes on node1, run "bascule standby node1", ' +
+    'then "bascule volume promote data --force" on node2, then "bascule unstandby node1", and ' +
+    'finally "bascule volume discard data" on node1.',
   ]);
   const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "node1");
-  assert.match(unknown[0]!, /how many blocks differ is not known, all of them may$/);
+  assert.match(unknown[0]!, /Any number of blocks may differ\.$/);
+  const passive = splitLines({ ...VOLUME, role: "Secondary", split: SPLIT }, "node1");
+  assert.match(passive[2]!, /^ {2}node2 \(serving at the last contact\): 5 blocks/);
+  assert.match(passive[3]!, /DISCARD the changes on node2, .* discard data" on node2\.$/);
 });
 
 Deno.test("volume status says what each side of a split wrote", () => {
   // Breaks when only the command that gives data up tells which to keep.
   const shown = volumeLines([{ ...VOLUME, split: SPLIT }], "node1").join("\n");
-  assert.match(shown, /discard data"\n.*\n {2}node1: 3 blocks written.*\n {2}node2: 5 blocks/);
+  assert.match(shown, /discard data"\n.*\n {2}node1 \(serving\): 3 blocks.*\n {2}node2: 5 blocks/);
 });
 
 Deno.test("the status shows a verify, its last result, a split and a disconnection", () => {
@@ -100,12 +107,12 @@ Deno.test("a growth that is still to come says what it waits for, and a status w
   const memory = { bitmap: 2 ** 25, log: 2 ** 20 };
   assert.deepEqual(sizeLines({ ...VOLUME, size: 2 ** 40, memory }), [
     "",
-    "volume data: 1.0 TiB; in memory 32 MiB for the dirty bitmap, 1.0 MiB for the activity log",
+    "volume data: 1.0 TiB; memory use: 32 MiB for the dirty bitmap, 1.0 MiB for the activity log",
   ]);
   const engine = { name: "epoll", why: "io_uring_setup: EPERM" } as const;
   assert.match(
     sizeLines({ ...VOLUME, size: 2 ** 40, memory, engine })[1]!,
-    /; I\/O by epoll: io_uring_setup: EPERM$/,
+    /; I\/O engine: epoll \(io_uring_setup: EPERM\)$/,
   );
 });
 

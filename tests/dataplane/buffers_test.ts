@@ -59,9 +59,9 @@ Deno.test("a buffer that nobody holds cannot be used", () => {
   try {
     const handle = pool.acquire(100);
     pool.release(handle);
-    assert.throws(() => pool.release(handle), /held by nobody/);
-    assert.throws(() => pool.retain(handle), /held by nobody/);
-    assert.throws(() => pool.offset(handle), /held by nobody/);
+    assert.throws(() => pool.release(handle), /is not in use/);
+    assert.throws(() => pool.retain(handle), /is not in use/);
+    assert.throws(() => pool.offset(handle), /is not in use/);
     assert.throws(() => pool.acquire(2 * MIB), /above/);
   } finally {
     pool.free();

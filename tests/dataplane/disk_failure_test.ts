@@ -8,7 +8,7 @@ import { Pair, type PairOptions } from "./pair.ts";
 
 /** What clients were answered is known before the Worker's report of it. */
 function untilItHangs({ a }: Pair): Promise<void> {
-  return a.until("the failure is told", () => /it hangs/.test(a.report.failure ?? ""));
+  return a.until("the failure is told", () => /not responding/.test(a.report.failure ?? ""));
 }
 
 toolTest(

@@ -53,9 +53,9 @@ for (const how of ["an encrypted", "a proved", "a plain"]) {
 }
 
 for (
-  const [key, said] of [["encrypt", /its key did not seal/], [
+  const [key, said] of [["encrypt", /could not be decrypted/], [
     "authenticate",
-    /match their proof|broken frame/,
+    /failed its authentication test|invalid message header/,
   ]] as const
 ) {
   Deno.test(`with ${key}, a bit turned over ends the session and reaches no disk`, () =>

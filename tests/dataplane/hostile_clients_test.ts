@@ -205,7 +205,7 @@ Deno.test("clients that sit on all buffers and do not read their answers are let
       await patient.read(16 + 2 * MIB);
       await replica.until(
         "a note",
-        () => replica.notes.some(({ text }) => text.includes("does not read its answers")),
+        () => replica.notes.some(({ text }) => text.includes("does not read its replies")),
       );
     } finally {
       clearTimeout(late);
@@ -254,6 +254,6 @@ Deno.test("a client that does not come to an end with its handshake is let go", 
     dawdler.close();
     await replica.until(
       "a note",
-      () => replica.notes.some(({ text }) => text.includes("its handshake took more than")),
+      () => replica.notes.some(({ text }) => text.includes("the handshake took more than")),
     );
   }));

@@ -28,7 +28,7 @@ toolTest(
           disk.silent = true;
           const writes = writePieces(client, 0, 200).then(() => answered = true, () => {});
           await pair.a.until("it is given up", () => pair.a.fatal !== null, 30_000);
-          assert.match(pair.a.fatal!, /stands still/);
+          assert.match(pair.a.fatal!, /is blocked in the kernel/);
           assert.equal(answered, false);
           // When the kernel lets it go it ends, and answers nobody.
           disk.silent = false;

@@ -59,7 +59,7 @@ else {
         await writeAndRead(0);
         await assert.rejects(
           deviceOf("/other").attach(),
-          /connected by bascule:.*:data; disconnect/,
+          /in use by bascule:.*:data\. Disconnect/,
         );
 
         endConnection(connections[0]!);
@@ -78,7 +78,7 @@ else {
         const successor = deviceOf(rig.directory, notes);
         await successor.sweep();
         await successor.close();
-        assert.match(notes.join("\n"), /disconnected .*, left by an earlier run/);
+        assert.match(notes.join("\n"), /disconnected the leftover device \/dev\/nbd/);
       } finally {
         await device.close();
       }

@@ -63,7 +63,7 @@ Deno.test("the next address is used when the first goes silent, and the first ag
     const before = first.forwarded;
     await pair.a.until(
       "the link moves back",
-      () => pair.a.notes.some(({ text }) => text.includes("which is preferred and answers again")),
+      () => pair.a.notes.some(({ text }) => text.includes("returning to the preferred address")),
     );
     await pair.connected();
     await writeAll(client, 20);

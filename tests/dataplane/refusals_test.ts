@@ -35,20 +35,23 @@ const text = (value: string) => new TextEncoder().encode(value);
 
 Deno.test("a disk that is not there", () =>
   withRig(async (rig) => {
-    assert.match(await refusal(rig, {}), /a\.img does not exist: .*bascule volume create/);
+    assert.match(await refusal(rig, {}), /a\.img does not exist\. .*bascule volume create/);
   }));
 
 Deno.test("a disk that is a directory", () =>
   withRig(async (rig) => {
     const said = await refusal(rig, { disk: rig.directory });
-    assert.match(said, /neither a file nor a block device/);
+    assert.match(said, /neither a regular file nor a block device/);
   }));
 
 Deno.test("a disk that is too small", () =>
   withRig(async (rig) => {
     const disk = sparse(`${rig.directory}/small`, 64 * MIB);
     const said = await refusal(rig, { disk });
-    assert.match(said, new RegExp(`has ${64 * MIB} bytes, volume data needs ${WHOLE}.*enlarge`));
+    assert.match(
+      said,
+      new RegExp(`has ${64 * MIB} bytes, but volume data needs ${WHOLE}.*Enlarge`),
+    );
   }));
 
 toolTest(
@@ -65,7 +68,7 @@ toolTest(
       const disk = stdout.trim();
       try {
         const said = await refusal(rig, { disk, io: "direct" });
-        assert.match(said, /has sectors of 16384 bytes: set io = "buffered"/);
+        assert.match(said, /has sectors of 16384 bytes, .* Set io = "buffered"/);
       } finally {
         await must("losetup", ["--detach", disk]);
       }
@@ -86,7 +89,7 @@ Deno.test("a disk that holds something else", () =>
       /ext4 holds an ext2, ext3 or ext4 file system/,
     );
     const luks = sparse(`${rig.directory}/luks`, WHOLE, [[0, Uint8Array.fromHex("4c554b53babe")]]);
-    assert.match(await refusal(rig, { disk: luks }), /a LUKS container.*name the right disk/);
+    assert.match(await refusal(rig, { disk: luks }), /a LUKS container.*Correct the disk/);
   }));
 
 Deno.test("a replica of another size", () =>

@@ -27,7 +27,7 @@ Deno.test("an old copy of a replica's disk is refused: its peer would only send 
 
     pair.startB(true);
     await pair.b.until("it is refused", () => pair.b.fatal !== null);
-    assert.match(pair.b.fatal!, /old copy .* volume data .* bascule volume create data --force/);
+    assert.match(pair.b.fatal!, /old copy .* volume data .* "bascule volume create data --force/);
     assert.equal(pair.b.reports.length, 0);
 
     Deno.renameSync(present, pair.b.disk);
@@ -78,7 +78,7 @@ Deno.test("another disk under metadata of their own is refused, and taken when t
     // The inode stays in use, so that the new file cannot get it again.
     Deno.renameSync(disk, `${disk}.old`);
     Deno.writeFileSync(disk, new Uint8Array(size));
-    assert.throws(open, /data is another disk than the one that .*meta describes \(inode /);
+    assert.throws(open, /data is not the disk that .*meta describes \(inode /);
     Deno.removeSync(`${rig.directory}/replica-data.json`);
     begin();
     begin();

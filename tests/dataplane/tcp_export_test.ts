@@ -166,7 +166,10 @@ toolTest(
           Array.from({ length: 3 }, () => greeting(port, "127.0.0.1")),
         );
         assert.deepEqual(again, ["NBDMAGIC", "NBDMAGIC", "NBDMAGIC"]);
-        assert.match(await nextNotes(notes), /^no TLS with 127\.0\.0\.1: it took too long$/);
+        assert.match(
+          await nextNotes(notes),
+          /^the TLS handshake with 127\.0\.0\.1 failed: the handshake timed out$/,
+        );
       }, 3);
     }),
 );
@@ -188,7 +191,7 @@ toolTest(
         await must("nbdinfo", [uri]);
         assert.match(
           await nextNotes(notes),
-          /server-cert\.pem cannot be read .*: put the file there/,
+          /cannot read \S+server-cert\.pem .* so install it/,
         );
         Deno.renameSync(directory, `${rig.directory}/old`);
         await makeCertificates(directory);

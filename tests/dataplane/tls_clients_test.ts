@@ -47,7 +47,7 @@ toolTest(
         await refused(
           "none",
           null,
-          /^no TLS with 127\.0\.0\.1: peer did not return a certificate$/,
+          /^the TLS handshake with 127\.0\.0\.1 failed: peer did not return a certificate$/,
         );
         await refused(
           "stranger",
@@ -117,10 +117,13 @@ toolTest(
         };
         await refused(uri(write("wrong.psk", `alice:${key()}`)), /: binder does not verify$/);
         const stranger = uri(write("nobody.psk", `mallory:${key()}`), "mallory");
-        await refused(stranger, /^no TLS with 127\.0\.0\.1: .*: no key for "mallory"$/);
+        await refused(
+          stranger,
+          /^the TLS handshake with 127\.0\.0\.1 failed: .*: no key for "mallory"$/,
+        );
         await refused(
           `nbds://localhost:${port}/data?tls-certificates=${directory}`,
-          /^no TLS with/,
+          /^the TLS handshake with/,
         );
         write("server.psk", qemu);
         await refused(uri(own), /: no key for "alice"$/);
@@ -143,7 +146,9 @@ toolTest(
           await ended;
         }
         assert.equal(notes.length, 10);
-        for (const note of notes) assert.match(note, /^no TLS with 127\.0\.0\.1: [a-z]/);
+        for (const note of notes) {
+          assert.match(note, /^the TLS handshake with 127\.0\.0\.1 failed: [a-z]/);
+        }
         await must("nbdinfo", [`nbds://localhost:${port}/data?tls-certificates=${directory}`]);
       });
     }),

@@ -31,7 +31,7 @@ e2eTest(
       beta.start();
       await cluster.until(
         "beta says what its disk holds",
-        async () => /a copy of alpha's replica/.test((await beta.volume())?.failure ?? ""),
+        async () => /a copy of the replica of alpha/.test((await beta.volume())?.failure ?? ""),
       );
 
       // Before it holds the group's record it makes no majority with the witness.
@@ -50,7 +50,7 @@ e2eTest(
 
       const made = await beta.bascule("volume", "create", "data", "--keep-data");
       assert.equal(made.code, 0, made.stderr);
-      assert.match(made.stdout, /a copy of the other replica, which sends what differs/);
+      assert.match(made.stdout, /a copy of the other replica; only differing blocks are resynced/);
       await cluster.waitInSync(alpha);
       await alpha.kill();
       await cluster.waitForOwner(beta);

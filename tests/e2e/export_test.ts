@@ -69,7 +69,7 @@ e2eTest(
       assert.ok(volume.io!.write.latency.replica.count > 0);
       const { stdout: output } = await beta.bascule("volume", "status", "data");
       assert.match(output, /volume data: \d+ NBD clients?; latencies/);
-      assert.match(output, new RegExp(`; I/O by ${volume.engine!.name}`));
+      assert.match(output, new RegExp(`; I/O engine: ${volume.engine!.name}`));
       assert.match(output, /write +\d+ +0 +\d+ KiB +< \d+/);
     }),
 );

@@ -41,7 +41,7 @@ e2eTest(
       assert.equal((await alpha.volume())?.upToDate.length, 2, "a replica was given up");
       await cluster.until(
         "the log says which way they go",
-        () => /is made to 10\.88\.0\.2:6941, address 2 of 2/.test(alpha.log),
+        () => /uses 10\.88\.0\.2:6941, address 2 of 2/.test(alpha.log),
       );
       await ledger.verify(client);
       await client.disconnect();
@@ -81,7 +81,7 @@ for (const echoes of [true, false]) {
         await cluster.waitInSync(alpha);
         await cluster.until(
           "the status says why",
-          async () => /short packets only, not by those of 9000 bytes/.test(await pathOf(cluster)),
+          async () => /MTU mismatch: .* packets of 9000 bytes do not/.test(await pathOf(cluster)),
         );
         await ledger.verify(client);
         await client.disconnect();

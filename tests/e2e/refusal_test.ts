@@ -72,7 +72,7 @@ e2eTest(
       const device = (await must(["losetup", "--find", "--show", small])).trim();
       try {
         Deno.symlinkSync(device, alpha.disk);
-        await refused(/has 8388608 bytes, volume data needs \d+/);
+        await refused(/has 8388608 bytes, but volume data needs \d+/);
       } finally {
         await must(["losetup", "--detach", device]);
       }
@@ -124,7 +124,7 @@ e2eTest(
       );
       assert.match(
         await failure(),
-        /lost for good, .* --keep-data --force, .* promote data --force$/,
+        /permanently lost, .* --keep-data --force", .* promote data --force"$/,
       );
       const promote = ["volume", "promote", "data", "--force", "--yes"];
       const closed = await beta.bascule(...promote);

@@ -19,7 +19,7 @@ e2eTest(
       const load = ledger.load(before, blocks(15_000, 1384));
       cluster.reconfigure(["64MiB", "96MiB"]);
       const said = await must(alpha.command("volume", "resize", "data"));
-      assert.match(said, /data: 96MiB; clients of its export see it when they connect anew/);
+      assert.match(said, /data: the size is now 96MiB\. .* see the new size when they reconnect/);
       await cluster.until("beta says so", async () => (await beta.volume())?.size === 96 * MIB);
       const after = await alpha.nbd();
       assert.deepEqual([before.info.size, after.info.size], [64 * MIB, 96 * MIB]);
@@ -34,7 +34,7 @@ e2eTest(
       cluster.reconfigure(["96MiB", "128MiB"]);
       const waits = await alpha.bascule("volume", "resize", "data");
       assert.equal(waits.code, 1);
-      assert.match(waits.stderr, /it grows when beta is connected/);
+      assert.match(waits.stderr, /will grow when beta is connected/);
       await ledger.writeAll(after, blocks(100, 50));
       beta.start();
       await cluster.until("both have grown", async () => {

@@ -31,7 +31,7 @@ e2eTest(
 
       const wrong = await beta.bascule("volume", "verify", "data");
       assert.equal(wrong.code, 1);
-      assert.match(wrong.stderr, /the Primary leads a verify: ask on alpha/);
+      assert.match(wrong.stderr, /beta is not Primary\. Run this command on alpha/);
       const begun = await alpha.bascule("volume", "verify", "data", "--repair");
       assert.equal(begun.code, 0, begun.stderr);
       await cluster.until("the verify is finished", async () =>
@@ -44,7 +44,7 @@ e2eTest(
 
       const discard = await beta.bascule("volume", "discard", "data", "--yes");
       assert.equal(discard.code, 1);
-      assert.match(discard.stderr, /nothing is known of other data/);
+      assert.match(discard.stderr, /has not detected a split brain/);
 
       const cut = await beta.bascule("volume", "disconnect", "data");
       assert.equal(cut.code, 0, cut.stderr);

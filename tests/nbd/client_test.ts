@@ -106,7 +106,7 @@ Deno.test("a refused export fails with the server's words, after an ABORT", () =
   const { events, client } = startClient({ exportName: "none", structured: false });
   client.consume(bytes(GREETING, reply(7, 0x80000006, text("no such thing"))));
   assert.ok(events.take().endsWith(hex(option(2))));
-  assert.deepEqual(events.failures, [`export "none" is refused: no such thing`]);
+  assert.deepEqual(events.failures, [`the server refused export "none": no such thing`]);
 });
 
 Deno.test("a server that breaks the protocol fails the client once", () => {

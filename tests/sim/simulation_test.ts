@@ -79,5 +79,5 @@ Deno.test("a forced promotion gives the data a lineage of their own in the simul
     trace: (line) => lines.push(line),
   });
   assert.equal(outcome.violation, null);
-  assert.match(lines.join("\n"), /n2 +\[split-brain\].* its lineage is \w+, ours \w+/);
+  assert.match(lines.join("\n"), /n2 +\[split-brain\].* SPLIT BRAIN: .* promoted by force/);
 });

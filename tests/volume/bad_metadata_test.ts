@@ -85,7 +85,7 @@ Deno.test("the same bit of both superblocks flipped: refused, with the way out",
     bytes[at]! ^= 1 << (bit & 7);
     assert.throws(
       () => readMetadata(bytes, EXPECTED),
-      /bascule volume create|run the program that wrote them/,
+      /bascule volume create|Install the version that wrote the metadata/,
       `bit ${bit}`,
     );
     bytes[at]! ^= 1 << (bit & 7);
@@ -131,7 +131,7 @@ Deno.test("a region cut short anywhere is refused, with the way out", () => {
     if (length % 512 > 1 && length % 512 < 511) continue;
     assert.throws(
       () => readMetadata(bytes.subarray(0, length), EXPECTED),
-      /volume data: .*(bascule volume create|ends within its metadata.*(enlarge|right disk))/,
+      /volume data: .*(bascule volume create|metadata is truncated.*(Restore|correct disk))/,
       `${length} bytes`,
     );
   }
@@ -166,10 +166,13 @@ Deno.test("foreign metadata are refused by name, size and version", () => {
     for (const at of SUPERBLOCK_OFFSETS) other.set(page, at);
     return () => readMetadata(other, EXPECTED);
   };
-  assert.throws(as({ volume: "mail" }), /a replica of volume mail; correct `disk`/);
-  assert.throws(as({ alExtents: 65_536 }), /ends within its metadata/);
+  assert.throws(as({ volume: "mail" }), /a replica of volume mail\. Correct disk/);
+  assert.throws(as({ alExtents: 65_536 }), /metadata is truncated/);
   const newer = bytes.slice();
   for (const at of SUPERBLOCK_OFFSETS) newer[at + 11] = 7;
-  assert.throws(() => readMetadata(newer, EXPECTED), /version 7, this program reads/);
+  assert.throws(
+    () => readMetadata(newer, EXPECTED),
+    /version 7, but this version of bascule reads/,
+  );
   assert.equal(internalMetadataOffset(SIZE), SIZE);
 });

@@ -28,8 +28,8 @@ Deno.test("a replica is its node's, or of whoever it was renamed to", () => {
   assert.equal(on(undefined, "a", "b"), null);
   assert.equal(on("a", "a", "b"), null);
   assert.equal(on("old-name", "a", "b"), null);
-  assert.match(on("b", "a", "b")!, /^the disk holds a copy of b's replica/);
-  assert.match(on("", "a", "b")!, /nothing tells which one is the copy/);
+  assert.match(on("b", "a", "b")!, /^the disk of a holds a copy of the replica of b/);
+  assert.match(on("", "a", "b")!, /it is unknown which disk is the copy/);
 });
 
 Deno.test("a superblock names its node where older programs do not look", () => {

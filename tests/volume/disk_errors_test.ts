@@ -24,9 +24,9 @@ function failing(
 }
 
 Deno.test("any error of a disk has words, and says where to look", () => {
-  assert.match(diskErrorText(22), /^it refuses such requests: .* \(errno 22\)$/);
+  assert.match(diskErrorText(22), /^the disk rejected the request\. .* \(errno 22\)$/);
   assert.match(diskErrorText(1), /read-only/);
-  assert.match(diskErrorText(999), /^an error that is rare for a disk: .* \(errno 999\)$/);
+  assert.match(diskErrorText(999), /^unexpected disk error\. .* \(errno 999\)$/);
 });
 
 Deno.test("a Primary whose disk fails goes on through its peer, and has left the set first", () => {
@@ -217,7 +217,7 @@ Deno.test("protocol A: what only the failed disk holds never passes for flushed"
   assert.equal(alpha.report!.throughPeer, false, "the group must move, not wait here");
   assert.match(
     alpha.notes.map(({ text }) => text).join("\n"),
-    /beta lacks 1 blocks that were answered/,
+    /beta is missing 1 of the blocks that were acknowledged/,
   );
 });
 

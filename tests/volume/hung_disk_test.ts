@@ -55,7 +55,7 @@ Deno.test("a Primary whose disk hangs goes on through its peer, also with what w
   assert.deepEqual(pair.world.dataOf(reads[1]!), [writes[0]!.value]);
   assert.deepEqual(pair.cluster.register.upToDate, ["bbbbbbbb"]);
   assert.equal(alpha.report!.throughPeer, true);
-  assert.match(alpha.report!.failure!, /nothing has ended for 30 s: it hangs/);
+  assert.match(alpha.report!.failure!, /no I\/O has completed for 30 s: .* not responding/);
 
   // Operations with the same numbers are under way when the old ones end.
   const { filter } = pair.world;

@@ -117,11 +117,11 @@ Deno.test("what cannot be used is refused with the way out", () => {
   );
   assert.throws(
     read(change((bytes) => SUPERBLOCK_OFFSETS.forEach((at) => bytes[at + 11] = 2))),
-    /layout version 2, this program reads 1/,
+    /layout version 2, but .* reads only layout version 1/,
   );
   assert.throws(read(good, { ...EXPECTED, volume: "www" }), /replica of volume data/);
-  assert.throws(read(good, { ...EXPECTED, size: 4096 }), /has 536870912 bytes.*only grows/);
-  assert.throws(read(good.slice(0, good.length - 1)), /ends within its metadata, after/);
+  assert.throws(read(good, { ...EXPECTED, size: 4096 }), /has 536870912 bytes.*cannot shrink/);
+  assert.throws(read(good.slice(0, good.length - 1)), /metadata is truncated after/);
 });
 
 Deno.test("one bad superblock is no harm, and the newest of two counts", () => {

@@ -151,7 +151,7 @@ Deno.test("marks of two replicas that go on in turn never speak of an old copy",
     assert.equal(pair.cluster.register.upToDate.length, 2, `turn ${turn}`);
   }
   const notes = pair.world.nodes.flatMap((node) => node.notes.map(({ text }) => text));
-  assert.ok(notes.some((text) => text.includes("meeting replica")));
+  assert.ok(notes.some((text) => text.includes("starting a resync")));
   assert.ok(!notes.some((text) => text.includes("old copy")));
 });
 

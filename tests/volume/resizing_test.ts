@@ -69,7 +69,7 @@ Deno.test("a disk that is too small, or an older configuration, is named; it goe
   const [alpha, beta] = world.nodes;
   alpha.resize(LARGE);
   pair.settle(500);
-  assert.match(problem(pair)!, /^beta: the configuration that runs there says 67108864 bytes/);
+  assert.match(problem(pair)!, /^the configuration on beta specifies 67108864 bytes/);
   beta.disk.missing = "4096 bytes are missing";
   beta.resize(LARGE);
   alpha.volume!.order({ type: "operate", id: 1, what: "resize" });
@@ -95,7 +95,7 @@ Deno.test("a volume grows when its other replica is there, and one that was away
   world.setLink(false);
   enlarge(pair);
   pair.settle(3000);
-  assert.equal(problem(pair), "it grows when beta is connected");
+  assert.equal(problem(pair), "the volume will grow when beta is connected");
   world.setLink(true);
   // The Primary dies when the replica has grown and it has not.
   halfGrown(pair);
@@ -187,7 +187,7 @@ Deno.test("a replica with an older program is not asked to grow", () => {
   pair.settle(2000);
   enlarge(pair);
   pair.settle(500);
-  assert.match(problem(pair)!, /beta runs an older program.*upgrade it first/);
+  assert.match(problem(pair)!, /beta runs an older version.*Upgrade beta first/);
 });
 
 Deno.test("a replica that is promoted by force has its size before it serves", () => {

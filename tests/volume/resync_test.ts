@@ -62,7 +62,7 @@ Deno.test("a resync without progress begins anew from the bitmap, with the reaso
   assert.equal(stalls().length, 0);
   pair.settle(3000);
   assert.equal(stalls().length, 1);
-  assert.match(stalls()[0]!.text, /no progress for \d+ s: it begins anew from the bitmap/);
+  assert.match(stalls()[0]!.text, /resync to beta stalled for \d+ s; restarting/);
   pair.world.diskMay = () => true;
   pair.settle(5000);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");

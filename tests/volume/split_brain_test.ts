@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { SplitBrainPolicy } from "../../src/config/types.ts";
 import { afterSplitBrain } from "../../src/volume/history/split_brain.ts";
+import { BOTH_PRIMARY, splitText } from "../../src/volume/split_text.ts";
 import { RequestKind, type VolumeOperation } from "../../src/volume/types.ts";
 import type { WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
@@ -43,7 +44,8 @@ Deno.test("a Primary tells why its replica is not connected, until it is", () =>
   beta.volume!.order({ type: "operate", id: 1, what: "disconnect" });
   pair.settle(3000);
   const { connection, why } = alpha.report!.peers[0]!;
-  assert.deepEqual([connection, why], ["Connecting", "an operator disconnected the replica"]);
+  assert.equal(connection, "Connecting");
+  assert.match(why!, /^an operator disconnected the replica on beta\..* connect data" on beta$/);
   beta.volume!.order({ type: "operate", id: 2, what: "connect" });
   pair.settle(3000);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");
@@ -53,13 +55,20 @@ Deno.test("a Primary tells why its replica is not connected, until it is", () =>
 Deno.test("both sides of a split brain show the same, and discard is the way out", () => {
   const pair = parted(3, 5);
   const [alpha, beta] = pair.world.nodes;
-  assert.match(operate(pair, 0, "discard")!, /nothing is known of other data/);
+  assert.match(operate(pair, 0, "discard")!, /alpha has not detected a split brain/);
   pair.world.setLink(true);
   pair.settle(3000);
   for (const node of pair.world.nodes) {
     assert.equal(node.report!.peers[0]!.connection, "StandAlone", node.name);
     assert.equal(node.notes.filter(({ rule }) => rule === "split-brain").length, 1, node.name);
     assert.equal(node.report!.split!.blocks, 8, "three of one, five of the other");
+    // Both nodes must give the same advice, whichever of them the operator reads it on.
+    const { text } = node.notes.find(({ rule }) => rule === "split-brain")!;
+    assert.match(text, /SPLIT BRAIN: the replicas on beta and alpha .* beta is serving\./);
+    assert.match(
+      text,
+      /DISCARD the changes on alpha, run "bascule volume discard data" on alpha\./,
+    );
   }
   const { own, peer } = alpha.report!.split!;
   assert.deepEqual([own.dirtyBlocks, peer.dirtyBlocks], [3, 5]);
@@ -68,7 +77,10 @@ Deno.test("both sides of a split brain show the same, and discard is the way out
   assert.equal(alpha.disk.get(500), 0, "nothing was copied unasked");
   assert.notEqual(alpha.disk.get(10), 0);
 
-  assert.match(operate(pair, 1, "discard")!, /Primary here: .* "bascule standby beta", on alpha /);
+  assert.match(
+    operate(pair, 1, "discard")!,
+    /beta is Primary .* "bascule standby beta", .* --force" on alpha, /,
+  );
   assert.equal(operate(pair, 0, "discard"), null);
   assert.equal(pair.superblock(0).discard, true);
   // The wish outlives the agent.
@@ -147,7 +159,7 @@ Deno.test("a replica of another lineage keeps its data until an operator gives t
   pair.settle(3000);
   for (const node of [alpha, beta]) {
     assert.equal(node.report!.peers[0]!.connection, "StandAlone", node.name);
-    assert.match(node.report!.standAlone!, /lineage/);
+    assert.match(node.report!.standAlone!, /promoted by force/);
     assert.equal(node.report!.split!.blocks, null, "nobody compared them");
   }
   assert.equal(operate(pair, 0, "discard"), null);
@@ -156,6 +168,12 @@ Deno.test("a replica of another lineage keeps its data until an operator gives t
   assert.equal(beta.report!.peers[0]!.connection, "Connected");
   assert.equal(alpha.disk.get(500), beta.disk.get(500));
   assert.equal(alpha.disk.get(10), beta.disk.get(10));
+});
+
+Deno.test("when both replicas are Primary, the message says to demote one before the discard", () => {
+  const text = splitText({ volume: "data", primary: "a", secondary: "b" }, BOTH_PRIMARY, false);
+  assert.match(text, /both nodes may be serving/);
+  assert.match(text, /changes on b, run "bascule standby b", then .* discard data" on b\./);
 });
 
 Deno.test("disconnect holds until connect, and costs a member no write", () => {

@@ -221,10 +221,10 @@ Deno.test("a replica that leaves the set while it is found to differ is synchron
 
 Deno.test("a verify is refused where it cannot be led, and begins by itself when it is due", () => {
   const pair = spoiled([3], { verify: { every: 20_000, repair: true } });
-  assert.match(verify(pair, false, 1)!, /the Primary leads a verify: ask on alpha/);
+  assert.match(verify(pair, false, 1)!, /beta is not Primary\. Run this command on alpha/);
   pair.world.setLink(false);
   pair.settle(50);
-  assert.match(verify(pair, false)!, /beta is not connected and up to date/);
+  assert.match(verify(pair, false)!, /on beta is disconnected or out of sync/);
   pair.world.setLink(true);
   pair.settle(4000);
   pair.world.nodes[1].disk.write(3, 4711, true);

@@ -352,7 +352,7 @@ Deno.test("a replica with data of its own is refused, told once, and met again w
   const refusals = () => alpha.notes.filter(({ rule }) => rule === "unrelated");
   assert.equal(alpha.report!.peers[0]!.connection, "StandAlone");
   assert.equal(refusals().length, 1);
-  assert.match(refusals()[0]!.text, /given up, there, with bascule volume discard data/);
+  assert.match(refusals()[0]!.text, /changes on beta, run "bascule volume discard data" on beta/);
 
   // Somebody gives up what beta held; alpha goes on all the while.
   pair.world.crash(1, false);

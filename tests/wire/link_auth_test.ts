@@ -102,7 +102,7 @@ Deno.test("every mismatch is refused with its own reason, on both sides", () => 
 Deno.test("a refused initiator learns what to mend", () => {
   const { a } = converse({ a: { volumes: ["logs"] } });
   assert.ok(a.verdict === "refused");
-  assert.match(a.detail, /does not serve this volume; compare the configuration files/);
+  assert.match(a.detail, /does not serve this volume\. Compare the configuration files/);
 });
 
 Deno.test("a key that is not the acceptor's active one is good while it holds it", () => {

@@ -224,8 +224,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
       after: "",
     }, {
       file: PROMOTION,
-      before:
-        `  if (!record.upToDate.includes(replicaId)) return "it is not in the in-sync set";\n`,
+      before: `  if (!record.upToDate.includes(replicaId)) return "its replica is out of sync";\n`,
       after: "",
     }, {
       file: PROMOTION,
@@ -250,8 +249,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     seeds: 300,
     patches: [{
       file: "src/volume/history/sync_decision.ts",
-      before: `    return { verdict: "full", reason: "the target was never written" };`,
-      after: `    return byBitmap(source, target, "the target was never written");`,
+      before: `    return { verdict: "full", reason: "the Secondary is a new replica" };`,
+      after: `    return byBitmap(source, target, "the Secondary is a new replica");`,
     }],
   },
 ];

@@ -1,4 +1,4 @@
-/** Looking at the content of blocks, for resync and verify. */
+/** Computes checksums of blocks for resync and verification. */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";

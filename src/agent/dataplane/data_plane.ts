@@ -1,4 +1,4 @@
-/** The event loop of one volume: everything that happens to it comes through here. */
+/** The event loop of one volume, which dispatches all its events. */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { NBD_STATE, type NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -219,7 +219,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   #mayEnd(): void {
     if (this.#endBy !== null && this.#now >= this.#endBy) {
-      this.note("warning", "end-unclean", "it ends without the clean mark: the disk is too slow");
+      this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
       this.#over = true;
     }
   }
@@ -368,7 +368,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     try {
       this.#replica[event](size);
     } catch (error) {
-      this.note("error", "state", `${this.#init.state} takes no notes of the replica: ${error}`);
+      const text = `cannot save the replica's state in ${this.#init.state}: ${error}`;
+      this.note("error", "state", text);
     }
   }
 

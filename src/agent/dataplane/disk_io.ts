@@ -1,4 +1,4 @@
-/** The disk half of the volume's I/O. */
+/** Carries out the disk operations of a volume. */
 import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { isCachedRange } from "../../os/disk/files.ts";

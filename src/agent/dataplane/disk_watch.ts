@@ -1,4 +1,4 @@
-/** Tells a disk that hangs from one that is slow. */
+/** Distinguishes a hung disk from a slow one. */
 import { ioCounters } from "../disk/block_device.ts";
 import { Silence } from "../../volume/silence.ts";
 import type { DiskIo } from "./disk_io.ts";
@@ -49,10 +49,10 @@ export class DiskWatch {
 
   #tell(silent: boolean): void {
     this.#told = silent;
-    if (!silent) return this.#note("info", "disk-answers", "the disk answers again");
+    if (!silent) return this.#note("info", "disk-answers", `${this.#path} is responding again`);
     const text =
-      `${this.#path} has done nothing for ${LONG / 1000} s, and whoever needs it waits: ` +
-      "the kernel's log may say why";
+      `${this.#path} has not completed any I/O for ${LONG / 1000} s, so requests that need ` +
+      "it are waiting. Check the kernel log";
     this.#note("warning", "disk-silent", text);
   }
 }

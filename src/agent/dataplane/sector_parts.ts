@@ -1,9 +1,10 @@
 /**
- * Reads and writes of any range on a disk that takes whole sectors only.
+ * Reads and writes arbitrary ranges on a disk that accepts only whole sectors.
  *
- * A write of a part reads its first and last sector, puts the new bytes between, and writes the whole. Until
- * that is done no other part of the same sectors begins: it would write back what it had read before. Who
- * writes whole sectors need not wait, since the volume never has two writes of one byte under way.
+ * A partial write reads its first and last sectors, merges the new bytes, and writes the result. No
+ * other partial write to those sectors starts until it has finished, because that write would
+ * restore stale data. Writes of whole sectors need not wait, because the volume never has two
+ * writes to the same byte in progress.
  */
 import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO } from "../../os/errno.ts";

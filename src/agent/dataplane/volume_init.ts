@@ -1,4 +1,4 @@
-/** How a data plane opens its volume. */
+/** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";

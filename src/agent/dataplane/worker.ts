@@ -1,4 +1,4 @@
-/** Entry of a volume's Worker: takes its orders' beginning by message, then serves without end. */
+/** The entry point of a volume's Worker. It receives its settings, then runs the event loop. */
 import { closeQuietly } from "../../os/libc.ts";
 import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import { openVolume } from "../../volume/volume.ts";
@@ -19,7 +19,7 @@ export function serveDataPlane(open: OpenVolume = openVolume): void {
   const scope = globalThis as unknown as WorkerScope;
   scope.onmessage = ({ data }) => {
     scope.onmessage = null;
-    if (!isInit(data)) throw new Error("a data plane was started with something else");
+    if (!isInit(data)) throw new Error("the I/O thread received an invalid start message");
     // The kernel writes pages of the volume's device back when it is short of memory. It must not wait for that
     // in this thread, which has to take them: all allocations here, the page cache's included, do without.
     if (data.device) exemptFromWriteback();

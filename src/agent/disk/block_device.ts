@@ -1,4 +1,4 @@
-/** What the kernel says of block devices in sysfs. */
+/** Reads the attributes of block devices from sysfs. */
 import { isWithin, parseMountTable } from "../../resource/mount/mount_table.ts";
 
 /** What tells a disk from others, by the attribute that says so; empty: nothing does. */

@@ -59,6 +59,6 @@ function metadataText(path: string, area: number): string {
 
 function offsetAt({ buffer, length }: Uint8Array, at: number): number {
   const offset = Number(new DataView(buffer, 0, length).getBigUint64(at, true));
-  if (offset > 2 ** 50) throw new RangeError("an offset beyond any disk");
+  if (offset > 2 ** 50) throw new RangeError("the offset is too large for any disk");
   return offset;
 }

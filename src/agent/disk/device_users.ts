@@ -1,4 +1,4 @@
-/** Who uses a block device, and when nobody does any more. */
+/** Finds the users of a block device, and waits until it is unused. */
 import { isClaimed } from "../../os/disk/claimed.ts";
 import { nameUsers, usersOf } from "../../resource/mount/file_users.ts";
 import { foreignMounts, type Mount, mountTable } from "../../resource/mount/mount_table.ts";
@@ -35,7 +35,7 @@ export async function whenUnused(path: string, complain: Complain): Promise<void
 /** Who has the device `/dev/NAME` open, in words. */
 export async function openedBy(path: string, complain: Complain): Promise<string> {
   return await usersInWords(path, complain) ||
-    "no process is seen to use it, so a detached file system may";
+    "no process was found that uses it, so a lazily unmounted file system may still hold it";
 }
 
 /** The users of a device, by process or by the devices above it; empty: none could be found. */
@@ -49,8 +49,11 @@ async function usersInWords(path: string, complain: Complain): Promise<string> {
   const users = await usersOf([{ path }], complain);
   return [
     ...mounts.map((mount) => `it is mounted on ${mount.path}`),
-    ...foreign.map((mount) => `pid ${mount.pid}, as in a container, has it on ${mount.path}`),
-    ...holders.map((name) => `${name} stands on it`),
+    ...foreign.map((mount) =>
+      `process ${mount.pid} has it mounted on ${mount.path} in another ` +
+      "mount namespace, such as a container"
+    ),
+    ...holders.map((name) => `${name} is stacked on it`),
     ...(users.length > 0 ? [nameUsers(users)] : []),
   ].join(", ");
 }

@@ -1,4 +1,4 @@
-/** Opens what a replica lives on, a file or a block device, and keeps everybody else off it. */
+/** Opens the backing file or block device of a replica for exclusive use. */
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { diskSize, extentAt, openDisk, sectorSize } from "../../os/disk/files.ts";
 import { closeQuietly, lastErrno, libc, OsError } from "../../os/libc.ts";
@@ -69,7 +69,8 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
     if (alignment > BLOCK_BYTES) {
       // The last sector of the data would be the first one of the metadata, too.
       throw new DiskError(
-        `${path} has sectors of ${sector} bytes: set io = "buffered" for this volume`,
+        `${path} has sectors of ${sector} bytes, which are too large for direct I/O. Set io ` +
+          '= "buffered" for this volume',
       );
     }
     const writeThrough = readAttribute(queue, "write_cache") === "write through";
@@ -122,19 +123,20 @@ export function statDisk(path: string): { block: boolean; device: number } {
     if (error instanceof Deno.errors.NotFound) {
       throw new DiskError(
         path.startsWith("/dev/")
-          ? `there is no device ${path} on this machine: make it, or name the right disk in the ` +
-            "configuration"
-          : `${path} does not exist: make it with bascule volume create, or name the right disk in ` +
-            "the configuration",
+          ? `the device ${path} does not exist. Create it, or correct the disk in the ` +
+            "configuration file"
+          : `${path} does not exist. Create it with "bascule volume create", or correct the ` +
+            "disk in the configuration file",
       );
     }
     throw new DiskError(
-      `${path} cannot be looked at: ${error instanceof Error ? error.message : String(error)}`,
+      `cannot access ${path}: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
   if (!info.isFile && info.isBlockDevice !== true) {
     throw new DiskError(
-      `${path} is neither a file nor a block device: name one in the configuration`,
+      `${path} is neither a regular file nor a block device. Correct the disk in the ` +
+        "configuration file",
     );
   }
   return { block: info.isBlockDevice === true, device: info.rdev ?? 0 };
@@ -149,8 +151,8 @@ export function checkSize(disk: { path: string; size: number }, places: ReplicaP
     ? `${size} of data and ${needed - size} of metadata`
     : `${size} of data`;
   throw new DiskError(
-    `${disk.path} has ${disk.size} bytes, volume ${volume} needs ${needed} (${what}): enlarge ` +
-      `the disk, or lower size on every node`,
+    `${disk.path} has ${disk.size} bytes, but volume ${volume} needs ${needed} (${what}). ` +
+      "Enlarge the disk, or reduce size in the configuration file on every node",
   );
 }
 
@@ -190,17 +192,18 @@ function open(path: string, options: { direct: boolean; exclusive: boolean }): n
 
 function openProblem(path: string, errno: number, direct: boolean): string {
   if (errno === ERRNO.EBUSY) {
-    return `${path} is in use (mounted, or part of a RAID or volume group): free it first, ` +
-      `findmnt and lsblk tell by whom`;
+    return `${path} is in use: it is mounted, or part of a RAID array or volume group. Find its ` +
+      "user with findmnt and lsblk, and release the disk";
   }
   if (errno === ERRNO.EINVAL && direct) {
-    return `${path} cannot be opened past the page cache: set io = "buffered" for this volume`;
+    return `${path} does not support direct I/O. Set io = "buffered" for this volume`;
   }
   if (errno === ERRNO.EACCES || errno === ERRNO.EPERM) {
-    return `${path} may not be opened by this user: run as root, or change its mode`;
+    return `permission to open ${path} was denied. Run bascule as root, or change the ` +
+      "permissions of the disk";
   }
-  if (errno === ERRNO.EROFS) return `${path} is read-only: make it writable`;
-  return `${path} cannot be opened: ${errnoText(errno)}`;
+  if (errno === ERRNO.EROFS) return `${path} is read-only. Make it writable`;
+  return `cannot open ${path}: ${errnoText(errno)}`;
 }
 
 function lock(fd: number, path: string): void {
@@ -209,9 +212,9 @@ function lock(fd: number, path: string): void {
     if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) throw new OsError("flock", errno, path);
     if (tries >= LOCK_TRIES) {
       throw new DiskError(
-        `${path} is in use by another process or another volume of this one: stop it, or give ` +
-          `each volume its own disk; fuser ${path} tells by whom. If nobody has it, it hangs: what an ` +
-          `earlier run asked of it has not ended`,
+        `${path} is in use by another process or another volume. Find the process with ` +
+          `"fuser ${path}" and stop it, or give each volume its own disk. If no process is ` +
+          "listed, the disk hangs and has not completed the I/O of the previous agent process",
       );
     }
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);

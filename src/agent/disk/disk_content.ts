@@ -1,5 +1,5 @@
 /**
- * Looks at what a disk holds, without changing it.
+ * Inspects the content of a disk without changing it.
  *
  * @module
  */

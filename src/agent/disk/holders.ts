@@ -1,4 +1,4 @@
-/** What else on this machine has a backing disk in use, according to the kernel's own tables. */
+/** Uses the kernel's tables to find other users of a backing disk on this machine. */
 import { deviceOf, parseMountTable } from "../../resource/mount/mount_table.ts";
 import { readAttribute, sysfsDirectory } from "./block_device.ts";
 

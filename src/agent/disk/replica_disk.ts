@@ -1,4 +1,4 @@
-/** A replica's disk and metadata, opened, locked and read. */
+/** Opens, locks and reads the disk and the metadata of a replica. */
 import { diskSize, forgetCached } from "../../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
@@ -181,7 +181,8 @@ function lengthen(path: string, fd: number, needed: number): string | null {
     setFileSize(path, needed);
     return null;
   }
-  return `${path} has ${size} bytes and needs ${needed}, ${needed - size} are missing: enlarge it`;
+  return `${path} has ${size} bytes but needs ${needed}. Enlarge it by at least ${needed - size} ` +
+    "bytes";
 }
 
 function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Array<ArrayBuffer> {
@@ -196,8 +197,9 @@ function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Ar
   const foreign = never ? signaturesOf(places.disk, places.size) : [];
   if (foreign.length > 0) {
     throw new DiskError(
-      `${places.disk} holds ${foreign.join(" and ")} and no replica of volume ` +
-        `${places.volume}: name the right disk, or make the replica with bascule volume create`,
+      `${places.disk} holds ${foreign.join(" and ")}, not a replica of volume ` +
+        `${places.volume}. Correct the disk in the configuration file, or create the replica ` +
+        `with "bascule volume create ${places.volume}"`,
     );
   }
   // The volume says what is wrong with it.

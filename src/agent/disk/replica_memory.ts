@@ -1,7 +1,8 @@
 /**
- * What a node remembers of a replica beside its disk: how far the metadata had come, and on which disk
- * the data were. An old copy of the disk says of itself that it is whole, and so do metadata whose data
- * disk was replaced; the peer would only send what changed since it was last met.
+ * The facts that a node stores about a replica outside its disk: the sequence number of the
+ * metadata and the identity of the data disk. Without them, an old copy of the disk or a replaced
+ * data disk would appear intact, and the peer would send only the changes since the last
+ * connection.
  */
 import { replaceFile } from "../../os/disk/durable_file.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -73,14 +74,15 @@ export class ReplicaMemory {
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
     const { volume, disk, metaDisk } = this.#places;
-    const anew = `make the replica anew with bascule volume create ${volume} --force, ` +
-      "and it is copied from the other node. If that one is lost for good, these data are kept with " +
-      `--keep-data --force, and served after bascule volume promote ${volume} --force`;
+    const recreate = `To DISCARD the data on ${disk} and resynchronize it from the other node, ` +
+      `run "bascule volume create ${volume} --force". If the other node is permanently lost, ` +
+      `keep the data on ${disk} with "bascule volume create ${volume} --keep-data --force", ` +
+      `then run "bascule volume promote ${volume} --force"`;
     if (this.#replicated && found.sequence < before.sequence) {
       throw new DiskError(
-        `${metaDisk === "internal" ? disk : metaDisk} holds an old copy of the replica of volume ` +
-          `${volume} (update ${found.sequence}, it had reached ${before.sequence}): put the right ` +
-          `disk back, or ${anew}`,
+        `${metaDisk === "internal" ? disk : metaDisk} holds an old copy of the replica of ` +
+          `volume ${volume} (metadata update ${found.sequence}, expected at least ` +
+          `${before.sequence}). Reattach the correct disk if you have it. ${recreate}`,
       );
     }
     const other = Object.keys(found.data).find((name) =>
@@ -88,11 +90,10 @@ export class ReplicaMemory {
     );
     if (other === undefined) return before.cacheLost;
     throw new DiskError(
-      `${disk} is another disk than the one that ${metaDisk} describes (${other} ` +
-        `${found.data[other]}, it was ${
-          before.data[other]
-        }): put the right one back, or ${anew}. ` +
-        `If all data were moved there, remove ${this.#directory}/${this.#name}`,
+      `${disk} is not the disk that ${metaDisk} describes (${other} ${found.data[other]}, ` +
+        `expected ${before.data[other]}). Reattach the correct disk if you have it. ` +
+        `${recreate}. If you moved all the data to ${disk} on purpose, remove ` +
+        `${this.#directory}/${this.#name}`,
     );
   }
 

@@ -1,6 +1,6 @@
 /**
- * What is on a disk already: file systems, partition tables and the like, found by their magic
- * numbers, as wipefs(8) and blkid(8) do. Asked before a disk is taken for a volume.
+ * Detects file systems, partition tables and similar content by their magic numbers, as wipefs(8)
+ * and blkid(8) do. This check runs before a disk is used for a volume.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Makes a replica: the file, or the check of the device, then its metadata. What is on the disk
- * already is never lost unless that was asked for.
+ * Creates a replica: it creates the file or checks the device, then writes the metadata. Existing
+ * data on the disk is never destroyed unless the operator requests it.
  *
  * @module
  */
@@ -120,7 +120,7 @@ function planReplica(volume: VolumeConfig, node: string, options: CreateOptions)
   if (replica === undefined) {
     const nodes = volume.replicas.map((candidate) => candidate.node).join(" and ");
     throw new DiskError(
-      `volume ${volume.name} has no replica on ${node}: run this on ${nodes}`,
+      `volume ${volume.name} has no replica on ${node}. Run this command on ${nodes}`,
     );
   }
   const internal = replica.metaDisk === "internal";
@@ -149,11 +149,12 @@ function makeIfMissing(path: string, made: string[]): void {
     if (error instanceof Deno.errors.AlreadyExists) return;
     if (error instanceof Deno.errors.NotFound) {
       throw new DiskError(
-        `${path} cannot be made, its directory does not exist: mkdir -p ${dirname(path)}`,
+        `cannot create ${path}, because its directory does not exist. Run "mkdir -p ` +
+          `${dirname(path)}"`,
       );
     }
     throw new DiskError(
-      `${path} cannot be made: ${error instanceof Error ? error.message : String(error)}`,
+      `cannot create ${path}: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
   made.push(path);
@@ -190,8 +191,8 @@ function refuseReplica(plan: Plan): void {
   if (superblock === undefined) return;
   const { volume, size, epoch, replicaId } = superblock;
   throw new DiskError(
-    `${metaDisk} holds a replica of volume ${volume} already (id ${replicaId}, ${size} bytes, ` +
-      `epoch ${epoch}): leave it as it is, or say --force to lose it with all that it holds`,
+    `${metaDisk} already holds a replica of volume ${volume} (id ${replicaId}, ${size} ` +
+      `bytes, epoch ${epoch}). To DESTROY that replica and its data, add --force`,
   );
 }
 
@@ -202,24 +203,24 @@ function prepareData(plan: Plan, disk: Disk): void {
   const content = contentOf(disk);
   if (content !== null && !options.force && !options.keepData) {
     throw new DiskError(
-      `${disk.path} holds ${content}: name another disk, or say --keep-data to begin the volume ` +
-        `with it, or --force to lose it`,
+      `${disk.path} holds ${content}. Configure a different disk, add --keep-data to keep ` +
+        "this data as the content of the volume, or add --force to DESTROY it",
     );
   }
   if (disk.block && disk.size < needed) {
-    const mend = options.keepData && internal
-      ? "put the metadata elsewhere with meta_disk"
-      : `set size to at most ${largestVolume(disk.size, plan)} on every node`;
+    const fix = options.keepData && internal
+      ? "Set meta_disk to store the metadata on another disk"
+      : `Set size to at most ${largestVolume(disk.size, plan)} on every node`;
     throw new DiskError(
-      `${disk.path} has ${disk.size} bytes, volume ${volume.name} needs ${needed}: ${mend}`,
+      `${disk.path} has ${disk.size} bytes, but volume ${volume.name} needs ${needed}. ${fix}`,
     );
   }
   if (options.keepData && internal && !options.force && !copied) {
     const end = Math.min(disk.size, metaStart + metaBytes);
     if (!readsAsZeroes(disk.path, metaStart, end)) {
       throw new DiskError(
-        `${disk.path} has data from byte ${metaStart} on, where the metadata would go: put them ` +
-          `elsewhere with meta_disk, or raise size`,
+        `${disk.path} has data at or after byte ${metaStart}, which the metadata would ` +
+          "overwrite. Set meta_disk to store the metadata on another disk, or increase size",
       );
     }
   }
@@ -232,13 +233,14 @@ function prepareMetaDisk({ metaBytes, options, copied }: Plan, meta: Disk): void
   const content = contentOf(meta);
   if (content !== null && !options.force && !copied) {
     throw new DiskError(
-      `${meta.path}, the meta_disk, holds ${content}: name another one, or say --force to lose it`,
+      `the meta_disk ${meta.path} holds ${content}. Configure a different meta_disk, or add ` +
+        "--force to DESTROY its content",
     );
   }
   if (meta.size >= metaBytes) return;
   if (meta.block) {
     throw new DiskError(
-      `${meta.path}, the meta_disk, has ${meta.size} bytes and needs ${metaBytes}: enlarge it`,
+      `the meta_disk ${meta.path} has ${meta.size} bytes but needs ${metaBytes}. Enlarge it`,
     );
   }
   setFileSize(meta.path, metaBytes);

@@ -1,6 +1,6 @@
 /**
- * Reads what a replica's superblock says, without opening the replica: for looking at a node whose
- * agent does not run.
+ * Reads the superblock of a replica without opening the replica, to inspect a node whose agent is
+ * not running.
  *
  * @module
  */
@@ -59,13 +59,14 @@ export function readReplica(
   const { superblock, error } = newestSuperblock(region);
   if (error !== undefined) {
     throw new DiskError(
-      `${path} holds no readable metadata (${error}): make the replica with bascule volume ` +
-        `create, or name the right disk in the configuration`,
+      `${path} holds no readable metadata (${error}). Create the replica with "bascule ` +
+        `volume create ${volume.name}", or correct the disk in the configuration file`,
     );
   }
   if (superblock.volume !== volume.name) {
     throw new DiskError(
-      `${path} holds a replica of volume ${superblock.volume}: name the right disk`,
+      `${path} holds a replica of volume ${superblock.volume}. Correct the disk in the ` +
+        "configuration file",
     );
   }
   const { replicaId, inconsistent, epoch, generations, upToDate, blank, clean } = superblock;
@@ -87,7 +88,8 @@ function readRegion(path: string, start: number): Uint8Array {
     return readAt(path, start, SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES);
   } catch (error) {
     throw new DiskError(
-      `${path} cannot be read, ${error instanceof Error ? error.message : error}: run this as root`,
+      `cannot read ${path}: ${error instanceof Error ? error.message : error}. Run this ` +
+        "command as root",
       { cause: error },
     );
   }

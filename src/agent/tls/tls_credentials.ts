@@ -1,4 +1,4 @@
-/** The files by which exports and their clients prove themselves, as TLS takes them. */
+/** Loads the certificates and keys with which exports and their clients authenticate. */
 import { parsePreSharedKeys } from "../../config/secrets/psk_file.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { TlsConfig } from "../../config/types.ts";
@@ -51,8 +51,8 @@ function versionOf(path: string): string {
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     throw new Error(
-      `${path} cannot be read (${why}): put the file there, as tls of the export says, readable by ` +
-        "this user",
+      `cannot read ${path} (${why}). The tls setting of the export requires this file, so ` +
+        "install it and make it readable by the agent's user",
       { cause: error },
     );
   }

@@ -1,4 +1,4 @@
-/** Whether this machine has what exports over TLS need, before somebody needs them. */
+/** Checks in advance that this machine has the library that TLS exports need. */
 import type { Config } from "../../config/types.ts";
 import { openSsl } from "../../os/crypto/openssl.ts";
 

@@ -1,10 +1,10 @@
 /**
- * TLS for exports over TCP. A Worker of its own ends TLS, so that neither heartbeats nor volumes wait
- * for cryptography: it carries what is within TLS to and from a socket pair whose other end the volume's
- * Worker serves like any client. It is started when the first volume with TLS is opened.
+ * TLS for exports over TCP. A separate Worker terminates TLS, so that neither heartbeats nor
+ * volumes wait for cryptography. It relays the plain data through a socket pair, whose other end
+ * the volume's Worker serves like any client. It starts when the first volume with TLS is opened.
  *
- * In the Worker: `tls_relay_worker.ts` is its loop, `tls_relay_connection.ts` one client,
- * `tls_credentials.ts` the files by which both sides prove themselves.
+ * In that Worker, `tls_relay_worker.ts` is the event loop, `tls_relay_connection.ts` handles one
+ * client, and `tls_credentials.ts` loads the certificates and keys.
  *
  * @module
  */
@@ -105,7 +105,11 @@ export class TlsRelay {
 
   /** The next client starts another Worker. */
   #broken(running: Running, reason: string): void {
-    this.#note("error", "tls-relay", `the Worker for TLS broke down: ${reason}`);
+    this.#note(
+      "error",
+      "tls-relay",
+      `the TLS thread crashed and will restart for the next client: ${reason}`,
+    );
     running.ended.resolve();
     this.#end(running);
   }

@@ -1,4 +1,4 @@
-/** One client within TLS: what it says goes to the volume's Worker, and back. */
+/** Relays data between one TLS client and the volume's Worker. */
 import { ERRNO } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno } from "../../os/libc.ts";
 import { endSending } from "../../os/net/sockets.ts";
@@ -122,7 +122,7 @@ export class RelayConnection {
       this.#state = "open";
     } else if (this.#plainReady && !this.#outward!.full && this.#read(this.#outward!) === 0) {
       // The volume's Worker hangs up on a client that does not get through its handshake in time.
-      throw new Error("it took too long");
+      throw new Error("the handshake timed out");
     }
   }
 

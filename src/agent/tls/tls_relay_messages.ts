@@ -1,6 +1,6 @@
 /**
- * What the main thread and the Worker that ends TLS say to each other. To the Worker: its end of a
- * socket pair by `postMessage`, then {@linkcode TlsRelayOrder}s through that, as to a volume's Worker.
+ * The messages between the main thread and the TLS Worker. The Worker receives its end of a socket
+ * pair through `postMessage`, and then {@linkcode TlsRelayOrder}s through that socket.
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";

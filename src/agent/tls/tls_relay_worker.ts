@@ -1,4 +1,4 @@
-/** The Worker that ends TLS: see `tls_relay.ts`. It waits in the kernel, as volumes' Workers do. */
+/** The Worker that terminates TLS (see `tls_relay.ts`). It blocks only in the kernel. */
 import { OrderReader } from "../dataplane/control/messages.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { EPOLL, Epoll } from "../../os/io/epoll.ts";
@@ -118,7 +118,7 @@ class Relay {
       this.#note(
         "error",
         "tls-credentials",
-        `no client can be served over TLS: ${reasonOf(error)}`,
+        `cannot serve clients over TLS: ${reasonOf(error)}`,
       );
     }
   }
@@ -131,7 +131,8 @@ class Relay {
       forget: (fd) => {
         if (this.#connections.delete(fd)) this.#epoll.remove(fd);
       },
-      refused: (reason) => this.#note("warning", "tls-handshake", `no TLS with ${who}: ${reason}`),
+      refused: (reason) =>
+        this.#note("warning", "tls-handshake", `the TLS handshake with ${who} failed: ${reason}`),
     };
   }
 
@@ -170,7 +171,7 @@ function addressOf(fd: number): string {
   try {
     return peerEndpoint(fd)?.host ?? "a client";
   } catch (error) {
-    if (error instanceof OsError) return "a client that is gone";
+    if (error instanceof OsError) return "a disconnected client";
     throw error;
   }
 }

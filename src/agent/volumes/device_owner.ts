@@ -1,4 +1,4 @@
-/** Which of the kernel's NBD devices are those of one volume of one agent, and which are free. */
+/** Determines which NBD devices belong to one volume of one agent, and which are free. */
 import { bootId } from "../../os/clock.ts";
 import { readAttribute } from "../disk/block_device.ts";
 
@@ -37,7 +37,7 @@ export class DeviceOwner {
     if (backend === this.backend) return "us";
     if (backend) return backend;
     const program = readAttribute(`/proc/${pid}`, "comm");
-    return `somebody else, pid ${pid}${program === undefined ? "" : ` (${program})`}`;
+    return `process ${pid}${program === undefined ? "" : ` (${program})`}`;
   }
 
   /** The devices that this run or an earlier one has connected. */

@@ -1,4 +1,4 @@
-/** What the configuration says of a volume's device. */
+/** Derives the settings of a volume's block device from the configuration. */
 import { deviceLink } from "../../config/sections/volumes.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { DeviceIdentity } from "./device_owner.ts";

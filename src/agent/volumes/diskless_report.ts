@@ -1,4 +1,4 @@
-/** What the cluster is told of a volume without a Worker. */
+/** The report that the cluster receives for a volume without a Worker. */
 import type { VolumeReport } from "../../volume/types.ts";
 
 /** The report of a replica that nobody can read. */

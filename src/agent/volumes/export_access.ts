@@ -1,4 +1,4 @@
-/** Lets those to an export's unix socket whom the configuration names. Until then it has mode 0600. */
+/** Applies the configured owner and mode to an export's Unix socket, which starts as 0600. */
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import { setSocketAccess } from "../../os/disk/files.ts";
 import { findAccount, findGroup } from "../../resource/process/account.ts";
@@ -9,7 +9,7 @@ export async function grantAccess({ path, access }: ExportConfig): Promise<void>
   setSocketAccess(path, ...await idsOf(access), access.mode);
 }
 
-/** Owners and groups of these volumes' exports that this machine does not know, each with the mend. */
+/** Lists the export owners and groups that this machine does not know, each with its fix. */
 export async function unknownOwners(volumes: readonly VolumeConfig[]): Promise<string[]> {
   const unknown: string[] = [];
   for (const { name, export: { access } } of volumes) {

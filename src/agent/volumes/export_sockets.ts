@@ -1,8 +1,8 @@
 /**
- * Sockets that several volumes share: the main thread makes one as soon as the first of them is served
- * here, and every Worker that serves one takes clients from it. Whichever takes a client carries out
- * its handshake, over the exports of all of them, and a client that chooses another volume is passed on,
- * descriptor and all, to the Worker that has it.
+ * Sockets that several volumes share. The main thread opens a socket as soon as this node serves
+ * one of its volumes, and every Worker that serves one of them accepts clients from it. The
+ * accepting Worker performs the handshake for all the exports. If the client chooses another
+ * volume, its file descriptor is passed to that volume's Worker.
  *
  * @module
  */
@@ -115,7 +115,7 @@ export class ExportSockets {
         : listenTcp(tcp.host, tcp.port, { foreign: true });
     } catch (error) {
       if (!(error instanceof OsError)) throw error;
-      this.#note("error", "export-listen", `${address} cannot be served: ${error.message}`);
+      this.#note("error", "export-listen", `cannot listen on ${address}: ${error.message}`);
       socket.timer = setTimeout(() => this.#open(socket), RETRY);
       return;
     }

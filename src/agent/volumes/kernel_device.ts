@@ -1,9 +1,9 @@
 /**
- * A volume as /dev/nbdN of this machine's kernel, for file systems.
+ * Provides a volume as the block device /dev/nbdN, for file systems.
  *
- * The kernel is one more client of the volume's Worker, over a pair of sockets that is made for it: whatever
- * the export is, and whoever else it lets in, does not matter. Both ends are told what a handshake would have
- * agreed on. All that the kernel is asked for is asked from another thread, as it may take its time.
+ * The kernel is an additional client of the volume's Worker, over a dedicated socket pair, so the
+ * export and its access rules do not apply. Both ends are given the settings that a handshake would
+ * have negotiated. All requests to the kernel are made from another thread, because they may block.
  *
  * @module
  */
@@ -95,7 +95,9 @@ export class KernelDevice {
     this.#served = entry && { worker, entry };
     if (this.#socket < 0 || entry?.size === before) return;
     const done = entry === null ? this.detach(true) : this.#do(() => this.#resize(entry.size));
-    done.catch((error) => this.#complain("device", `did not follow the volume: ${error.message}`));
+    done.catch((error) =>
+      this.#complain("device", `could not be resized or detached: ${error.message}`)
+    );
   }
 
   /** Takes away what an earlier run of this agent left connected, and says so. Never rejects. */
@@ -146,7 +148,7 @@ export class KernelDevice {
     const turn = ++this.#turn;
     if (!forced && this.#socket >= 0) {
       await whenUnused(this.#path, this.#complainOfUsers);
-      if (turn !== this.#turn) throw new Error(`${this.#path} had to do something else`);
+      if (turn !== this.#turn) throw new Error(`the detach of ${this.#path} was interrupted`);
     }
     this.#wanted = false;
     // Who sends to a Worker that hangs would hold up the kernel in what follows.
@@ -171,7 +173,7 @@ export class KernelDevice {
   /** Whoever uses the device, or waits for it, gets errors from now on. Never rejects. */
   fail(): Promise<void> {
     return this.detach(true).catch((error) =>
-      this.#complain("device", `was not disconnected: ${error.message}`)
+      this.#complain("device", `could not be disconnected: ${error.message}`)
     );
   }
 
@@ -186,7 +188,7 @@ export class KernelDevice {
     const left = this.#owners.own();
     for (const index of left) {
       await disconnectNbd({ ...this.#device, index });
-      this.#note("info", "leftover-swept", `disconnected /dev/nbd${index}, left by an earlier run`);
+      this.#note("info", "leftover-swept", `disconnected the leftover device /dev/nbd${index}`);
     }
     // The mount that is swept next finds its file system by this device.
     const sources = (await mountTable()).map(({ source }) => source);
@@ -219,7 +221,7 @@ export class KernelDevice {
         if (!busy || !this.#wanted) throw error;
         if (performance.now() > end) {
           throw new Error(
-            `${this.#path} is still open since it was used last: ${await this.#openedBy()}`,
+            `${this.#path} is still open from its previous use: ${await this.#openedBy()}`,
           );
         }
         spared.push(this.#index);
@@ -230,7 +232,7 @@ export class KernelDevice {
     const size = () => Number(readAttribute(this.#sysfs, "size")) * SECTOR;
     while (size() !== this.#served?.entry.size) {
       if (!this.#wanted || performance.now() > end) {
-        throw new Error(`${this.#path} has ${size()} bytes, and not the volume's size`);
+        throw new Error(`${this.#path} has ${size()} bytes, which is not the size of the volume`);
       }
       await pause(RETRY);
     }
@@ -244,7 +246,7 @@ export class KernelDevice {
     if (owner === "us") return await disconnectNbd(this.#device);
     if (owner === null || device === "auto") return;
     throw new Error(
-      `${device} is connected by ${owner}; disconnect it there, or write device = "auto"`,
+      `${device} is already in use by ${owner}. Disconnect it, or set device = "auto"`,
     );
   }
 
@@ -333,18 +335,20 @@ export class KernelDevice {
       if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
       if (this.#owner() !== "us") {
         this.#keepLink();
-        return this.#complain("device-lost", "was disconnected by somebody else");
+        return this.#complain("device-lost", "was disconnected by another program");
       }
       // The kernel has to have seen it, too: else it takes no new connection, and says nothing.
       await pause(RETRY);
       await this.#handOver((fd) => changeNbd({ ...this.#device, fd }));
-      this.#complain("device-reconnected", "had lost its connection, and has a new one");
-    }).catch((error) => this.#complain("device-reconnect", `has no connection: ${error.message}`));
+      this.#complain("device-reconnected", "lost its connection and was reconnected");
+    }).catch((error) =>
+      this.#complain("device-reconnect", `cannot be reconnected: ${error.message}`)
+    );
   }
 
   #expectServed() {
     if (this.#served === null || !this.#wanted) {
-      throw new Error("the volume is not served any more");
+      throw new Error("the volume is no longer being served");
     }
     return this.#served;
   }

@@ -1,4 +1,4 @@
-/** Where the other replica of a volume is looked for after a push. */
+/** Determines the node and addresses of the other replica after a configuration push. */
 import type { Config, ReplicaConfig, VolumeConfig } from "../../config/types.ts";
 import { addressesOf } from "../dataplane/control/handle.ts";
 

@@ -1,13 +1,14 @@
-/** The kernel's module with the devices /dev/nbdN. */
+/** Loads the kernel module that provides the devices /dev/nbdN. */
 import { runCommand } from "../../resource/process/child.ts";
 
-const MEND =
-  "install the package with this kernel's module nbd, or a kernel that has it, or remove " +
-  "the volume's mount and device and connect another NBD client to its export";
+const FIX =
+  "Install the package with the nbd module for this kernel, or a kernel that includes it. " +
+  "Alternatively, remove the volume's mount and device from the configuration file, and " +
+  "connect another NBD client to its export";
 /** How long loading it may take, in milliseconds. */
 const PATIENCE = 20_000;
 
-/** Loads the module, unless the kernel has it. Rejects with the mend. */
+/** Loads the module, unless the kernel has it. The error includes the fix. */
 export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
   const signal = AbortSignal.timeout(PATIENCE);
@@ -26,11 +27,9 @@ export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
   throw new Error(
     signal.aborted
-      ? `modprobe nbd did not finish within ${
-        PATIENCE / 1000
-      } s; have the module loaded at boot, ` +
-        "by a line nbd in /etc/modules-load.d/nbd.conf"
-      : `this kernel has no NBD devices (${why}); ${MEND}`,
+      ? `"modprobe nbd" did not finish within ${PATIENCE / 1000} s. To load the module at ` +
+        'boot, add the line "nbd" to /etc/modules-load.d/nbd.conf'
+      : `the kernel has no NBD support (${why}). ${FIX}`,
   );
 }
 
@@ -45,7 +44,7 @@ export function whyNoNbdModule(): string | null {
   } catch {
     // Without modprobe(8) nothing could be loaded.
   }
-  return `this kernel has no NBD devices; ${MEND}`;
+  return `the kernel has no NBD support. ${FIX}`;
 }
 
 function isLoaded(): boolean {

@@ -1,4 +1,4 @@
-/** How what a node may spend on resyncs is divided: evenly among the volumes that are at it. */
+/** Divides the resync bandwidth of a node evenly among the volumes that are using it. */
 import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
 
 /** The volumes that are at a resync, and what each may spend. */

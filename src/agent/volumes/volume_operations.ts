@@ -1,4 +1,4 @@
-/** What operators ask of volumes here, until the data plane has answered. */
+/** Tracks operator commands for local volumes until the data plane replies. */
 import type { VolumeAsk, VolumeOperation, VolumeOrder } from "../../volume/types.ts";
 
 type Operated = Extract<VolumeAsk, { type: "operated" }>;

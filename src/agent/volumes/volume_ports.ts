@@ -1,4 +1,4 @@
-/** What the volumes are given by the agent, and tell it. */
+/** The interfaces between the agent and its volumes. */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";

@@ -1,8 +1,8 @@
 /**
- * The volumes of this node: one data-plane Worker each, kept alive, ordered about, listened to.
+ * The volumes of this node. Each has a data-plane Worker that this module supervises.
  *
- * A Worker that cannot open its disk, or dies, is reported as Diskless with the reason and tried again:
- * `bascule volume create` or a disk that comes back needs no restart of the agent.
+ * If a Worker crashes or cannot open its disk, the volume is reported as Diskless and retried. The
+ * agent therefore needs no restart after `bascule volume create` or when a disk returns.
  *
  * @module
  */
@@ -163,7 +163,7 @@ export class Volumes {
   operate(volume: string, what: VolumeOperation): Promise<string | null> {
     const managed = this.#managed.get(volume);
     if (!managed?.worker) {
-      return Promise.resolve(`volume ${volume}: ${managed?.failure ?? "no replica on this node"}`);
+      return Promise.resolve(`volume ${volume}: ${this.#whyClosed(managed)}`);
     }
     return this.#operations.ask(volume, what, (order) => this.order(volume, order));
   }
@@ -210,9 +210,7 @@ export class Volumes {
     const managed = this.#managed.get(volume);
     const worker = managed?.worker;
     if (!managed || !worker) {
-      return Promise.reject(
-        new Error(`volume ${volume}: ${managed?.failure ?? "no replica on this node"}`),
-      );
+      return Promise.reject(new Error(`volume ${volume}: ${this.#whyClosed(managed)}`));
     }
     return new Promise((resolve, reject) => {
       managed.promotion = { resolve, reject };
@@ -255,13 +253,11 @@ export class Volumes {
   /** How the local replica is, as a resource: running while it is Primary with its disk. */
   health(volume: string): Health {
     const managed = this.#managed.get(volume);
-    if (!managed?.worker) {
-      return { state: "failed", reason: managed?.failure ?? "no replica on this node" };
-    }
+    if (!managed?.worker) return { state: "failed", reason: this.#whyClosed(managed) };
     const { report } = managed;
-    if (report?.role !== "Primary") return { state: "stopped", reason: "it is not Primary" };
+    if (report?.role !== "Primary") return { state: "stopped", reason: "the replica is Secondary" };
     if (report.disk === "Diskless" && !report.throughPeer) {
-      return { state: "failed", reason: "its disk failed" };
+      return { state: "failed", reason: `the disk of ${this.#init.node} has failed` };
     }
     return { state: "running" };
   }
@@ -290,6 +286,10 @@ export class Volumes {
     }));
     this.#sockets.close();
     await this.#tls.close();
+  }
+
+  #whyClosed(managed: Managed | undefined): string {
+    return managed?.failure ?? `${this.#init.node} has no open replica`;
   }
 
   #deviceOf(volume: VolumeConfig): KernelDevice | null {
@@ -335,7 +335,7 @@ export class Volumes {
       managed.report = report;
       if (managed.failure !== null) {
         managed.failure = null;
-        this.#note(managed, "info", "volume-open", "the disk is open again");
+        this.#note(managed, "info", "volume-open", `the disk of ${node} is available again`);
       }
       this.#events.report(managed.config.name, report);
       this.#reattach(managed, worker, report);
@@ -356,13 +356,13 @@ export class Volumes {
     if (!failed || managed.timer !== null || this.#closing) return;
     const delay = managed.reattachAfter;
     managed.reattachAfter = Math.min(2 * delay, REATTACH_LAST);
-    this.#note(managed, "info", "reattach", `the disk is tried again in ${delay / 1000} s`);
+    this.#note(managed, "info", "reattach", `retrying the failed disk in ${delay / 1000} s`);
     managed.timer = setTimeout(async () => {
       managed.timer = null;
       const again = managed.report?.disk === "Diskless" && managed.report.role === "Secondary";
       if (this.#closing || managed.worker !== worker || !again) return;
       managed.worker = null;
-      this.#operations.lost(managed.config.name, "its disk is opened anew; ask again");
+      this.#operations.lost(managed.config.name, "the disk is being reopened. Try again");
       await worker.close();
       // One that did not end has failed, and that opens it anew already.
       if (!this.#closing && managed.timer === null) this.#open(managed);

@@ -1,26 +1,33 @@
-/** Both sides of a split brain, for the person who chooses one. */
+/** Describes both sides of a split brain for the operator who must choose one. */
 import { count } from "../../status/amounts.ts";
 import type { VolumeStatus } from "../../status/types.ts";
+import { keepSecondary } from "../../volume/split_text.ts";
 import type { SplitView } from "../../wire/link_frames.ts";
 
-/** What is known of two replicas that both have data of their own. */
+/** Describes two diverged replicas, and how to keep the data of the node that is not serving. */
 export function splitLines(found: VolumeStatus | undefined, node: string): string[] {
   const split = found?.split;
   if (found === undefined || split === undefined) return [];
   const blocks = split.blocks === null
-    ? "how many blocks differ is not known, all of them may"
-    : `at most ${count(split.blocks, "block")} of 4 KiB differ`;
+    ? "Any number of blocks may differ"
+    : `They differ in at most ${count(split.blocks, "block")} of 4 KiB`;
   const peer = found.peers[0]?.node ?? "the other node";
+  const isPrimary = found.role === "Primary";
+  const [primary, secondary] = isPrimary ? [node, peer] : [peer, node];
+  const nodes = { volume: found.name, primary, secondary };
   return [
-    `volume ${found.name}: both replicas have data of their own (${split.reason}); ${blocks}`,
-    `  ${node}: ${viewText(split.own)}`,
-    `  ${peer}: ${viewText(split.peer)}`,
+    `volume ${found.name}: SPLIT BRAIN: the replicas on ${node} and ${peer} have ` +
+    `diverged (${split.reason}). ${blocks}.`,
+    `  ${node}${isPrimary ? " (serving)" : ""}: ${viewText(split.own)}`,
+    `  ${peer}${isPrimary ? "" : " (serving at the last contact)"}: ${viewText(split.peer)}`,
+
+    `  ${keepSecondary(nodes)}.`,
   ];
 }
 
 function viewText({ dirtyBlocks, lastWrite, primarySince }: SplitView): string {
   const at = (words: string, time: number) =>
     time === 0 ? "" : words + new Date(time).toISOString();
-  return `${count(dirtyBlocks, "block")} written since` + at(", the last about ", lastWrite) +
-    at("; Primary since ", primarySince);
+  return `${count(dirtyBlocks, "block")} changed since the replicas diverged` +
+    at(", last write at about ", lastWrite) + at(", last promoted at ", primarySince);
 }

@@ -1,5 +1,5 @@
 /**
- * `bascule volume create` and `bascule volume status`: the replicas of this node.
+ * The commands `bascule volume create` and `bascule volume status`.
  *
  * @module
  */
@@ -29,19 +29,22 @@ import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
 /** The command `volume create`. */
 export const volumeCreateCommand = defineCommand(
   "create",
-  message`Make this node's replica of a volume: make its file or check its device, and write metadata.`,
+  message`Create the replica of a volume on this node: create its file or check its device, and write its metadata.`,
   object({
     volume: argument(volumeName, {
-      description: message`A volume of the configuration.`,
+      description: message`The name of a volume in the configuration file.`,
     }),
     keepData: optional(option("--keep-data", {
-      description: message`Begin the volume with what the disk holds; on one node only.`,
+      description:
+        message`Keep the data on the disk as the initial content of the volume. Use this on one node only.`,
     })),
     force: optional(option("--force", {
-      description: message`Take the disk whatever is on it. What is on it is lost.`,
+      description:
+        message`Use the disk even if it holds data. Without --keep-data, that data is lost.`,
     })),
     yes: optional(option("--yes", {
-      description: message`Do not ask, even if it was the only up-to-date replica.`,
+      description:
+        message`Do not ask for confirmation, even if the disk holds the only up-to-date replica.`,
     })),
   }),
   runVolumeCreate,
@@ -50,12 +53,12 @@ export const volumeCreateCommand = defineCommand(
 /** The command `volume status`. */
 export const volumeStatusCommand = defineCommand(
   "status",
-  message`Show volumes: from the agent if it runs, else from the disks of this node.`,
+  message`Show the state of the volumes. If the agent is not running, read it from the disks of this node.`,
   object({
     volume: optional(argument(volumeName, {
-      description: message`Only this one.`,
+      description: message`Show only this volume.`,
     })),
-    json: optional(option("--json", { description: message`For programs.` })),
+    json: optional(option("--json", { description: message`Print the result as JSON.` })),
   }),
   runVolumeStatus,
 );
@@ -74,8 +77,8 @@ export async function runVolumeCreate(
   const volume = findVolume(config, options.volume);
   if (options.force === true && options.keepData !== true && isOnlyGoodCopy(volume, node)) {
     const question =
-      `When it was told last, the replica of ${node} was the only up-to-date one of ` +
-      `${volume.name}. Give up its data?`;
+      `According to its metadata, ${node} holds the only up-to-date replica of volume ` +
+      `${volume.name}. DESTROY the data of ${volume.name} on ${node}?`;
     confirm(question, options.yes === true);
   }
   for (const text of await exposureOf(volume, node)) printError(`warning: ${text}`);
@@ -140,7 +143,7 @@ export async function runVolumeStatus(
     return EXIT.done;
   } catch (error) {
     if (!(error instanceof AgentUnreachable)) throw error;
-    printError(`${error.message}; from the disks of this node:`);
+    printError(`${error.message}. Reading the state from the disks of this node instead:`);
     const node = localNode(config, options).name;
     return offline(wanted, node, config.paths.state, options.json === true);
   }
@@ -152,9 +155,8 @@ export function findVolume(config: Config, name: string): VolumeConfig {
   if (volume !== undefined) return volume;
   const names = config.volumes.map((candidate) => candidate.name).join(", ");
   throw new CommandError(
-    `${config.file}: there is no volume ${name}; ${
-      names === "" ? "none is named" : `name one of ${names}`
-    }`,
+    `${config.file}: there is no volume ${name}. ` +
+      (names === "" ? "No volumes are configured" : `The configured volumes are: ${names}`),
     EXIT.usage,
   );
 }
@@ -170,18 +172,20 @@ function attempt<T>(volume: VolumeConfig, work: () => T): T {
 
 function creationLines(volume: VolumeConfig, node: string, created: CreatedReplica): string[] {
   const { disk, newFile, metaDisk, metaStart, metaBytes, replicaId, blank, copied } = created;
-  const content = copied ? "a copy of the other replica, which sends what differs" : {
-    zero: "empty: it reads as zeroes, so that two new replicas need no first resync",
-    unknown: "taken as unknown: one replica is copied to the other at the start",
-    no: "kept: the volume begins with it, and the other replica is copied from here",
+  const content = copied ? "a copy of the other replica; only differing blocks are resynced" : {
+    zero: "empty (all zeroes), so two new replicas need no initial resync",
+    unknown: "content unknown, so one replica is copied to the other at the first start",
+    no: `kept as the initial content; the other replica is copied from ${node}`,
   }[blank];
   const other = volume.replicas.find((replica) => replica.node !== node)?.node;
   const next = other === undefined || copied
-    ? "next: bascule run"
-    : `next: bascule run. If ${other} has a replica already, this one is copied from it; else bascule ` +
-      `volume create ${volume.name} there, too`;
+    ? 'Next, start the agent ("bascule run") if it is not running.'
+    : `Next, start the agent ("bascule run") if it is not running. If ${other} already has a ` +
+      `replica, its data is copied to ${node}. Otherwise, also run "bascule volume create ` +
+      `${volume.name}" on ${other}.`;
   return [
-    `volume ${volume.name}: replica ${replicaId} made on ${disk}${newFile ? ", a new file" : ""}`,
+    `volume ${volume.name}: created replica ${replicaId} on ` +
+    `${disk}${newFile ? " (a new file)" : ""}`,
     `  data      ${volume.size} bytes, ${content}`,
     `  metadata  ${metaBytes} bytes at byte ${metaStart} of ${metaDisk}`,
     next,
@@ -208,11 +212,14 @@ export function volumeLines(volumes: readonly VolumeStatus[], node: string): str
   const header = ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEERS", "UP TO DATE"];
   return [
     ...formatTable(header, rows),
-    // The first line of a split says what its warning has said.
-    ...volumes.flatMap((
-      each,
-    ) => [...progressLines(each, node), ...splitLines(each, node).slice(1)]),
-    ...volumes.flatMap(({ name, device }) => device ? [`volume ${name} is ${device} here`] : []),
+    // The first line about a split brain repeats its warning.
+    ...volumes.flatMap((each) => [
+      ...progressLines(each, node),
+      ...splitLines(each, node).slice(1),
+    ]),
+    ...volumes.flatMap(({ name, device }) =>
+      device ? [`volume ${name} is ${device} on ${node}`] : []
+    ),
     ...volumes.flatMap(sizeLines),
     ...volumes.flatMap(ioLines),
   ];
@@ -228,14 +235,12 @@ export function sizeLines({ name, size, memory, engine }: VolumeStatus): string[
   const by = engine === undefined
     ? ""
     : engine.name === "io_uring"
-    ? "; I/O by io_uring"
-    : `; I/O by ${engine.name}: ${engine.why}`;
+    ? "; I/O engine: io_uring"
+    : `; I/O engine: ${engine.name} (${engine.why})`;
   return [
     "",
-    `volume ${name}: ${formatBytes(size)}; in memory ${
-      formatBytes(bitmap)
-    } for the dirty bitmap, ` +
-    `${formatBytes(log)} for the activity log${by}`,
+    `volume ${name}: ${formatBytes(size)}; memory use: ${formatBytes(bitmap)} for the dirty ` +
+    `bitmap, ${formatBytes(log)} for the activity log${by}`,
   ];
 }
 
@@ -255,9 +260,8 @@ function ioLines({ name, clients, io }: VolumeStatus): string[] {
   const header = ["REQUEST", "COUNT", "ERRORS", "BYTES", "TOTAL", "QUEUE", "DISK", "REPLICA"];
   return [
     "",
-    `volume ${name}: ${
-      count(clients ?? 0, "NBD client")
-    }; latencies up to which 50 and 99 of 100 took`,
+    `volume ${name}: ${count(clients ?? 0, "NBD client")}; latencies are upper bounds for ` +
+    "the 50th and 99th percentiles",
     ...formatTable(header, rows),
   ];
 }
@@ -283,7 +287,7 @@ function offline(
   if (json) {
     printLine(JSON.stringify(found, null, 2));
   } else if (found.length === 0) {
-    if (!failed) printLine(`${node} has no replica`);
+    if (!failed) printLine(`${node} has no replicas`);
   } else {
     const rows = found.map((one) => [
       one.name,
@@ -292,7 +296,7 @@ function offline(
       String(one.epoch),
       one.generation,
       one.replicaId,
-      one.clean ? "clean" : "not closed in order",
+      one.clean ? "clean" : "unclean",
     ]);
     const header = ["VOLUME", "DISK", "STATE", "EPOCH", "GENERATION", "REPLICA", "STOP"];
     for (const line of formatTable(header, rows)) printLine(line);

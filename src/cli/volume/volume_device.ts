@@ -1,6 +1,7 @@
 /**
- * How a command gets at the device of a volume that is not mounted. A group whose mount has failed runs nowhere,
- * and its volume is no device anywhere: it is started again, and held before its mount.
+ * Gives a command access to the device of a volume that is not mounted. A group whose mount has
+ * failed is not running on any node, so its volume has no device. The group is therefore started
+ * again and held before its mount.
  *
  * @module
  */
@@ -45,8 +46,8 @@ export async function placeOf(config: Config, name: string): Promise<Place> {
   const volume = status.volumes.find((each) => each.name === name);
   if (group === undefined || volume === undefined) {
     throw new CommandError(
-      `no group of the running agent has volume ${name}; add "volume:${name}" to one, ` +
-        "and say bascule config push",
+      `volume ${name} is not part of any group in the running configuration. Add ` +
+        `"volume:${name}" to the resources of a group, then run "bascule config push"`,
     );
   }
   return { node: status.node, group, device: volume.device, upToDate: volume.upToDate };
@@ -65,7 +66,9 @@ export async function withUnmountedDevice(
 ): Promise<void> {
   await checkAskable(config, name);
   using hold = holdMount(config.paths.runtime, name);
-  if (hold === null) throw new CommandError(`another command works on volume ${name}; wait for it`);
+  if (hold === null) {
+    throw new CommandError(`another command is using volume ${name}. Wait for it to finish`);
+  }
   const { device, group } = await awaitDevice(config, name, hold);
   await whenUnused(device, printError).catch((error) => {
     throw new CommandError(`nothing was done to volume ${name}: ${error.message}`);
@@ -73,9 +76,12 @@ export async function withUnmountedDevice(
   await work(device, async () => {
     const now = await placeOf(config, name);
     if (now.device === device && now.group.epoch === group.epoch) return;
-    throw new CommandError(`nothing was done: ${group.name} was stopped meanwhile; say it again`);
+    throw new CommandError(
+      `nothing was done, because group ${group.name} was stopped in the ` +
+        "meantime. Run the command again",
+    );
   });
-  // The other server has failed for what is mended now.
+  // The group may have failed on the other node for the reason that has just been fixed.
   if (Object.keys(group.failed ?? {}).length > 0) await cleanUp(config, group);
 }
 
@@ -83,22 +89,28 @@ async function checkAskable(config: Config, name: string): Promise<void> {
   const { device, replicas } = findVolume(config, name);
   if (device === undefined) {
     throw new CommandError(
-      `${config.file}: volume ${name} is no device of the kernel; write "mount:/srv" after ` +
-        `"volume:${name}" in its group, or device = "auto" under [volumes.${name}]`,
+      `${config.file}: volume ${name} has no block device. Add a mount such as "mount:/srv" ` +
+        `after "volume:${name}" in its group, or set device = "auto" under [volumes.${name}]`,
       EXIT.usage,
     );
   }
-  if (Deno.uid() !== 0) throw new CommandError("only root may use a volume's device; say sudo");
+  if (Deno.uid() !== 0) {
+    throw new CommandError(
+      "only root can use the device of a volume. Run the command with sudo",
+    );
+  }
   if (!hasSocket(config.paths.runtime)) {
     throw new CommandError(
-      "no agent runs here, and the replicas are written through it: start the agents " +
-        "(systemctl start bascule), and say this again",
+      "the agent is not running on this node, and this command writes to the replicas " +
+        'through it. Run "systemctl start bascule" on every node, then run the command again',
     );
   }
   const { node } = await placeOf(config, name);
   const nodes = replicas.map((replica) => replica.node);
   if (nodes.includes(node)) return;
-  throw new CommandError(`${node} has no replica of ${name}; say this on ${nodes.join(" or ")}`);
+  throw new CommandError(
+    `${node} has no replica of volume ${name}. Run this command on ${nodes.join(" or ")}`,
+  );
 }
 
 async function awaitDevice(
@@ -128,10 +140,16 @@ async function awaitDevice(
       await cleanUp(config, group);
     }
     const reason = upToDate.length > 0 && !upToDate.includes(node)
-      ? `its replica here is not up to date yet; on ${upToDate.join(" or ")} this need not wait`
+      ? `the replica on ${node} is not up to date yet. To avoid waiting, run this command on ` +
+        `${upToDate.join(" or ")}`
       : group.reason ?? group.state;
     const waited = performance.now() - began;
-    if (waited > PATIENCE) throw new CommandError(`volume ${name} does not come here: ${reason}`);
+    if (waited > PATIENCE) {
+      throw new CommandError(
+        `volume ${name} did not become available on ` +
+          `${node} within ${PATIENCE / 1000} s: ${reason}`,
+      );
+    }
     if (waited > QUIET && reason !== told) {
       printError(`waiting for volume ${name}: ${told = reason}`);
     }
@@ -140,8 +158,9 @@ async function awaitDevice(
 
 /** A script or an OCF agent that mounts the device is not held back as a `mount` is. */
 function whyFailed({ name }: GroupStatus, failure: string): string {
-  return `${name} fails before: ${failure}; to get at its volumes alone, say "bascule stop ${name}", ` +
-    `this again, and "bascule start ${name}"`;
+  return `group ${name} fails before its device can be used: ${failure}. To access only its ` +
+    `volumes, run "bascule stop ${name}", repeat this command, and then run "bascule start ` +
+    `${name}"`;
 }
 
 /** Why a volume of a running group cannot be had. Only its owner knows whether it is mounted. */

@@ -1,6 +1,6 @@
 /**
- * `bascule volume format` and `bascule volume fsck`, and the growth of a file system. Their programs work on the
- * volume's device, so that both replicas get what they write.
+ * The commands `bascule volume format` and `bascule volume fsck`, and the resizing of a file
+ * system. The tools run on the volume's device, so everything that they write is replicated.
  *
  * @module
  */
@@ -38,22 +38,24 @@ const GROWTH_PATIENCE = 60_000;
 const BEGINNING = 32 << 20;
 
 const volumeArgument = argument(volumeName, {
-  description: message`A volume of the configuration.`,
+  description: message`The name of a volume in the configuration file.`,
 });
 
 /** The command `volume format`. */
 export const volumeFormatCommand = defineCommand(
   "format",
-  message`Make the file system of a new volume: once, on one server, while the agents run.`,
+  message`Create a file system on a new volume. Run this once, on one node, while the agents are running.`,
   object({
     volume: volumeArgument,
     type: optional(option("--type", choice(FILE_SYSTEMS), {
-      description: message`ext4, xfs or btrfs. Default: the type of its mount, else ext4.`,
+      description:
+        message`The file system type: ext4, xfs or btrfs. The default is the type of the volume's mount, or else ext4.`,
     })),
     force: optional(option("--force", {
-      description: message`Whatever the volume holds, unless that is mounted. It is lost.`,
+      description:
+        message`Format the volume even if it holds data, unless it is mounted. The data is lost on all replicas.`,
     })),
-    yes: optional(option("--yes", { description: message`Do not ask.` })),
+    yes: optional(option("--yes", { description: message`Do not ask for confirmation.` })),
   }),
   runVolumeFormat,
 );
@@ -61,13 +63,15 @@ export const volumeFormatCommand = defineCommand(
 /** The command `volume fsck`. */
 export const volumeFsckCommand = defineCommand(
   "fsck",
-  message`Repair the file system of a volume whose group does not start for its damage.`,
+  message`Check and repair the file system of a volume, for example when damage prevents its group from starting.`,
   object({
     volume: volumeArgument,
-    yes: optional(option("--yes", { description: message`Answer yes to all that e2fsck asks.` })),
+    yes: optional(
+      option("--yes", { description: message`Answer yes to every question from e2fsck.` }),
+    ),
     program: multiple(argument(string({ metavar: "PROGRAM" }), {
       description:
-        message`After --: what to run in place of the usual; the device is its last word.`,
+        message`A repair program to run instead of the default, given after --. The device is appended as its last argument.`,
     })),
   }),
   runVolumeFsck,
@@ -84,18 +88,21 @@ async function runVolumeFormat(
   const type = options.type ?? mount?.type ?? "ext4";
   const tools = toolsOf(FILE_SYSTEMS.find((each) => each === type));
   if (tools === undefined || type !== (mount?.type ?? type)) {
-    const mend = tools ? "leave out --type, or mend that" : `write ${FILE_SYSTEMS.join(" or ")}`;
-    const text = `${config.file}: ${mount?.id} has type = "${mount?.type}"; ${mend}`;
+    const fix = tools
+      ? "Omit --type, or change the type in the configuration file"
+      : `Set the type to ${FILE_SYSTEMS.join(" or ")}`;
+    const text = `${config.file}: ${mount?.id} has type = "${mount?.type}". ${fix}`;
     throw new CommandError(text, EXIT.usage);
   }
   await withUnmountedDevice(config, name, async (device, stillOurs) => {
     if (options.force !== true) await refuseContent(name, device);
-    const question = `Make ${type} on volume ${name}, ${formatSize(size)}? ` +
-      "What it holds is lost on all its replicas.";
+    const question = `Format volume ${name} (${formatSize(size)}) as ${type}? This DESTROYS its ` +
+      "data on all replicas.";
     confirm(question, options.yes === true);
     await stillOurs();
     await runTool([...tools.make, device], tools.package);
-    printLine(`volume ${name}: ${type} made${mount ? `; its mount point is ${mount.path}` : ""}`);
+    const where = mount ? `; its mount point is ${mount.path}` : "";
+    printLine(`volume ${name}: formatted as ${type}${where}`);
   });
   return EXIT.done;
 }
@@ -104,14 +111,16 @@ async function refuseContent(name: string, device: string): Promise<void> {
   const content = signaturesOf(device, sizeOf(device)).join(" and ") || await typeOn(device);
   if (content !== "") {
     throw new CommandError(
-      `volume ${name} holds ${content}: leave it as it is, or say --force to lose it`,
+      `volume ${name} already holds ${content}, so it was not formatted. To DESTROY that ` +
+        "data on all replicas, add --force",
     );
   }
   const beginning = readAt(device, 0, BEGINNING);
   if (Buffer.alloc(beginning.length).equals(beginning)) return;
   throw new CommandError(
-    `volume ${name} holds data of no known kind: if it had a file system, say bascule volume ` +
-      `fsck ${name}; if it is new, on a used or encrypted disk, say --force`,
+    `volume ${name} holds unrecognized data, so it was not formatted. If it had a file ` +
+      `system, run "bascule volume fsck ${name}". If it is a new volume on a used or encrypted ` +
+      "disk, add --force, which DESTROYS that data on all replicas",
   );
 }
 
@@ -130,15 +139,13 @@ async function runVolumeFsck(
     const tools = toolsOf(type);
     if (tools === undefined) {
       throw new CommandError(
-        `volume ${name} shows ${
-          type || "no file system"
-        }; name the program that repairs it, as in ` +
-          `bascule volume fsck ${name} -- e2fsck -f`,
+        `volume ${name} holds ${type || "no recognizable file system"}. Specify the repair ` +
+          `program, for example: "bascule volume fsck ${name} -- e2fsck -f"`,
       );
     }
     const answers = options.yes === true && tools.preen !== undefined ? ["-y"] : [];
     await runTool([...tools.repair, ...answers, device], tools.package, tools.sound);
-    printLine(`volume ${name}: its file system is sound`);
+    printLine(`volume ${name}: the file system is clean`);
   });
   return EXIT.done;
 }
@@ -153,23 +160,25 @@ export async function planGrowth(config: Config, name: string): Promise<() => Pr
   const mount = (await mountTable()).find(({ source }) => source === device);
   const tools = toolsOf(mount?.type);
   if (device === undefined || mount === undefined || tools === undefined) {
-    const mend = mount === undefined && (group.owner ?? node) !== node
-      ? `say this on ${group.owner}`
-      : "leave out --filesystem";
+    const fix = mount === undefined && (group.owner ?? node) !== node
+      ? `Run this command on ${group.owner}`
+      : "Omit --filesystem";
     throw new CommandError(
-      `nothing was done: volume ${name} is not mounted here as ${
-        FILE_SYSTEMS.join(" or ")
-      }; ${mend}`,
+      `nothing was done, because volume ${name} is not mounted on ${node} as ` +
+        `${FILE_SYSTEMS.join(" or ")}. ${fix}`,
     );
   }
   return async () => {
     const { size } = findVolume(config, name);
     for (const end = performance.now() + GROWTH_PATIENCE; sizeOf(device) < size; await pause(100)) {
       if (performance.now() < end) continue;
-      throw new CommandError(`${device} has not grown; see bascule events, and say this again`);
+      throw new CommandError(
+        `${device} did not grow within ${GROWTH_PATIENCE / 1000} s. Check ` +
+          '"bascule events", then run the command again',
+      );
     }
     await runTool(tools.grow(device, mount.path), tools.package);
-    printLine(`volume ${name}: ${mount.type} on ${mount.path} has ${formatSize(size)}`);
+    printLine(`volume ${name}: ${mount.type} on ${mount.path} was grown to ${formatSize(size)}`);
   };
 }
 
@@ -185,7 +194,9 @@ async function typeOn(device: string): Promise<string> {
 
 async function runTool(command: readonly string[], from: string, sound = 0): Promise<void> {
   const { code } = await spawn(command, from, "inherit").status;
-  if (code > sound) throw new CommandError(`${command[0]} exited with code ${code}: see above`);
+  if (code > sound) {
+    throw new CommandError(`${command[0]} exited with code ${code}. See its output above`);
+  }
 }
 
 function spawn(
@@ -197,6 +208,6 @@ function spawn(
     return new Deno.Command(program, { args, stdout }).spawn();
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new CommandError(`there is no ${program}; install ${from}, on both servers`);
+    throw new CommandError(`${program} was not found. Install ${from} on both data nodes`);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What an operator tells the replica of this node: `bascule volume connect`, `disconnect`, `discard`,
+ * The commands that act on the local replica: `bascule volume connect`, `disconnect`, `discard`,
  * `accept` and `verify`.
  *
  * @module
@@ -21,17 +21,17 @@ import { splitLines } from "./split_lines.ts";
 import { findVolume } from "./volume.ts";
 
 const volume = argument(volumeName, {
-  description: message`A volume of the configuration.`,
+  description: message`The name of a volume in the configuration file.`,
 });
 
 /** The command `volume connect`. */
 export const volumeConnectCommand = defineCommand(
   "connect",
-  message`Connect the replicas again, at once.`,
+  message`Reconnect the replica on this node to the other replica immediately.`,
   object({ volume }),
   async (options) => {
     await tell(options, "connect");
-    printLine(`volume ${options.volume}: it connects; see bascule volume status`);
+    printLine(`volume ${options.volume}: reconnecting. "bascule volume status" shows the result`);
     return EXIT.done;
   },
 );
@@ -39,11 +39,14 @@ export const volumeConnectCommand = defineCommand(
 /** The command `volume disconnect`. */
 export const volumeDisconnectCommand = defineCommand(
   "disconnect",
-  message`Cut the replica of this node off, until connect or a restart of the agent.`,
+  message`Stop replication on this node until you run "bascule volume connect" or restart the agent.`,
   object({ volume }),
   async (options) => {
     await tell(options, "disconnect");
-    printLine(`volume ${options.volume}: disconnected; what is written now is resynced later`);
+    printLine(
+      `volume ${options.volume}: disconnected. Writes are not replicated until you run ` +
+        `"bascule volume connect ${options.volume}" on this node`,
+    );
     return EXIT.done;
   },
 );
@@ -51,10 +54,10 @@ export const volumeDisconnectCommand = defineCommand(
 /** The command `volume discard`. */
 export const volumeDiscardCommand = defineCommand(
   "discard",
-  message`Give up what this node's replica holds for what the other one holds.`,
+  message`Resolve a split brain: discard the changes on this node and overwrite its replica with the data of the other node. Run this on the node whose changes you want to lose.`,
   object({
     volume,
-    yes: optional(option("--yes", { description: message`Do not ask.` })),
+    yes: optional(option("--yes", { description: message`Do not ask for confirmation.` })),
   }),
   runDiscard,
 );
@@ -65,7 +68,7 @@ export const volumeAcceptCommand = defineCommand(
   message`Use this node's replica although its disk was changed outside bascule.`,
   object({
     volume,
-    yes: optional(option("--yes", { description: message`Do not ask.` })),
+    yes: optional(option("--yes", { description: message`Do not ask for confirmation.` })),
   }),
   runAccept,
 );
@@ -73,13 +76,16 @@ export const volumeAcceptCommand = defineCommand(
 /** The command `volume verify`. */
 export const volumeVerifyCommand = defineCommand(
   "verify",
-  message`Compare all blocks of both replicas, while clients go on; on the Primary's node.`,
+  message`Compare all blocks of both replicas while the volume stays in use. Run this on the active node.`,
   object({
     volume,
     repair: optional(option("--repair", {
-      description: message`Copy what differs to the other replica.`,
+      description:
+        message`Overwrite the differing blocks on the passive node with those of the active node.`,
     })),
-    cancel: optional(option("--cancel", { description: message`End the one that runs.` })),
+    cancel: optional(
+      option("--cancel", { description: message`Cancel the running verification.` }),
+    ),
   }),
   runVerify,
 );
@@ -93,12 +99,19 @@ export async function runDiscard(
   const { name } = findVolume(config, options.volume);
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
   const found = status.volumes.find((one) => one.name === name);
+  const peer = found?.peers[0]?.node ?? "the other node";
   for (const line of splitLines(found, node)) printLine(line);
   if (found?.split !== undefined) {
-    confirm(`Give up what ${node} wrote to ${name} on its own?`, options.yes === true);
+    const question =
+      `DISCARD the changes to volume ${name} on ${node}, and overwrite its replica ` +
+      `with the data of ${peer}?`;
+    confirm(question, options.yes === true);
   }
   await tell(options, "discard");
-  printLine(`volume ${name}: the replica of ${node} becomes a copy of the other's within seconds`);
+  printLine(
+    `volume ${name}: the changes on ${node} are discarded. The resync from ${peer} ` +
+      "starts within seconds",
+  );
   return EXIT.done;
 }
 
@@ -131,16 +144,18 @@ export async function runVerify(
   },
 ): Promise<number> {
   if (options.cancel === true && options.repair === true) {
-    throw new CommandError("--repair begins a verify and --cancel ends one; name one", EXIT.usage);
+    throw new CommandError("--repair and --cancel cannot be used together", EXIT.usage);
   }
   const name = options.volume;
   if (options.cancel === true) {
     await tell(options, "verify-cancel");
-    printLine(`volume ${name}: the verify is over`);
+    printLine(`volume ${name}: verification cancelled`);
     return EXIT.done;
   }
   await tell(options, options.repair === true ? "verify-repair" : "verify");
-  printLine(`volume ${name}: the verify runs; bascule volume status ${name} shows how far it is`);
+  printLine(
+    `volume ${name}: verification started. "bascule volume status ${name}" shows its progress`,
+  );
   return EXIT.done;
 }
 

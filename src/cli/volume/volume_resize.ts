@@ -1,5 +1,6 @@
 /**
- * `bascule volume resize`: a volume gets the size that the configuration says, while clients go on.
+ * The command `bascule volume resize`, which grows a volume to its configured size while the volume
+ * stays in use.
  *
  * @module
  */
@@ -28,13 +29,14 @@ const PERSISTS = 3000;
 /** The command `volume resize`. */
 export const volumeResizeCommand = defineCommand(
   "resize",
-  message`Grow a volume to the size in the configuration, on all its nodes, while clients go on. The file must be on every node; it is brought into force as by config push. Clients see the new size when they connect anew.`,
+  message`Grow a volume on all its nodes to the size in the configuration file, while it stays in use. Copy the configuration file to every node first; this command applies it as "bascule config push" does. NBD clients see the new size when they reconnect.`,
   object({
     volume: argument(volumeName, {
-      description: message`A volume of the configuration.`,
+      description: message`The name of a volume in the configuration file.`,
     }),
     filesystem: optional(option("--filesystem", {
-      description: message`Grow its ext4, xfs or btrfs, too; on the node that has it mounted.`,
+      description:
+        message`Also grow the ext4, xfs or btrfs file system. Run this on the node where it is mounted.`,
     })),
   }),
   runVolumeResize,
@@ -60,23 +62,22 @@ export async function runVolumeResize(
     const found = volumes.find((volume) => volume.name === name);
     if (found?.size === size) {
       printLine(
-        `volume ${name}: ${
-          formatSize(size)
-        }; clients of its export see it when they connect anew, and what is ` +
-          "new reads as zeroes",
+        `volume ${name}: the size is now ${formatSize(size)}. The added space reads as ` +
+          "zeroes. Clients of the export see the new size when they reconnect",
       );
       await growFileSystem?.();
       return EXIT.done;
     }
     const problem = found?.growth === undefined
-      ? "the agent here runs another configuration still: see bascule status"
+      ? 'the agent on this node has not applied the new configuration yet. Check "bascule status"'
       : found.growth.problem;
     against = problem === null ? 0 : against + INTERVAL;
     if (against > PERSISTS) throw new CommandError(`volume ${name}: ${problem}`);
     await new Promise((resolve) => setTimeout(resolve, INTERVAL));
   }
   throw new CommandError(
-    `volume ${name}: it is still growing after ${PATIENCE / 1000} s and goes on by itself; ` +
-      "bascule volume status shows when it has its size, and on the Primary's node what it waits for",
+    `volume ${name}: the resize has not finished after ${PATIENCE / 1000} s and continues in ` +
+      `the background. Run "bascule volume status ${name}" on the active node to see its ` +
+      "progress and the reason for any delay",
   );
 }

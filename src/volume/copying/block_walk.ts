@@ -1,10 +1,10 @@
 /**
- * Going once over blocks of the volume together with the peer, while clients go on.
+ * One pass over the blocks of a volume, together with the peer, while clients keep working.
  *
- * A batch of runs is read here; its checksums go to the peer, which compares its own blocks and says
- * which differ. Each batch holds its blocks like a read until the peer has answered: it starts when
- * the overlapping writes are done, and later writes to these blocks wait for it, so both sides
- * look at the same moment. What follows is for the resync and the verify to say.
+ * The Primary reads a batch of blocks and sends their checksums to the peer, which reports the
+ * blocks that differ. A batch locks its blocks like a read until the peer has replied: it starts
+ * after overlapping writes have finished, and later writes wait for it. Both sides therefore
+ * compare the same state. The resync and the verification decide what to do with the result.
  */
 import {
   blocksOf,

@@ -1,15 +1,14 @@
 /**
- * Copying the dirty blocks to the peer, while clients go on.
+ * Copies the dirty blocks to the peer in one ascending pass, while clients keep working.
  *
- * Checksums first (`block_walk.ts`): the peer says which blocks differ, only those are sent, and
- * it makes blocks of zeroes by itself. Where hardly any are equal, as on a new disk, only small
- * samples are asked about, and the rest is sent at once. Bits are cleared only after the peer has
- * flushed what it has; until then a lost session, or a peer that loses power, leaves them all set.
- * The disk is walked once, upwards.
+ * Checksums are compared first (`block_walk.ts`), so only differing blocks are sent, and the peer
+ * writes zeroed blocks itself. If almost no blocks match, as on a new disk, only small samples are
+ * compared and the rest is sent directly. Bits are cleared only after the peer has flushed, so a
+ * lost session or a power failure of the peer leaves them set.
  *
- * Blocks that cannot be read here stay dirty, and everything else is copied: the replica stays outside
- * the in-sync set until a client has written them anew, or a later attempt reads them. Only where there
- * are many the disk counts as failed.
+ * Blocks that the Primary cannot read stay dirty, and all other blocks are copied. The peer stays
+ * out of the in-sync set until a client overwrites those blocks or a later attempt reads them. The
+ * disk is considered failed only if many blocks are unreadable.
  */
 
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
@@ -172,7 +171,7 @@ export class Resync extends BlockWalk {
 
   protected unreadable(op: Op, errno: number): void {
     const { context } = this;
-    const what = `reading ${op.length} bytes at ${op.offset} failed`;
+    const what = `reading ${op.length} bytes at offset ${op.offset} failed`;
     if (op.blocks > 1) {
       // Which of them it was, the error does not say.
       for (let i = 0; i < op.runs.length; i += 2) {
@@ -182,11 +181,12 @@ export class Resync extends BlockWalk {
       // As before.
     } else if (this.#unreadable.size < MOST_UNREADABLE) {
       this.#unreadable.add(op.runs[0]!);
-      const text = `block ${op.runs[0]} cannot be read here: it stays out of sync`;
+      const text = `${context.node} cannot read block ${op.runs[0]}, so that block remains out ` +
+        `of sync on ${context.peerNode}`;
       context.note("error", "read-error", text, { block: op.runs[0]!, errno });
     } else {
       this.end(op);
-      return context.fail(`${what}, after ${MOST_UNREADABLE} blocks more`, errno, true);
+      return context.fail(`${what}, after ${MOST_UNREADABLE} other unreadable blocks`, errno, true);
     }
     this.end(op);
     this.pump();
@@ -282,9 +282,9 @@ export class Resync extends BlockWalk {
     this.#stuckAt = context.now;
     context.changed = true;
     const blocks = this.#unreadable.size;
-    const text =
-      `all is copied but ${blocks} blocks that cannot be read here: the replica stays out ` +
-      `of the in-sync set until they are written anew`;
+    const text = `the resync cannot finish, because ${context.node} cannot read ${blocks} of its ` +
+      `blocks. ${context.peerNode} remains out of sync and cannot take over until these ` +
+      "blocks are overwritten or become readable";
     context.note("error", "resync-incomplete", text, { blocks });
   }
 

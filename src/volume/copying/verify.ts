@@ -1,11 +1,12 @@
 /**
- * Online verify: the Primary and its replica compare all blocks by checksums, while clients go on.
+ * Online verification: both replicas compare the checksums of all blocks while clients keep
+ * working.
  *
- * Blocks that differ become dirty: the status shows them as out of sync, and the next resync copies
- * them, at once with `repair`. It is due at once, too, when the replica could not read some of them:
- * there is nothing in them to look into, and the copy here may be the only one. Blocks that are dirty
- * already, from an earlier verify, are compared like all others. How far it is stands in the superblock
- * now and then, so that an interruption, a restart too, repeats little.
+ * Blocks that differ become dirty. The status shows them as out of sync, and the next resync copies
+ * them. That resync starts immediately with `repair`, or if the Secondary could not read some
+ * blocks, because the Primary may then hold the only copy. Blocks that an earlier verification
+ * marked dirty are compared like all others. Progress is saved in the superblock periodically, so
+ * little work is repeated after an interruption or a restart.
  */
 
 import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts";
@@ -47,26 +48,27 @@ export class Verify extends BlockWalk {
 
   /** Begins anew. Gives why it cannot, or null. */
   begin(repair: boolean): string | null {
-    const { superblock, init } = this.context;
-    if (this.active || this.#finishing) return "a verify runs already";
+    const { superblock, init, node, peerNode } = this.context;
+    if (this.active || this.#finishing) return "a verification is already running";
     if (!this.#host.verifiable) {
-      return `${init.peers[0] ?? "the other replica"} is not connected and up to date; ` +
-        "see bascule volume status";
+      return `cannot verify, because the replica on ${peerNode} is disconnected or out of sync. ` +
+        `Check "bascule volume status ${init.name}"`;
     }
     superblock.update({ verify: { block: 0, differing: 0, repair } });
-    this.context.note("info", "verify-begin", "all blocks are compared with the replica's", {
-      repair,
-    });
+    const text = `verification started: comparing all blocks on ${node} and ${peerNode}`;
+    this.context.note("info", "verify-begin", text, { repair });
     this.#go(0);
     return null;
   }
 
   /** Ends it. Gives why it cannot, or null. */
   cancel(): string | null {
-    if ((this.context.superblock.value.verify ?? null) === null) return "no verify runs";
+    if ((this.context.superblock.value.verify ?? null) === null) {
+      return "no verification is running";
+    }
     this.stop();
     this.context.superblock.update({ verify: null });
-    this.context.note("info", "verify-end", "the verify was stopped by an operator");
+    this.context.note("info", "verify-end", "an operator cancelled the verification");
     this.context.changed = true;
     return null;
   }
@@ -106,7 +108,7 @@ export class Verify extends BlockWalk {
     }
     const { verify, verified, primarySince } = context.superblock.value;
     if (verify) {
-      context.note("info", "verify-resume", `the verify goes on from block ${verify.block}`);
+      context.note("info", "verify-resume", `verification resumed at block ${verify.block}`);
       this.#go(verify.block);
     } else if (context.init.verify.every !== null) {
       const last = verified?.at ?? primarySince ?? 0;
@@ -126,7 +128,8 @@ export class Verify extends BlockWalk {
 
   /** The replica may hold what cannot be read here: it is fetched and written back. */
   protected unreadable(op: Op, errno: number): void {
-    const text = `${op.blocks} blocks from ${op.whole[0]} on cannot be compared: reading failed`;
+    const text = `${this.context.node} cannot read ${op.blocks} blocks starting at block ` +
+      `${op.whole[0]}, so they were not verified`;
     this.context.note("error", "read-error", text, { block: op.whole[0]!, errno });
     const { superblock } = this.context;
     const { verify } = superblock.value;
@@ -157,7 +160,8 @@ export class Verify extends BlockWalk {
       superblock.update({ verify: { ...verify, differing } });
       this.context.changed = true;
       if (verify.differing === 0) {
-        const text = `block ${runs[0]} differs from the replica's: it is out of sync`;
+        const { node, peerNode } = this.context;
+        const text = `verification found that block ${runs[0]} differs on ${node} and ${peerNode}`;
         this.context.note("error", "verify-differs", text);
       }
     }
@@ -198,7 +202,7 @@ export class Verify extends BlockWalk {
   }
 
   #finish(): void {
-    const { superblock, bitmap, bitmapWriter, wall } = this.context;
+    const { superblock, bitmap, bitmapWriter, wall, init, node, peerNode } = this.context;
     const { verify } = superblock.value;
     this.halt();
     this.context.changed = true;
@@ -214,9 +218,15 @@ export class Verify extends BlockWalk {
         verified: { at: wall, differing, repaired: copying && differing > 0, unread },
       });
       const level = differing + unread > 0 ? "error" : "info";
-      const found = differing > 0 ? `${differing} blocks differ` : "both replicas are equal";
-      const left = unread > 0 ? `, but for ${unread} blocks that cannot be read here` : "";
-      const text = `the verify is finished: ${found}${left}`;
+      const found = differing > 0
+        ? `${differing} blocks differ on ${node} and ${peerNode}`
+        : `the replicas on ${node} and ${peerNode} are identical`;
+      const left = unread > 0 ? `, not counting ${unread} blocks that ${node} cannot read` : "";
+      const fix = differing > 0 && !copying
+        ? `. To overwrite the differing blocks on ${peerNode}, run "bascule volume ` +
+          `verify ${init.name} --repair" on ${node}`
+        : "";
+      const text = `verification finished: ${found}${left}${fix}`;
       this.context.note(level, "verify-done", text, { differing, repair });
       if (copying && this.#host.verifiable) this.#host.repair();
     });

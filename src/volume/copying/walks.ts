@@ -1,4 +1,4 @@
-/** What goes over blocks together with the peer: the resync and the verify. Never both at once. */
+/** Holds the resync and the verification of a volume, which never run at the same time. */
 import type { FrameKind } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";

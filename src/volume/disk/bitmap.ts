@@ -1,8 +1,8 @@
 /**
- * The dirty bitmap about one peer: one bit per 4 KiB block that the peer may lack.
+ * The dirty bitmap for one peer: one bit for each 4 KiB block that the peer may be missing.
  *
- * In memory it takes one bit per block, 32 MiB per TiB. On disk it is a row of 4 KiB pages, each for
- * 31 extents (31 744 blocks):
+ * In memory, the bitmap takes 32 MiB per TiB. On disk, it is a sequence of 4 KiB pages, each of
+ * which covers 31 extents (31 744 blocks):
  *
  * ```
  * offset size
@@ -14,8 +14,8 @@
  * 128 3968   bits: block b of the page is bit (b mod 32) of big-endian word (b div 32)
  * ```
  *
- * A page whose checksum is wrong, torn or rotten, is read as wholly dirty: too much is copied then,
- * never too little.
+ * A page with a wrong checksum, whether torn or corrupted, is read as entirely dirty. A resync may
+ * then copy too much, but never too little.
  */
 
 import { crc32 } from "node:zlib";

@@ -1,4 +1,4 @@
-/** The dirty bitmap as clients may ask for it: extents of bytes. */
+/** Converts the dirty bitmap to byte extents, as clients request it. */
 
 import type { DirtyBitmap } from "./bitmap.ts";
 import { BLOCK_BYTES } from "./layout.ts";

@@ -1,31 +1,32 @@
-/** What the errors of a disk mean to who has to mend it; numbers as in errno(3). */
+/** Explains the error numbers of a disk (see errno(3)) to the administrator. */
 
 const MEANINGS: Readonly<Record<number, string>> = {
-  1: "it may not be written to: the device is read-only, or the file immutable",
-  5: "I/O error: look at the kernel's log, the disk may be dying",
-  6: "the device is gone",
-  12: "the kernel has no memory left for it",
-  19: "the device is gone",
-  22: 'it refuses such requests: its blocks may be too large for io = "direct", write "buffered"',
-  27: "the file cannot grow: its file system, or a limit, allows no larger one",
-  28: "no space is left: make room on its file system or thin pool",
-  30: "it is read-only now: the kernel's log says why",
-  52: "another machine has reserved it",
-  61: "a block cannot be read: the disk may be dying",
-  67: "the way to it is cut: look at cables and paths",
-  74: "its file system is damaged: check that",
-  84: "data were damaged on the way to it: look at the kernel's log",
-  95: "it cannot do that: look at the kernel's log",
-  110: "it hangs: look at the kernel's log",
-  116: "its server does not know the file any more",
-  117: "its file system is damaged: check that",
-  121: "the disk refused it: look at the kernel's log",
-  122: "the quota of its file system is used up",
+  1: "writing is not permitted, because the device is read-only or the file is immutable",
+  5: "I/O error. The disk may be failing; check the kernel log",
+  6: "the device no longer exists",
+  12: "the kernel is out of memory",
+  19: "the device no longer exists",
+  22: 'the disk rejected the request. If its sectors are too large for io = "direct", set io = ' +
+    '"buffered"',
+  27: "the file has reached the size limit of its file system or of the process",
+  28: "no space is left. Free some space on the file system or in the thin pool",
+  30: "the disk has become read-only. Check the kernel log",
+  52: "another machine has reserved the disk",
+  61: "a block is unreadable. The disk may be failing",
+  67: "the connection to the disk is lost. Check the cables and storage paths",
+  74: "the underlying file system is damaged. Run a file system check on it",
+  84: "data was corrupted in transit to or from the disk. Check the kernel log",
+  95: "the disk does not support the operation. Check the kernel log",
+  110: "the disk is not responding. Check the kernel log",
+  116: "stale file handle: the file server no longer recognizes the file",
+  117: "the underlying file system is damaged. Run a file system check on it",
+  121: "the disk reported a remote I/O error. Check the kernel log",
+  122: "the disk quota of the file system is exceeded",
 };
 
-const RARE = "an error that is rare for a disk: look at the kernel's log";
+const RARE = "unexpected disk error. Check the kernel log";
 
-/** The meaning of an error number, with the mend where there is one: `no space is left: … (errno 28)`. */
+/** Describes an error number and its fix, if there is one: `no space is left. … (errno 28)`. */
 export function diskErrorText(errno: number): string {
   return `${MEANINGS[errno] ?? RARE} (errno ${errno})`;
 }

@@ -1,6 +1,4 @@
-/**
- * Making the metadata of a new replica, and reading the metadata of an old one.
- */
+/** Creates the metadata of a new replica and reads the metadata of an existing one. */
 
 import { createHash } from "node:crypto";
 import { DirtyBitmap } from "./bitmap.ts";
@@ -45,6 +43,12 @@ export interface FormatInit {
 export interface MetadataChunk {
   readonly offset: number;
   readonly bytes: Uint8Array;
+}
+
+/** The action for unusable metadata, as the rest of a sentence that begins with "To". */
+function recreateText(volume: string): string {
+  return "DISCARD the data on this disk and resynchronize it from the other replica, " +
+    `run "bascule volume create ${volume} --force"`;
 }
 
 /**
@@ -145,41 +149,44 @@ export interface Expected {
  */
 export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
   const { newest, overwriteOrder } = readSuperblocks(region);
+  const recreate = recreateText(expected.volume);
   if (newest.error !== undefined) {
     if (newest.version !== undefined && newest.version !== LAYOUT_VERSION) {
       throw new Error(
-        `volume ${expected.volume}: the metadata have ${newest.error}, this program reads ` +
-          `${LAYOUT_VERSION}; run the program that wrote them`,
+        `volume ${expected.volume}: the metadata has ${newest.error}, but this version of ` +
+          `bascule reads only layout version ${LAYOUT_VERSION}. Install the version that wrote ` +
+          "the metadata",
       );
     }
     throw new Error(
       newest.error === "no magic number"
-        ? `volume ${expected.volume}: the disk holds no metadata; make the replica with ` +
-          "`bascule volume create`, or correct `disk` and `meta_disk`; if `size` was raised, set it " +
-          "to what it was, start the agent, raise it again and say `bascule config push`"
-        : `volume ${expected.volume}: both superblocks are damaged (${newest.error}); make the ` +
-          "replica anew with `bascule volume create --force` and let it resync from its peer",
+        ? `volume ${expected.volume}: the disk holds no metadata. Create the replica with ` +
+          `"bascule volume create ${expected.volume}", or correct disk and meta_disk in the ` +
+          "configuration file. If you increased size, restore the old value, start the agent, " +
+          'increase it again and run "bascule config push"'
+        : `volume ${expected.volume}: both superblocks are damaged (${newest.error}). ` +
+          `To ${recreate}`,
     );
   }
   const { superblock, sequence } = newest;
   if (superblock.volume !== expected.volume) {
     throw new Error(
-      `volume ${expected.volume}: the disk holds a replica of volume ${superblock.volume}; ` +
-        "correct `disk` and `meta_disk`",
+      `volume ${expected.volume}: the disk holds a replica of volume ${superblock.volume}. ` +
+        "Correct disk and meta_disk in the configuration file",
     );
   }
   if (superblock.size > expected.size) {
     throw new Error(
-      `volume ${expected.volume}: the replica has ${superblock.size} bytes, the configuration ` +
-        `says ${expected.size}; correct \`size\`: a volume only grows`,
+      `volume ${expected.volume}: the replica has ${superblock.size} bytes, but the ` +
+        `configuration file specifies ${expected.size}. A volume cannot shrink, so correct size`,
     );
   }
   const layout = geometry(superblock.size, superblock.alExtents, superblock.maxPeers);
   if (region.length < layout.bytes) {
     throw new Error(
-      `volume ${expected.volume}: the disk ends within its metadata, after ${region.length} of ` +
-        `${layout.bytes} bytes; enlarge it to what it was, name the right disk, or make the ` +
-        "replica anew with `bascule volume create --force` and let it resync from its peer",
+      `volume ${expected.volume}: the metadata is truncated after ${region.length} of ` +
+        `${layout.bytes} bytes. Restore the disk to its previous size, or correct disk in the ` +
+        `configuration file. Otherwise, to ${recreate}`,
     );
   }
   const damage: string[] = [];

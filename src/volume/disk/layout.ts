@@ -1,9 +1,9 @@
 /**
- * The metadata region of a replica: what stands where, in bytes, all numbers big-endian.
+ * The layout of a replica's metadata region. Offsets are in bytes, and numbers are big-endian.
  *
- * The region is either a file or device of its own (`meta_disk`) or follows the data on the same
- * disk at offset `size` ({@linkcode internalMetadataOffset}). Its size depends on the volume's size,
- * the activity log's extents and the number of bitmaps ({@linkcode metadataSize}).
+ * The region is either a separate file or device (`meta_disk`), or it follows the data on the same
+ * disk at offset `size` ({@linkcode internalMetadataOffset}). Its size depends on the size of the
+ * volume, the number of activity log extents and the number of bitmaps ({@linkcode metadataSize}).
  *
  * ```
  * 0        superblock, copy 0: 4 KiB (superblock.ts)
@@ -12,9 +12,9 @@
  *          then one dirty bitmap per peer: 4 KiB pages (bitmap.ts)
  * ```
  *
- * Both copies of the superblock are written in turn, never at once, and an update counts when both
- * are durable: whichever write is torn, the other copy is whole, and a copy that rots later cannot
- * bring an older state back. The bytes between the parts are zero and reserved.
+ * The two copies of the superblock are written one after the other, and an update takes effect when
+ * both are durable. If either write is torn, the other copy is intact, and a copy that is corrupted
+ * later cannot bring back an older state. The bytes between the parts are reserved and zero.
  */
 
 /** Unit of the dirty bitmap: one bit per 4 KiB block. */
@@ -85,14 +85,14 @@ export const VOLUME_BYTES_MAX = 16 * 2 ** 40;
 /** Computes the layout. Throws if a number is out of range. */
 export function geometry(size: number, logSlots: number, maxPeers = 1): Geometry {
   if (!Number.isSafeInteger(size) || size <= 0 || size % BLOCK_BYTES !== 0) {
-    throw new Error(`a volume's size is a multiple of ${BLOCK_BYTES} bytes, not ${size}`);
+    throw new Error(`the volume size must be a multiple of ${BLOCK_BYTES} bytes, not ${size}`);
   }
   if (size > VOLUME_BYTES_MAX) {
-    throw new Error(`a volume has at most 16 TiB, not ${size} bytes`);
+    throw new Error(`the volume size must be at most 16 TiB, not ${size} bytes`);
   }
   if (!Number.isInteger(logSlots) || logSlots < LOG_SLOTS_MIN || logSlots > LOG_SLOTS_MAX) {
     throw new Error(
-      `an activity log has ${LOG_SLOTS_MIN} to ${LOG_SLOTS_MAX} extents, not ${logSlots}`,
+      `the activity log must have ${LOG_SLOTS_MIN} to ${LOG_SLOTS_MAX} extents, not ${logSlots}`,
     );
   }
   if (!Number.isInteger(maxPeers) || maxPeers < 1 || maxPeers > 31) {

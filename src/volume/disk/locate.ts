@@ -1,4 +1,4 @@
-/** Where the metadata region of a replica is that keeps it behind its data. */
+/** Finds the metadata region of a replica that stores it after its data. */
 
 import { internalMetadataOffset } from "./layout.ts";
 import { newestSuperblock } from "./superblock.ts";

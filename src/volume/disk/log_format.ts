@@ -137,7 +137,7 @@ export function readLog(layout: Geometry, region: Uint8Array, logFrom: number): 
     if (placed) newest = Math.max(newest, transaction.sequence);
   }
   if (newest < 0) {
-    return { sequence: logFrom + ring, extents: [], damage: "no transaction is whole" };
+    return { sequence: logFrom + ring, extents: [], damage: "no transaction is intact" };
   }
   const next = pageAt(layout, region, (newest + 1) % ring);
   const odd = (position: number) => found[position] === null;

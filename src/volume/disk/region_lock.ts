@@ -1,6 +1,6 @@
 /**
- * Keeps the metadata region where it is while something is being written to it. Writes that belong
- * together, such as both copies of a superblock, share the lock; a region that moves has it alone.
+ * Prevents the metadata region from moving while it is being written. Related writes, such as the
+ * two copies of a superblock, share the lock. Moving the region requires it exclusively.
  */
 export class RegionLock {
   #sharers = 0;

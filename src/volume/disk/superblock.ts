@@ -1,5 +1,5 @@
 /**
- * The superblock: who this replica is and what it knows of its own data.
+ * The superblock, which holds the identity of a replica and the state of its data.
  *
  * ```
  * offset size
@@ -14,8 +14,8 @@
  *            zero up to 4 KiB
  * ```
  *
- * The content refuses keys that it does not know, so it has none but the first ones. What came later
- * stands in the additions: older programs pass over them, and drop them when they write.
+ * Unknown keys in the content are rejected, so the content has only its original keys. Newer keys
+ * are stored in the additions, which older versions ignore when reading and drop when writing.
  */
 import { crc32 } from "node:zlib";
 import type { Generations } from "../../wire/link_frames.ts";
@@ -195,7 +195,7 @@ export type SuperblockCopy =
 
 /** Checks one copy. */
 export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
-  if (page.length < META_PAGE_BYTES) return { error: "short" };
+  if (page.length < META_PAGE_BYTES) return { error: "truncated" };
   for (let i = 0; i < 8; i++) {
     if (page[i] !== MAGIC.charCodeAt(i)) return { error: "no magic number" };
   }
@@ -211,7 +211,7 @@ export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   const added = view.getUint32(28);
   const end = HEADER_BYTES + length;
   if (sequence > BigInt(Number.MAX_SAFE_INTEGER) || end + added > META_PAGE_BYTES) {
-    return { error: "impossible header" };
+    return { error: "invalid header" };
   }
   const parse = (from: number, to: number): unknown =>
     JSON.parse(new TextDecoder().decode(copy.subarray(from, to)));

@@ -1,6 +1,6 @@
 /**
- * Writing the superblock and the bitmap: several changes at once become one write, and a callback
- * says when a change is durable.
+ * Writes the superblock and the bitmap. Concurrent changes are combined into one write, and a
+ * callback reports when a change is durable.
  */
 
 import type { DirtyBitmap } from "./bitmap.ts";

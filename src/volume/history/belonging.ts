@@ -1,10 +1,11 @@
 /**
- * Whose replica a disk holds. A server that is cloned, or a disk that is copied, leaves two replicas that
- * say the same of themselves, and the cluster's record would take the one for the other: so each belongs to
- * the node that made it, and on another one it holds nothing for certain, whatever else matches.
+ * Determines which node a replica belongs to. Cloning a server or copying a disk leaves two
+ * replicas with the same identity, which the cluster state cannot tell apart. Each replica
+ * therefore belongs to the node that created it, and its data is not trusted on any other node.
  *
- * Replicas of older programs know no node, and belong to the first that opens them. Where two nodes then
- * have the same one, the cluster says whose it is (`cluster/ownership/copies.ts`).
+ * Replicas from older versions record no node and belong to the first node that opens them. If two
+ * nodes then have the same replica, the cluster decides which keeps it
+ * (`cluster/ownership/copies.ts`).
  */
 
 import type { VolumeContext } from "../context.ts";
@@ -21,18 +22,24 @@ export function foreignReplica(
 ): string | null {
   if (owner === undefined || owner === node || owner !== "" && !peers.includes(owner)) return null;
   const [whose, other] = owner === ""
-    ? ["the same replica as another node's, and nothing tells which one is the copy", "the other"]
-    : [`a copy of ${owner}'s replica, which may lack what was written since`, owner];
-  return `the disk holds ${whose}: nothing is served from it. If ${other} has the data, "bascule volume ` +
-    `create ${name} --keep-data" on ${node} makes it a replica of ${node}, which gets only what differs. If ` +
-    `these are the data that count, say --keep-data --force, then "bascule volume promote ${name} --force"`;
+    ? [
+      "the same replica as another node, and it is unknown which disk is the copy",
+      "the other node",
+    ]
+    : [`a copy of the replica of ${owner}, which may be out of date`, owner];
+  return `the disk of ${node} holds ${whose}, so it is not used. To keep the data of ` +
+    `${other} and overwrite the blocks that differ on ${node}, run "bascule volume create ` +
+    `${name} --keep-data" on ${node}. To keep the data of ${node} and give up the data of ` +
+    `${other}, run "bascule volume create ${name} --keep-data --force" and then "bascule ` +
+    `volume promote ${name} --force" on ${node}`;
 }
 
 /** Writes down whose replica it is, and uses the disk no more. Ends the tasks of the volume. */
 export function disown(context: VolumeContext, node: string): void {
   const { init, superblock } = context;
   superblock.update({ node }, () => {
-    const reason = foreignReplica({ node }, init) ?? "the disk is a copy";
+    const reason = foreignReplica({ node }, init) ??
+      `the disk of ${init.node} is a copy of another replica`;
     context.note("error", "copied-replica", reason, { node });
     context.giveUp(reason);
   });

@@ -1,6 +1,4 @@
-/**
- * How a replica's generation tuple moves on. Pure.
- */
+/** Pure functions that advance the generation tuple of a replica. */
 import type { Generations } from "../../wire/link_frames.ts";
 
 /**

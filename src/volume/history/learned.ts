@@ -1,4 +1,4 @@
-/** What a replica that is not Primary of a record's epoch writes down of it. */
+/** Computes what a replica stores from a record of an epoch in which it is not Primary. */
 import type { VolumeRecord } from "../../cluster/protocol/messages.ts";
 import type { VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";

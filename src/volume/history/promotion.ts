@@ -1,4 +1,4 @@
-/** Whether a replica may become Primary: what its superblock says, against the record. */
+/** Checks the superblock against the cluster state to decide whether a replica may be promoted. */
 
 import type { VolumeContext } from "../context.ts";
 import type { VolumeOrder } from "../types.ts";
@@ -20,18 +20,19 @@ export function unfitFor(context: VolumeContext, order: Promote): string | null 
   const { superblock, replicaId, init } = context;
   const own = superblock.value;
   const { record } = order;
-  if (!record.upToDate.includes(replicaId)) return "it is not in the in-sync set";
-  if (own.inconsistent) return "its data are Inconsistent";
+  if (!record.upToDate.includes(replicaId)) return "its replica is out of sync";
+  if (own.inconsistent) return "its replica is Inconsistent, because a resync has not finished";
   if (own.changed !== undefined) return `its disk was used outside bascule: ${own.changed}`;
   if (record.generation !== own.generations.current && record.generation !== own.pending) {
-    return `its generation is ${own.generations.current}, the record's ${record.generation}`;
+    return "its replica does not hold the data generation that the cluster state requires";
   }
   if (order.epoch > own.epoch) {
-    return order.lineage === null ? "the lineage of the cluster's data is not known yet" : null;
+    return order.lineage === null ? "it has not read the cluster state from a quorum yet" : null;
   }
   const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&
     (own.sole.bootId === init.bootId || init.soleBoot);
-  return resumes ? null : `epoch ${order.epoch} is past, it has served or seen ${own.epoch}`;
+  if (resumes) return null;
+  return `epoch ${order.epoch} is outdated, because its replica has reached epoch ${own.epoch}`;
 }
 
 /**

@@ -1,8 +1,9 @@
 /**
- * What is done by itself when both replicas were written apart. Pure.
+ * The automatic split-brain recovery policies, as a pure function.
  *
- * The Primary by the cluster's record is the source whatever a policy says: only the other's data can be
- * given up. Where a policy would give up the Primary's, a person decides.
+ * The Primary according to the cluster state is always the source of the resync, so only the data
+ * of the Secondary can be discarded. If a policy would discard the data of the Primary, an operator
+ * must decide.
  */
 
 import type { SplitBrainPolicy } from "../../config/types.ts";
@@ -29,21 +30,21 @@ export function afterSplitBrain(
 ): SplitChoice {
   switch (policy) {
     case "disconnect":
-      return { discard: false, reason: "a person decides" };
+      return { discard: false, reason: "an operator must decide" };
     case "discard-zero-changes":
       return target.dirtyBlocks === 0
-        ? { discard: true, reason: "it has no changes of its own" }
-        : { discard: false, reason: "it has changes of its own" };
+        ? { discard: true, reason: "the Secondary has no changes of its own" }
+        : { discard: false, reason: "the Secondary has changes of its own" };
     case "discard-younger-primary":
       if (source.primarySince === 0 || target.primarySince === 0) {
-        return { discard: false, reason: "it is not known which was Primary first" };
+        return { discard: false, reason: "it is unknown which replica became Primary first" };
       }
       return target.primarySince > source.primarySince
-        ? { discard: true, reason: "it became Primary later" }
-        : { discard: false, reason: "it was Primary earlier" };
+        ? { discard: true, reason: "the Secondary was promoted later" }
+        : { discard: false, reason: "the Secondary was promoted earlier" };
     case "discard-least-changes":
       return target.dirtyBlocks < source.dirtyBlocks
-        ? { discard: true, reason: "it has fewer changes" }
-        : { discard: false, reason: "it has no fewer changes than the Primary" };
+        ? { discard: true, reason: "the Secondary has fewer changes" }
+        : { discard: false, reason: "the Secondary has at least as many changes as the Primary" };
   }
 }

@@ -1,9 +1,9 @@
 /**
- * How much must be copied when a Primary meets a replica: one pure function over both sides.
+ * Decides how much must be copied when a Primary connects to a replica, as a pure function.
  *
- * The direction is never a question here: the Primary by the cluster's record is the source.
- * Generations only say whether the target's data are an older state of the source's (then the dirty
- * bits name every difference), unrelated, or newer in a way that nobody may throw away unasked.
+ * The direction is fixed: the Primary according to the cluster state is the source. Generations
+ * only determine whether the target holds an older state of the source (the dirty bits then list
+ * every difference), unrelated data, or newer data that must not be discarded without consent.
  */
 import type { Generations } from "../../wire/link_frames.ts";
 
@@ -39,37 +39,43 @@ export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): 
   const s = source.generations;
   const t = target.generations;
   if (source.inconsistent) {
-    return { verdict: "unrelated", reason: "the source itself is Inconsistent" };
+    return { verdict: "unrelated", reason: "the replica of the Primary is Inconsistent" };
   }
   if (bound && s.current === t.current) {
-    return byBitmap(source, target, "both have the same generation");
+    return byBitmap(source, target, "both replicas have the same generation");
   }
   if (bound && s.bitmap !== "" && s.bitmap === t.current) {
-    return byBitmap(source, target, "the target has the generation since which bits are kept");
+    return byBitmap(source, target, "the bitmap lists all changes since the last connection");
   }
   if (target.blank) {
-    return { verdict: "full", reason: "the target was never written" };
+    return { verdict: "full", reason: "the Secondary is a new replica" };
   }
   if (s.current === t.current || s.bitmap === t.current || s.history.includes(t.current)) {
     return {
       verdict: "full",
       reason: bound
-        ? "the target has an older generation, from before the bits were kept"
-        : "the target is another replica than the bits were kept for, or an old copy of it",
+        ? "the Secondary is older than the changes that the bitmap lists"
+        : "the disk of the Secondary was replaced or restored from an old copy",
     };
   }
   if (target.inconsistent) {
-    return { verdict: "full", reason: "the target is Inconsistent, with no generation in common" };
+    return {
+      verdict: "full",
+      reason: "the Secondary is Inconsistent and shares no history with the Primary",
+    };
   }
   if (t.bitmap !== "" && (t.bitmap === s.bitmap || t.bitmap === s.current)) {
-    const reason = "the target was written apart from the source";
+    const reason = "both were written independently";
     return { verdict: "split-brain", reason, tracked: bound };
   }
   const past = [s.current, s.bitmap, ...s.history].filter((one) => one !== "");
   if (past.some((one) => t.bitmap === one || t.history.includes(one))) {
-    return { verdict: "split-brain", reason: "both went on from a common generation" };
+    return {
+      verdict: "split-brain",
+      reason: "both continued independently from an earlier common state",
+    };
   }
-  return { verdict: "unrelated", reason: "no generation in common" };
+  return { verdict: "unrelated", reason: "they share no history" };
 }
 
 /** The bits decide; a single one on either side forbids "nothing to do". */

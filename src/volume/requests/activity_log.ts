@@ -1,12 +1,12 @@
 /**
- * The activity log in memory: which extents may be written now.
+ * The activity log in memory, which determines the extents that may currently be written.
  *
- * An extent enters the log before the first write to it, here or on the wire, and that entry is
- * durable first. It may leave when a flush that followed its last write succeeded here and on the
- * connected peer; for a peer that is not connected, the blocks written become dirty bits, durable
- * before the extent leaves. Extents stay as long as the place is not needed, so hot ones cost
- * nothing; a flush makes every calm extent replaceable at once, so a load of random writes beyond the
- * log pays for one flush per many extents.
+ * An extent is entered durably before its first write, local or replicated. It may leave the log
+ * when a flush after its last write has succeeded locally and on the connected peer. If the peer is
+ * not connected, the written blocks become dirty bits, which are durable before the extent leaves.
+ * Extents stay until their slot is needed, so frequently written extents cost nothing. One flush
+ * makes all idle extents replaceable, so random writes beyond the log need one flush for many
+ * extents.
  */
 
 import type { VolumeContext } from "../context.ts";

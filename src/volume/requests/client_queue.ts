@@ -1,8 +1,8 @@
 /**
- * Requests of clients: taken, held back while the volume is frozen, answered exactly once.
+ * Accepts client requests, holds them while the volume is frozen, and answers each exactly once.
  *
- * A frozen volume answers nothing: requests wait, and answers that are ready wait too. It thaws when
- * its lease comes back, or ends when a newer epoch demotes it.
+ * A frozen volume sends no replies: both new requests and finished ones wait. It resumes when its
+ * lease is renewed, or stops serving when a newer epoch demotes it.
  */
 
 import { EINVAL, ESHUTDOWN, type VolumeContext } from "../context.ts";

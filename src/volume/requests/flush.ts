@@ -1,9 +1,9 @@
 /**
- * Flushes of a Primary: a client's FLUSH covers every write answered before it, here and on every
- * replica that counts; the volume's own flushes let extents leave the activity log.
+ * Flushes on a Primary. A client's FLUSH covers every write acknowledged before it, on the local
+ * disk and on every member. The volume's own flushes allow extents to leave the activity log.
  *
- * A member that is being resynced (its disk lost unflushed writes) answers after the resync: the
- * FLUSH is sent when that is done.
+ * If a member is being resynchronized because its disk lost unflushed writes, the FLUSH is sent to
+ * it after the resync.
  */
 
 import { Detach, type VolumeContext } from "../context.ts";

@@ -1,10 +1,11 @@
 /**
- * Operations of a Primary that are under way, and the rule that overlapping ones wait for each other.
+ * The operations in progress on a Primary, and the ordering of those that overlap.
  *
- * Operations are preallocated. Each with a range enters the table in order of arrival; it starts when
- * every earlier one that it conflicts with has left. Two conflict if their ranges overlap and at least
- * one of them writes: a later write starts when the earlier one is done *everywhere*, so no order
- * needs to be carried on the wire, and no read returns what might yet vanish with its Primary.
+ * Operations are preallocated. Each one with a range enters the table in order of arrival and
+ * starts when every earlier conflicting operation has left. Two operations conflict if their ranges
+ * overlap and at least one of them writes. A later write starts only when the earlier one has
+ * finished on *every* replica, so the protocol carries no ordering, and no read returns data that
+ * could be lost with the Primary.
  */
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import { FrameKind } from "../../wire/link_frames.ts";

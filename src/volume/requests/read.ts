@@ -1,9 +1,10 @@
 /**
- * Reads of a Primary: from the local disk, after overlapping writes are done everywhere.
+ * Reads on a Primary. They use the local disk, after overlapping writes have finished everywhere.
  *
- * What the local disk cannot read is read from the peer, if that holds it, and written back here; so is
- * everything once the local disk is detached. A read that only an absent member of the in-sync set
- * could answer waits for it; one that nobody can answer fails, and only that is told to the client.
+ * Data that the local disk cannot read is fetched from the peer, if the peer has it, and rewritten
+ * locally. After the local disk is detached, all reads go to the peer. A read that only a
+ * disconnected member could serve waits for that member. The client sees an error only if no
+ * replica can read the data.
  */
 import { FrameKind } from "../../wire/link_frames.ts";
 import { MAX_DATA_PAYLOAD } from "../../wire/replication.ts";
@@ -55,14 +56,15 @@ export class ReadPath {
     const context = this.#context;
     if (op.source === Source.Repair) {
       if (errno !== 0) {
-        context.fail(`writing back ${op.length} bytes at ${op.offset} failed`, errno);
+        context.fail(`rewriting ${op.length} bytes at offset ${op.offset} failed`, errno);
       }
       this.#done(op);
       return;
     }
     if (errno !== 0) {
       const what =
-        `${op.length} bytes at ${op.offset} cannot be read here, the peer is asked for them`;
+        `${context.node} cannot read ${op.length} bytes at offset ${op.offset} and requests ` +
+        "them from the other replica";
       context.note("warning", "read-error", `${what}: ${diskErrorText(errno)}`, {
         offset: op.offset,
         bytes: op.length,
@@ -172,7 +174,9 @@ export class ReadPath {
       return;
     }
     op.source = Source.Repair;
-    context.note("info", "read-repaired", `${op.length} bytes at ${op.offset} came from the peer`);
+    const text = `repairing ${op.length} bytes at offset ${op.offset} on ${context.node} ` +
+      `with the data of ${context.peerNode}`;
+    context.note("info", "read-repaired", text);
     context.dataIoBegan();
     const tag = makeTag(TagKind.Operation, op.index);
     context.io.write(tag, op.offset, op.length, op.buffer, op.bufferOffset, true);
@@ -187,8 +191,8 @@ export class ReadPath {
     this.#context.note(
       "error",
       "unreadable",
-      `no replica can read ${op.length} bytes at ${op.offset}` +
-        (op.request < 0 ? "" : ": the client gets an I/O error"),
+      `no replica can read ${op.length} bytes at offset ${op.offset}` +
+        (op.request < 0 ? "" : ", so the client receives an I/O error"),
     );
     this.#requests.refuse(op, EIO);
   }

@@ -1,11 +1,13 @@
 /**
- * The write path of a Primary: log entry, then local write and WRITE to the connected replica, and
- * the answer when it is done here and on every replica that may be in the in-sync set.
+ * The write path of a Primary: the activity log entry, then the local write and the WRITE to the
+ * connected replica, and finally the reply, once the write has finished locally and on every
+ * replica that may be in the in-sync set.
  *
- * A long range is carried out in chunks, so that no request needs more extents of the activity log
- * at once than the smallest log has. What the peer has not got when an operation ends becomes dirty
- * bits, under cover of the log entry. Under protocol A a write is answered when it is done here and
- * on its way, while the bytes on their way stay within {@linkcode ASYNC_BYTES}.
+ * A long range is processed in chunks, so no request needs more extents at once than the smallest
+ * activity log has. Blocks that the peer has not received when an operation ends become dirty bits,
+ * while the log entry still covers them. Under protocol A, a write is acknowledged once it has
+ * finished locally and has been sent, as long as the bytes in transit stay within
+ * {@linkcode ASYNC_BYTES}.
  */
 
 import { Detach, ENOSPC, EOPNOTSUPP, type VolumeContext } from "../context.ts";
@@ -140,7 +142,8 @@ export class WritePath {
     if (this.#full.length === 0) {
       this.#retryAt = context.now + FULL_RETRY;
       if (!this.#told) {
-        const text = "the disk is full and no other replica can stand in: writes wait for room";
+        const text = `the disk of ${context.node} is full, and no other replica can take over. ` +
+          `Writes are suspended until you free some space on ${context.node}`;
         context.note("error", "disk-full", text, { offset: op.offset, bytes: op.length });
       }
       this.#told = true;
@@ -171,11 +174,11 @@ export class WritePath {
       return;
     }
     if (errno !== 0) {
-      context.fail(`writing ${op.length} bytes at ${op.offset} failed`, errno);
+      context.fail(`writing ${op.length} bytes at offset ${op.offset} failed`, errno);
     } else if (this.#told && this.#full.length === 0) {
       this.#told = false;
       context.changed = true;
-      context.note("info", "disk-room", "the disk has room again: writes go on");
+      context.note("info", "disk-room", `${context.node} has free space again, so writes continue`);
     }
     if (context.failure !== null) {
       // Whoever stands in for the disk has it, or will have it.

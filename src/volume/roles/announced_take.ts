@@ -1,10 +1,11 @@
 /**
- * A take is proposed that makes this replica the one that counts. Where it is decided apart from the
- * owner before, by a survivor or by a person's force, that one may be alive and write to the replica at
- * this very moment: a resync from it would leave a mixture under the name of the only good data.
+ * Prepares a replica for a proposed failover to its node. If a survivor or a forced promotion
+ * decides without the previous active node, that node may be alive and writing to this replica. A
+ * resync from it would leave inconsistent data that is recorded as the only good copy.
  *
- * So it is told here before it is proposed: whoever serves an earlier epoch is let go, and a replica that
- * is a mixture already says so. If the take comes to nothing, the owner is served again after a timeout.
+ * The replica is therefore notified before the proposal. It disconnects any Primary of an earlier
+ * epoch, and reports whether it is already inconsistent. If the failover does not happen, it
+ * accepts the previous Primary again after a timeout.
  */
 
 import type { VolumeContext } from "../context.ts";

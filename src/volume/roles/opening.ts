@@ -1,4 +1,4 @@
-/** What the last run left on the disk is worked in, before this one answers anybody. */
+/** Recovers the state that the previous agent process left on disk, before serving requests. */
 
 import type { VolumeContext } from "../context.ts";
 import type { Metadata } from "../disk/format.ts";
@@ -25,9 +25,9 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   if (hasPeer && found.untracked === true) bitmap.fill();
   if (init.changed !== undefined) bitmap.fill();
   if (metadata.damage.length > 0) {
-    context.note("warning", "metadata-damage", "unreadable parts are taken as dirty", {
-      damage: metadata.damage.join("; "),
-    });
+    const text = `part of the metadata on ${init.node} is damaged. The affected blocks are ` +
+      "treated as out of sync";
+    context.note("warning", "metadata-damage", text, { damage: metadata.damage.join("; ") });
   }
   context.tasks.add((done) => zeroVacated(context, done));
   context.tasks.add((done) => {
@@ -38,7 +38,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       superblock.update(
         { ...begun, ...storage, ...changeFound(context), growing: undefined },
         () => {
-          context.note("info", "open", "the replica is open", {
+          context.note("info", "open", `opened the replica on ${node}`, {
             clean: found.clean,
             rebooted,
             dirtyBlocks: bitmap.count,

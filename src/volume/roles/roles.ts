@@ -1,6 +1,6 @@
 /**
- * Changes of role, one at a time: what the last stop left is worked in (`opening.ts`), then promotion,
- * demotion, minted generations, records of the cluster, and the clean mark.
+ * Performs role changes one at a time: recovery (`opening.ts`), promotion, demotion, new
+ * generations, records from the cluster, and the clean mark.
  */
 
 import { Detach, type VolumeContext } from "../context.ts";
@@ -94,7 +94,7 @@ export class Roles {
           mint(context, this.#parts.target, order, done);
           return;
         case "disown":
-          this.yieldRole("the disk is a copy", () => disown(context, order.node));
+          this.yieldRole("its disk is a copy", () => disown(context, order.node));
           return;
         case "close":
           this.#close(done);
@@ -154,7 +154,7 @@ export class Roles {
   /** With a failed disk nothing can be made durable; clients are let go, no promise is made. */
   #orderFailed(order: VolumeOrder): void {
     const { io, epoch } = this.#context;
-    const reason = `the disk has failed: ${this.#context.failure}`;
+    const reason = `the disk of ${this.#context.node} has failed: ${this.#context.failure}`;
     switch (order.type) {
       case "promote":
         io.ask({ type: "promoteFailed", epoch: order.epoch, reason });
@@ -185,19 +185,17 @@ export class Roles {
     const context = this.#context;
     if (context.role === "Primary" && context.epoch === order.epoch) {
       context.io.ask({ type: "promoted", epoch: order.epoch });
-      done();
-      return;
+      return done();
     }
     const unfit = context.role === "Primary" || this.#closed
-      ? "it is not Secondary"
+      ? "its replica is already Primary or is being closed"
       : unfitFor(context, order);
     if (unfit !== null) {
-      context.note("error", "promote-refused", `it cannot be Primary: ${unfit}`, {
-        epoch: order.epoch,
-      });
+      const text = `${context.node} cannot become Primary: ${unfit}`;
+      const generation = context.superblock.value.generations.current;
+      context.note("error", "promote-refused", text, { epoch: order.epoch, generation });
       context.io.ask({ type: "promoteFailed", epoch: order.epoch, reason: unfit });
-      done();
-      return;
+      return done();
     }
     this.#parts.target.close();
     // What was received as Secondary may be in a volatile cache and is in nobody's log: flush it
@@ -233,7 +231,7 @@ export class Roles {
       context.stepJoin({ type: "ended" });
       context.countMembers();
       this.#flushing = false;
-      context.note("info", "promoted", `Primary of epoch ${epoch}`, {
+      context.note("info", "promoted", `${context.node} is now Primary`, {
         epoch,
         replicaId,
         generation: record.generation,
@@ -255,7 +253,7 @@ export class Roles {
       return;
     }
     if (forced) {
-      this.#force("ordered", done);
+      this.#force("the group is being stopped by force", done);
       return;
     }
     context.draining = true;
@@ -278,7 +276,7 @@ export class Roles {
   #force(why: string, done: () => void): void {
     const context = this.#context;
     const { source, log, requests, flushes, writes } = this.#parts;
-    context.note("warning", "demoted-by-force", `no longer Primary: ${why}`, {
+    context.note("warning", "demoted-by-force", `${context.node} was demoted by force: ${why}`, {
       epoch: context.epoch,
     });
     this.#ending = true;
@@ -313,7 +311,8 @@ export class Roles {
           this.#ending = false;
           this.#flushing = false;
           this.#lastClean = clean;
-          context.note("info", "demoted", `Secondary again${clean ? ", clean" : ""}`, {
+          context.note("info", "demoted", `${context.node} is now Secondary`, {
+            clean,
             epoch: context.epoch,
             dirtyBlocks: context.bitmap.count,
           });
@@ -340,7 +339,7 @@ export class Roles {
         return;
       } else if (order.epoch >= context.epoch) {
         context.version = order.version;
-        this.#force(`the record has epoch ${order.epoch}, not ours`, () => {
+        this.#force(`it is not the active node in epoch ${order.epoch}`, () => {
           this.#learn(order, done);
         });
         return;
@@ -397,7 +396,8 @@ export class Roles {
       context.stepJoin({ type: "ended" });
       context.changed = true;
       context.countMembers();
-      context.note("info", "moved-on", `Primary of epoch ${epoch} from now on`, { epoch, version });
+      const text = `${context.node} remains Primary in a new epoch`;
+      context.note("info", "moved-on", text, { epoch, version });
       // What the replica answered in the old epoch may have gone with its power since.
       log.spillAll();
       if (context.hasPeer) source.begin();
@@ -451,7 +451,7 @@ export class Roles {
     }
     if (told) return;
     context.countMembers();
-    context.note("info", "record", "the in-sync set is known", {
+    context.note("debug", "record", "applied the current in-sync set", {
       epoch: order.epoch,
       version: order.version,
       upToDate: upToDate.join(" "),
@@ -462,7 +462,7 @@ export class Roles {
   #close(done: () => void): void {
     const context = this.#context;
     this.#closed = true;
-    this.yieldRole("closing", () => {
+    this.yieldRole("the volume is being closed", () => {
       this.#parts.target.close();
       context.whenDrained(() =>
         context.flushDisk(() =>

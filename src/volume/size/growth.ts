@@ -1,16 +1,17 @@
 /**
- * A replica grows while it is in use.
+ * Grows a replica while it is in use.
  *
- * First there is room made behind its end, beside the clients: what becomes data is zeroed, and the
- * pages that the larger bitmap has more are written. Then the growth counts with one write.
+ * First, space is prepared beyond its end while clients keep working: the new data area is zeroed,
+ * and the additional bitmap pages are written. Then a single write commits the new size.
  *
- * - Metadata of their own (`meta_disk`) stay where they are: a superblock with the new size is that write.
- * - Metadata behind the data move to the new end. Nothing is written to them meanwhile; data are. The old
- *   superblocks say where the region goes, so that whoever finds them looks there; then the log and the
- *   dirty pages are written there, and last the superblocks. The first of these is the write that counts.
- *   Where the region was is data then and is zeroed, after a crash by the next start.
+ * - Separate metadata (`meta_disk`) stays in place. A superblock with the new size is the commit.
+ * - Metadata after the data moves to the new end. Meanwhile, data is written but metadata is not.
+ *   The old superblocks first record the new location. Then the log, the dirty pages and finally
+ *   the superblocks are written there. The first new superblock is the commit. The old location
+ *   becomes data and is zeroed, at the next start if there was a crash.
  *
- * A crash before that write leaves the old size, with everything it had, and one after it the new size.
+ * A crash before the commit leaves the old size with all its data. A crash after it leaves the new
+ * size.
  */
 
 import type { VolumeContext } from "../context.ts";
@@ -63,23 +64,26 @@ export class Growth {
       }
       const next = Math.min(from + ZERO_BYTES, size);
       carryOut(context, zeroes(context, from, next), (errno) => {
-        if (errno !== 0) return context.fail("zeroing what no Primary has failed", errno);
+        if (errno !== 0) {
+          return context.fail("zeroing the space beyond the end of the Primary failed", errno);
+        }
         this.clear(next, isWanted, done);
         end();
       });
     });
   }
 
-  /** Makes room for so many bytes of data; `done` is told what stands against it, and the mend, or null. */
+  /** Makes room for so many bytes of data; `done` is told the problem and its fix, or null. */
   reserve(size: number, done: (problem: string | null) => void): void {
     const { init, io, layout } = this.#context;
     if (size <= layout.size) return done(null);
     const larger = geometry(size, layout.logSlots, layout.maxPeers);
     const end = internalMetadataOffset(layout.size) + layout.bytes;
     const problem = layout.maxPeers > 1
-      ? "metadata with room for several peers do not grow"
+      ? "the volume cannot grow, because its metadata was created for more than one peer"
       : init.internalMetadata && size < end
-      ? `the metadata end at byte ${end} now: set size to at least ${Math.ceil(end / MIB)}MiB`
+      ? `the new size must extend past the current metadata, which ends at byte ${end}. Set ` +
+        `size to at least ${Math.ceil(end / MIB)}MiB`
       : io.room(size, larger.bytes);
     if (problem !== null) return done(`${init.node}: ${problem}`);
     if (this.#reserved === size) return done(null);
@@ -88,7 +92,7 @@ export class Growth {
       done(
         errno === 0
           ? null
-          : `${init.node}: writing behind the volume's present end failed: ${diskErrorText(errno)}`,
+          : `${init.node}: writing beyond the end of the volume failed: ${diskErrorText(errno)}`,
       );
     });
   }
@@ -112,7 +116,11 @@ export class Growth {
         context.bitmap.grow(larger);
         this.#log.grow(larger);
         context.changed = true;
-        context.note("info", "grown", `the replica has ${size} bytes now, ${layout.size} before`);
+        context.note(
+          "info",
+          "grown",
+          `the replica on ${context.node} grew from ${layout.size} to ${size} bytes`,
+        );
         finish();
       };
       if (init.internalMetadata) this.#move(larger, () => zeroVacated(context, counts));
@@ -174,7 +182,7 @@ export function zeroVacated(context: VolumeContext, done: () => void): void {
   if (vacated === undefined) return done();
   const { offset, bytes } = vacated;
   carryOut(context, zeroes(context, offset, offset + bytes), (errno) => {
-    if (errno !== 0) context.fail("zeroing where the metadata were failed", errno);
+    if (errno !== 0) context.fail("zeroing the previous location of the metadata failed", errno);
     else superblock.update({ vacated: undefined }, done);
   });
 }

@@ -1,10 +1,11 @@
 /**
- * Both replicas of a volume get the size that the configuration says, while clients go on.
+ * Grows both replicas of a volume to the configured size while clients keep working.
  *
- * The Primary leads: it makes room on its own disk, then has the replica grow (RESIZE), and grows itself
- * when that one has (RESIZED). So the volume is larger only where both hold it, and no write goes beyond
- * a replica's end: one that is larger than its Primary is served as it is, and one that is smaller, since
- * it was away, grows before it is welcomed. Whatever interrupts this, the Primary begins again.
+ * The Primary reserves space on its own disk, asks the Secondary to grow (RESIZE), and grows itself
+ * after the reply (RESIZED). No write can therefore go beyond the end of a replica. A Secondary
+ * that is larger than its Primary is used as it is. One that is smaller, because it was
+ * disconnected, grows before it accepts the Primary. After any interruption, the Primary starts
+ * again.
  */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
@@ -141,18 +142,18 @@ export class Resizing {
     const context = this.#context;
     const { init, epoch } = context;
     if (size > this.#wanted) {
-      const text = `${init.node}: the configuration that runs there says ${this.#wanted} bytes, ` +
-        `not ${size}: copy the file to every node, then bascule config push`;
+      const text = `the configuration on ${init.node} specifies ${this.#wanted} bytes, not ` +
+        `${size}. Copy the configuration file to every node, then run "bascule config push"`;
       return done(text);
     }
-    if (this.#state !== State.Idle) return done(`${init.node}: it is growing`);
+    if (this.#state !== State.Idle) return done(`the replica on ${init.node} is still growing`);
     this.#state = State.Busy;
     const end = (problem: string | null) => {
       this.#state = State.Idle;
       this.#tell(problem);
       done(problem);
     };
-    const gone = `${init.node}: its Primary has gone`;
+    const gone = `${init.node} lost its connection to the Primary`;
     // Promoted meanwhile, it would outgrow a replica that has been welcomed already, and is never asked.
     const follows = () => context.role !== "Primary" || context.epoch === epoch;
     this.#growth.clear(from, isThere, (whole) => {
@@ -169,7 +170,7 @@ export class Resizing {
     let answer: string | null = null;
     const { layout } = this.#context;
     this.follow(layout.size, size, () => true, (problem) => answer = problem);
-    return answer ?? `${this.#context.init.node}: it grows to ${size} bytes first`;
+    return answer ?? `the replica on ${this.#context.node} must first grow to ${size} bytes`;
   }
 
   /** Its data are to go on under another lineage than they had. */
@@ -184,7 +185,7 @@ export class Resizing {
   }
 
   get #absent(): string {
-    return `it grows when ${this.#context.init.peers[PEER]} is connected`;
+    return `the volume will grow when ${this.#context.peerNode} is connected`;
   }
 
   #begin(): void {
@@ -200,7 +201,8 @@ export class Resizing {
       if (this.linkVersion < VERSION_RESIZE) {
         const peer = init.peers[PEER]!;
         return this.#finish(
-          `${peer} runs an older program, which does not grow while it runs: upgrade it first`,
+          `${peer} runs an older version of bascule that cannot resize a volume online. ` +
+            `Upgrade ${peer} first`,
         );
       }
       this.#session = session;
@@ -225,7 +227,7 @@ export class Resizing {
     this.#problem = problem;
     this.#context.changed = true;
     if (problem !== null) {
-      this.#context.note("warning", "resize", `it does not grow yet: ${problem}`, {
+      this.#context.note("warning", "resize", `the resize is delayed: ${problem}`, {
         size: this.#wanted,
       });
     }

@@ -1,13 +1,13 @@
 /**
- * A Primary whose own disk has failed goes on through its peer's: a diskless Primary.
+ * A diskless Primary, which continues to serve from its peer's disk after its own has failed.
  *
- * Nothing is acknowledged on the way there. DETACH tells the peer, a member of the in-sync set, to take
- * all blocks as dirty about this replica, durably: what is missed here is not followed one by one.
- * DETACHED says that this is done; only then writes may reach the peer that no log of this disk names.
- * Then this replica asks to leave the in-sync set itself: its disk may answer again after a restart, and
- * must not pass for up to date. It serves again once that is known chosen *and* the peer has answered
- * another DETACH: writes that it answered before may have gone with its power meanwhile, and no other
- * replica counts for them any more.
+ * Nothing is acknowledged during the transition. DETACH tells the peer, a member of the in-sync
+ * set, to mark all blocks durably as dirty for this replica, because missed writes are not tracked
+ * individually. Only after DETACHED may the peer receive writes that the local activity log does
+ * not list. This replica then asks to leave the in-sync set, because its disk may work again after
+ * a restart and must not appear up to date. It resumes serving once that change is known to be
+ * chosen *and* the peer has answered another DETACH. The peer may have lost acknowledged writes in
+ * a power failure meanwhile, and no other replica covers them any longer.
  */
 
 import { Detach, PEER, type VolumeContext } from "../context.ts";
@@ -68,9 +68,10 @@ export class Detachment {
     const known = { policy: init.onIoError };
     if (init.onIoError !== "detach" || !this.#link.holdsAll) {
       const why = init.onIoError === "detach"
-        ? "the peer does not hold everything, or is not connected"
-        : "on_io_error says so";
-      context.note("error", "hand-over", `the group is to move: ${why}`, known);
+        ? "no other replica is connected and in sync"
+        : 'on_io_error is "hand-over"';
+      const text = `the group must fail over, because the disk of ${init.node} failed and ${why}`;
+      context.note("error", "hand-over", text, known);
       return;
     }
     context.detach = Detach.Asked;
@@ -78,7 +79,8 @@ export class Detachment {
     context.note(
       "warning",
       "detach",
-      `it goes on through ${init.peers[PEER]}, without the local disk: ${failure}`,
+      `${init.node} is detaching its failed disk and will serve the volume from the disk of ` +
+        `${init.peers[PEER]}: ${failure}`,
       known,
     );
     this.#parts.log.abandon();
@@ -105,9 +107,10 @@ export class Detachment {
     context.changed = true;
     const peer = init.peers[PEER]!;
     const what = bitmap.count > 0
-      ? `${bitmap.count} blocks that were answered before they reached it`
-      : "what it had in its cache when it lost power";
-    const text = `the group is to move: ${peer} lacks ${what}`;
+      ? `${bitmap.count} of the blocks that were acknowledged before replication`
+      : "the writes that were in its cache when it lost power";
+    const text = `the group must fail over, because the disk of ${init.node} failed and ${peer} ` +
+      `is missing ${what}`;
     context.note("error", "hand-over", text, { peer, dirtyBlocks: bitmap.count });
     return false;
   }
@@ -134,7 +137,8 @@ export class Detachment {
     } else if (context.detach === Detach.Agreed && this.#confirming && this.#unanswered === 0) {
       context.detach = Detach.Done;
       context.changed = true;
-      context.note("warning", "detached", "it serves without a disk of its own", {
+      const text = `${context.node} is Diskless and serves from the disk of ${context.peerNode}`;
+      context.note("warning", "detached", text, {
         peer: context.init.peers[PEER]!,
         epoch: context.epoch,
       });
@@ -166,7 +170,7 @@ export class Detachment {
   #ask(): void {
     const { io, now, epoch, replicaId, failure, version } = this.#context;
     this.#askedAt = now;
-    const reason = `its own disk has failed: ${failure}`;
+    const reason = `the disk of ${this.#context.node} has failed: ${failure}`;
     io.ask({ type: "shrink", epoch, replicaId, reason, version });
   }
 }

@@ -1,5 +1,6 @@
 /**
- * An operation as frames: a write longer than a frame may carry goes as several, all with its seq.
+ * Sends an operation as frames. A write that is too long for one frame is split into several, all
+ * with the same sequence number.
  */
 import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_FUA, MAX_DATA_PAYLOAD } from "../../wire/replication.ts";

@@ -1,11 +1,11 @@
 /**
- * In and out of the in-sync set: a replica that has everything joins, one that misses something that
- * is waited for is given up. Only the cluster's record decides; this asks.
+ * Requests changes of the in-sync set. A replica that has all data joins, and a replica that delays
+ * a request is removed. Only the cluster state decides; this module asks.
  *
- * JOIN: from before it is sent the replica counts for every write and FLUSH. JOINED in this very
- * session says that all is stable there, under the source's generations, and that it is Consistent;
- * only then the `sole` mark is cleared, durably, and GROW is asked. From the asking on the replica
- * counts until a record of a higher version says what was chosen; a reconnect settles nothing.
+ * From just before JOIN is sent, every write and FLUSH waits for the replica. JOINED, in the same
+ * session, confirms that its data is stable and Consistent under the source's generations. Only
+ * then is the `sole` mark cleared durably and GROW requested. After that request, the replica
+ * counts as a member until a newer record shows the outcome. A reconnection does not change this.
  */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { Detach, type VolumeContext } from "../context.ts";
@@ -153,7 +153,7 @@ export class Joining {
     const { verify } = link.walks;
     if (bitmap.count > 0 || verify.active || verify.underWay > 0) {
       // What a verify finds waits for the next session, which comes for a member sooner or later.
-      if (!member) link.close("it left the in-sync set during a verify, and may differ");
+      if (!member) link.close(`${context.peerNode} fell out of sync during a verification`);
       return;
     }
     const generations = shared(superblock.value.generations);
@@ -210,8 +210,9 @@ export class Joining {
       missing,
       context.parting.shown ??
         (stuck
-          ? "a FLUSH waits for it, and some blocks that it lacks cannot be read here"
-          : "a write or FLUSH waits for it and it is not connected"),
+          ? `a flush is waiting for ${context.peerNode}, which needs blocks that ` +
+            `${context.node} cannot read`
+          : `a write or flush is waiting for ${context.peerNode}, which is not connected`),
     );
   }
 
@@ -248,7 +249,7 @@ export class Joining {
       type: "grow",
       epoch: context.epoch,
       replicaId: peerId,
-      reason: "it is in sync and stable",
+      reason: `the replica on ${context.peerNode} is in sync`,
       version: context.version,
     });
   }

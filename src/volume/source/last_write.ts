@@ -1,6 +1,6 @@
 /**
- * When a volume was written to last is made durable now and then, for people; and with it a growing
- * number, the mark, on both disks: an old copy of a disk shows by an older one.
+ * Periodically saves the time of the last write, for operators. An increasing number, the mark, is
+ * saved with it on both disks, so an old copy of a disk can be recognized by its lower mark.
  */
 import type { VolumeContext } from "../context.ts";
 

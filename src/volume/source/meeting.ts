@@ -1,6 +1,6 @@
 /**
- * A Primary and a replica meet: WELCOME and the replica's dirty blocks come in, what must be copied is
- * decided, the bits of both are made durable here, and SYNC says which resync follows.
+ * The start of a replication session. The Primary receives WELCOME and the dirty blocks of the
+ * Secondary, decides what to copy, saves the merged bitmap, and announces the resync with SYNC.
  */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
@@ -90,7 +90,7 @@ export class Meeting {
   welcomed(welcome: Welcome): boolean {
     const context = this.#context;
     if (welcome.epoch !== context.epoch || welcome.replicaId === context.replicaId) {
-      this.#host.close("its WELCOME does not fit this Primary");
+      this.#host.close(`${context.peerNode} replied with an unexpected epoch or replica id`);
       return false;
     }
     this.#welcome = welcome;
@@ -129,7 +129,7 @@ export class Meeting {
   #decide(welcome: Welcome): void {
     const context = this.#context;
     const host = this.#host;
-    const { superblock, bitmap, layout } = context;
+    const { superblock, bitmap, layout, peerNode } = context;
     if (this.#peerStorage !== null && this.#peerStorage !== welcome.storage) {
       // It may have lost what it answered and was not asked to flush: the log names all of that.
       host.spill();
@@ -140,8 +140,8 @@ export class Meeting {
     const isBound = boundTo === "" || boundTo === welcome.replicaId;
     const ahead = isBound ? aheadBy(own, welcome) : 0;
     // A member would count as the newest while it is still being brought up to that.
-    if (ahead > 0 && this.#isMember) return this.#expel("its disk is an old copy");
-    let decision: SyncDecision = ahead < 0 ? OLD_SOURCE : decideSync(
+    if (ahead > 0 && this.#isMember) return this.#expel(`the disk of ${peerNode} is an old copy`);
+    let decision: SyncDecision = ahead < 0 ? oldSource(context) : decideSync(
       {
         generations: own.generations,
         dirtyBlocks: bitmap.count,
@@ -156,31 +156,45 @@ export class Meeting {
       },
       ahead === 0 && isBound,
     );
+    let discarded = "";
     if (decision.verdict === "split-brain" || decision.verdict === "unrelated") {
       const apart = decision;
       const given = this.#givenUp(welcome, apart);
       if (given === null) return this.#split(welcome, apart);
       const verdict = apart.tracked === true ? "bitmap" : "full";
-      decision = { verdict, reason: `${apart.reason}, its data are given up: ${given}` };
+      decision = { verdict, reason: apart.reason };
+      discarded = `. The changes on ${peerNode} are discarded, because ${given}`;
     }
     const { verdict, reason } = decision;
     context.parting.settle();
     // Every FLUSH would wait for the whole copy, and the mixture would not be called Inconsistent.
-    if (verdict === "full" && this.#isMember) return this.#expel(`it needs everything: ${reason}`);
+    if (verdict === "full" && this.#isMember) {
+      return this.#expel(`${peerNode} needs a full resync: ${reason}${discarded}`);
+    }
     const isAllDirty = welcome.dirtyBlocks >= layout.blocks;
-    if (isAllDirty && this.#isMember) return this.#expel("all of its blocks must be compared");
+    if (isAllDirty && this.#isMember) {
+      return this.#expel(`all blocks on ${peerNode} must be compared`);
+    }
     for (let i = 0; i < this.#theirs.length; i += 2) {
       bitmap.set(this.#theirs[i]!, this.#theirs[i + 1]!);
     }
     this.#theirs = [];
     if (verdict === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
-    const known = { ...host.known(), verdict, dirtyBlocks: bitmap.count };
-    const text = `meeting replica ${welcome.replicaId}: ${verdict}, ${reason}`;
+    const known = { ...host.known(), verdict, reason, dirtyBlocks: bitmap.count };
+    const text = resyncText(context, decision) + discarded;
     context.note("info", "sync-decision", text, known);
     host.agreed();
+    this.#persist(welcome, verdict);
+  }
+
+  /** Makes the merged bitmap and the identity of the peer durable, then sends SYNC. */
+  #persist(welcome: Welcome, verdict: SyncDecision["verdict"]): void {
+    const host = this.#host;
+    const { superblock, bitmapWriter } = this.#context;
+    const boundTo = superblock.value.peers[PEER] ?? "";
     const { session } = host;
-    context.bitmapWriter.flush(() => {
+    bitmapWriter.flush(() => {
       if (!host.isPreparing(session)) return;
       const generations = verdict === "full"
         ? trackedFrom(superblock.value.generations, welcome.generations.current)
@@ -205,16 +219,16 @@ export class Meeting {
   /** Why the target's data may be given up; null: nobody said so. */
   #givenUp(welcome: Welcome, { verdict }: SyncDecision): string | null {
     const { init, parting } = this.#context;
-    if (welcome.discard === true) return "an operator said so there";
+    if (welcome.discard === true) return `an operator ran "bascule volume discard ${init.name}"`;
     if (verdict !== "split-brain") return null;
     const { current, bitmap, history } = this.#context.superblock.value.generations;
     const since = welcome.generations.bitmap;
     if (welcome.givesWay && since !== "" && [current, bitmap, ...history].includes(since)) {
-      return "it acknowledged no write during the partition";
+      return "that node acknowledged no write during the network partition";
     }
     const target = viewOf(welcome);
     const choice = afterSplitBrain(init.afterSplitBrain, parting.own, target);
-    return choice.discard ? `${init.afterSplitBrain}, ${choice.reason}` : null;
+    return choice.discard ? `${choice.reason} (${init.afterSplitBrain})` : null;
   }
 
   /** Nobody's data are thrown away unasked. Both sides know, and the target hangs up. */
@@ -229,10 +243,18 @@ export class Meeting {
   }
 }
 
-const OLD_SOURCE: SyncDecision = {
-  verdict: "unrelated",
-  reason: "the Primary's disk is an old copy: the other one has newer data",
-};
+function oldSource({ node, peerNode }: VolumeContext): SyncDecision {
+  const reason = `the disk of ${node} is an old copy, and ${peerNode} has newer data`;
+  return { verdict: "unrelated", reason };
+}
+
+function resyncText({ node, peerNode }: VolumeContext, decision: SyncDecision): string {
+  if (decision.verdict === "none") return `connected to ${peerNode}; no resync is needed`;
+  const direction = `from ${node} to ${peerNode}`;
+  return decision.verdict === "full"
+    ? `starting a full resync ${direction} (${decision.reason})`
+    : `starting a resync of the changed blocks ${direction}`;
+}
 
 /**
  * Which side's disk is newer by its mark: above 0 the source's, below 0 the target's. One mark may have

@@ -1,4 +1,4 @@
-/** When a Primary dials its peer again. */
+/** Decides when a Primary tries to reconnect to its peer. */
 import { PEER, type VolumeContext } from "../context.ts";
 
 /** Milliseconds between attempts to connect; doubled up to the second after failures. */

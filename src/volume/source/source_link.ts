@@ -1,10 +1,10 @@
 /**
- * The Primary's end of the replication link: it dials, says HELLO, decides what must be copied, sends
- * writes, and brings the replica back into the in-sync set.
+ * The Primary's end of the replication link. It connects, sends HELLO, decides what must be copied,
+ * sends writes, and brings the Secondary back into the in-sync set.
  *
- * One session at a time: HELLO → WELCOME, DIRTY… → (bits of both sides durable here) → SYNC →
- * SYNCREADY, then data frames. Unanswered writes are sent again first. When no bit is left, the replica
- * joins the in-sync set: `joining.ts`.
+ * There is one session at a time: HELLO → WELCOME, DIRTY… → (merged bitmap saved) → SYNC →
+ * SYNCREADY, then data frames. Unacknowledged writes are resent first. When no dirty block remains,
+ * the Secondary joins the in-sync set (`joining.ts`).
  */
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
@@ -196,7 +196,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Another connection has taken the place of ours. */
   replaced(): void {
-    if (this.#state !== LinkState.Down) this.#lost("the peer connected by itself");
+    if (this.#state !== LinkState.Down) this.#lost("the peer opened a new connection");
   }
 
   /** A control frame. */
@@ -205,8 +205,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     if (message.type === "DECLINE") {
       if (this.#state !== LinkState.Greeting) return;
       this.#context.parting.declined(message);
-      this.close(message.why);
-      return;
+      return this.close(message.why);
     }
     if (!("session" in message) || message.session !== this.#session) return;
     switch (message.type) {
@@ -248,7 +247,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#redial.acknowledged();
     const op = this.#table.bySeq(seq);
     if (op === null || op.peer !== PeerState.Sent || !this.#acknowledged(op, kind, head)) {
-      this.close(`an answer (kind ${kind}) to nothing that was asked`);
+      this.close(`the peer sent an unexpected reply (type ${kind})`);
     }
   }
 
@@ -272,7 +271,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#heardAt = this.#context.now;
     this.#redial.acknowledged();
     if (!this.#get.reads.data(seq, offset, length, buffer)) {
-      this.close("data that nobody asked for");
+      this.close("the peer sent data that was not requested");
     }
   }
 
@@ -290,7 +289,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** The resync has copied everything. */
   resynced(): void {
-    this.#context.note("info", "resync-done", "the resync is finished", this.known());
+    const text = `the resync to ${this.#context.peerNode} has finished`;
+    this.#context.note("info", "resync-done", text, this.known());
     this.#joining.recordChanged();
     this.progressAll();
   }
@@ -330,7 +330,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     if (this.#state === LinkState.Down) {
       if (this.#context.parting.hopeful && this.#redial.due) this.#dial();
     } else if (now - this.#heardAt > init.timeout) {
-      this.close(`nothing was heard for ${init.timeout} ms`);
+      this.close(`no response for ${init.timeout / 1000} s (timeout)`);
     } else if (this.#state !== LinkState.Dialing) {
       if (now - this.#spokeAt > init.timeout / PING_PART) {
         this.#spokeAt = now;
@@ -390,7 +390,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#redial.lost(this.#table.unansweredSince, isMember);
     this.#downSince = context.now;
     context.changed = true;
-    context.note("warning", "session-lost", `the replication link is lost: ${why}`, this.known());
+    const text = `replication from ${context.node} to ${context.peerNode} stopped: ${why}`;
+    context.note("warning", "session-lost", text, this.known());
     this.#joining.lost();
     const { writes, flushes, walks } = this.#get;
     walks.stop();
@@ -416,7 +417,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     const able = member && this.#linkVersion >= VERSION_DETACH;
     this.#state = LinkState.Preparing;
     if (!able || !this.#get.resumeDetached(this.#meeting.storageKept)) {
-      this.close("it cannot stand in for the local disk");
+      this.close("the peer cannot replace the failed disk of the Primary");
     }
   }
 
@@ -439,7 +440,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Up;
     this.#redial.succeeded();
     context.changed = true;
-    context.note("info", "connected", "the replication link is up", {
+    context.note("info", "connected", `replicating to ${context.peerNode}`, {
       ...this.known(),
       dirtyBlocks: context.bitmap.count,
     });
@@ -476,15 +477,14 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     if (stalledFor > this.#context.init.resync.stall) {
       const known = { ...this.known(), dirtyBlocks: this.#context.bitmap.count };
       const seconds = Math.round(stalledFor / 1000);
-      const text = `the resync made no progress for ${seconds} s: it begins anew from the bitmap`;
+      const text = `the resync to ${this.#context.peerNode} stalled for ${seconds} s; restarting`;
       this.#context.note("warning", "resync-stalled", text, known);
-      this.close("the resync made no progress");
-      return;
+      return this.close("the resync made no progress");
     }
     const { now, init: { timeout } } = this.#context;
     if (now < this.#watchAt) return;
     this.#watchAt = now + timeout / WATCH_PART;
     if (this.#table.unansweredSince >= now - timeout) return;
-    this.close(`a frame was not answered for ${timeout} ms`);
+    this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);
   }
 }

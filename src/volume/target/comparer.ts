@@ -1,7 +1,7 @@
 /**
- * The replica's part in a resync or verify: it compares its own blocks with the checksums that the
- * Primary sent, makes zeroes where those are zeroes (unless it is only to compare), and answers which
- * blocks differ.
+ * The Secondary's part of a resync or verification. It compares its blocks with the Primary's
+ * checksums, zeroes the blocks that are zero on the Primary (unless it only compares), and reports
+ * the blocks that differ.
  */
 
 import { blocksOf, type BlockSums, encodeDiffers, type Runs } from "../../wire/block_frames.ts";
@@ -95,12 +95,12 @@ export class Comparer {
     const entry = this.#entries[index]!;
     entry.left--;
     if (errno !== 0 && entry.head === null) {
-      // What cannot be read differs; writing it anew is also what mends a bad sector.
+      // What cannot be read differs; writing it anew is also what repairs a bad sector.
       if (!entry.unreadable) this.#noteUnreadable(entry, errno);
       entry.unreadable = true;
     } else if (errno !== 0) {
       if (entry.left === 0) this.#drop(index);
-      this.#context.fail("making zeroes of blocks that are zeroes on the Primary failed", errno);
+      this.#context.fail("zeroing blocks during a resync failed", errno);
       return;
     }
     if (entry.left > 0) return;
@@ -168,7 +168,9 @@ export class Comparer {
   }
 
   #noteUnreadable({ runs }: Comparison, errno: number): void {
-    const text = `blocks from ${runs[0]} on cannot be read here: the Primary is to send them`;
+    const { node, peerNode } = this.#context;
+    const text = `${node} cannot read some blocks, starting at block ${runs[0]}. They will ` +
+      `be copied from ${peerNode}`;
     this.#context.note("error", "read-error", text, { block: runs[0]!, errno });
   }
 

@@ -1,7 +1,9 @@
-/** Whether a replica lets a Primary write to it: what HELLO says, against what stands here. */
+/** Checks a HELLO against the local state to decide whether that Primary may replicate. */
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { hasDiverged, wroteAlone } from "../history/own_writes.ts";
+import { BOTH_PRIMARY, FORCED_APART } from "../split_text.ts";
+import { disconnectedText } from "../parting.ts";
 
 /** A Primary's first frame. */
 export type Hello = Extract<ControlMessage, { type: "HELLO" }>;
@@ -28,34 +30,38 @@ export function objectionTo(
   hello: Hello,
   smaller: SmallerReplica,
 ): string | null {
-  const { init, superblock, failure, role, takingEpoch } = context;
+  const { init, superblock, failure, role, takingEpoch, node, peerNode } = context;
   const own = superblock.value;
   const newestEpoch = Math.max(own.epoch, context.knownEpoch);
-  if (failure !== null) return `the disk has failed: ${failure}`;
+  if (failure !== null) return `the disk of ${node} has failed: ${failure}`;
   if (hello.volume !== init.name) {
-    return `its volume is ${hello.volume}, ours ${init.name}; correct the configuration`;
+    return `${peerNode} replicates volume ${hello.volume}, but ${node} expects volume ` +
+      `${init.name}. Correct the configuration file`;
   }
   if (hello.replicaId === own.replicaId) {
-    return "it has our replica id: one of the disks is a copy";
+    return `the replicas on ${node} and ${peerNode} have the same id, so one disk is a copy of ` +
+      "the other";
   }
-  if (context.parting.disconnected) return "an operator disconnected the replica";
+  if (context.parting.disconnected) return disconnectedText(init);
   if (own.lineage !== "" && hello.lineage !== own.lineage) {
-    return own.discard === true && role === "Secondary"
-      ? null
-      : `its lineage is ${hello.lineage}, ours ${own.lineage}: the data have parted`;
+    if (role === "Primary") return BOTH_PRIMARY;
+    return own.discard === true ? null : FORCED_APART;
   }
   if (hello.epoch < newestEpoch) {
-    return `its epoch ${hello.epoch} is past, epoch ${newestEpoch} is chosen`;
+    return `${peerNode} is Primary of the outdated epoch ${hello.epoch}, and the cluster has ` +
+      `reached epoch ${newestEpoch}`;
   }
   if (hello.epoch < takingEpoch) {
-    return `its epoch ${hello.epoch} is about to end: the replica is being taken for ${takingEpoch}`;
+    return `${node} is taking over from ${peerNode} (epoch ${takingEpoch} replaces epoch ` +
+      `${hello.epoch})`;
   }
   // A later epoch ends the role of this replica, but the reunion may still let the earlier one continue.
   if (init.survivor && hello.epoch > newestEpoch && hasDiverged(own, hello.generations)) {
-    return `both replicas were Primary, and the cluster has not confirmed epoch ${hello.epoch} yet`;
+    return `both ${node} and ${peerNode} were Primary, and the cluster has not confirmed epoch ` +
+      `${hello.epoch} yet`;
   }
   if (role === "Primary" && hello.epoch <= context.epoch) {
-    return `we are Primary of epoch ${context.epoch}`;
+    return `${node} is itself Primary (epoch ${context.epoch})`;
   }
   // One that is smaller than the replica serves it as it is, and grows next: what is new is zero on both.
   return hello.size > context.layout.size ? smaller.outgrown(hello.size) : null;

@@ -1,6 +1,6 @@
 /**
- * A replica that answers READ: a Primary asks for what its own disk cannot give, or for everything once
- * it has none. Overlapping writes were answered before; a Primary sees to that.
+ * Serves READ on the Secondary. A Primary requests the data that its own disk cannot read, or all
+ * data once it is diskless. The Primary ensures that overlapping writes have finished.
  */
 import { FrameKind } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
@@ -51,7 +51,8 @@ export class ReadServer {
           const header = context.header.of(FrameKind.Data, session, seq, offset, length);
           io.sendData(PEER, header, buffer, 0);
         } else {
-          const text = `reading ${length} bytes at ${offset} for the Primary failed`;
+          const text = `${context.node} cannot read the ${length} bytes at offset ${offset} that ` +
+            `${context.peerNode} requested`;
           context.note("error", "read-error", text, { offset, errno });
           io.sendControl(PEER, { type: "UNREADABLE", session, seq });
         }

@@ -1,6 +1,6 @@
 /**
- * Frames of a Primary that are being carried out on the replica's disk, and barriers: what waits until
- * all that was received before has been carried out.
+ * Tracks the Primary's frames while they are applied to the Secondary's disk, and the barriers that
+ * wait until all earlier frames have been applied.
  */
 import { decodeRuns, type Runs } from "../../wire/block_frames.ts";
 import { FrameKind } from "../../wire/link_frames.ts";
@@ -121,8 +121,8 @@ export class ReceivedFrames {
     received.left--;
     if (received.left === 0) this.#finish(received);
     if (errno !== 0) {
-      const range = `${received.length} bytes at ${received.offset}`;
-      this.#context.fail(`writing ${range} for the Primary failed`, errno);
+      const range = `${received.length} replicated bytes at offset ${received.offset}`;
+      this.#context.fail(`writing ${range} failed`, errno);
       return;
     }
     // Of several writes of one frame another may have failed.

@@ -1,9 +1,9 @@
 /**
- * The replica's end of the replication link: it greets a Primary, writes what it sends, flushes when
- * asked, and says so.
+ * The Secondary's end of the replication link. It accepts a Primary, applies its writes and
+ * flushes, and acknowledges them.
  *
- * Before it answers HELLO it has demoted itself, ended every older session, waited for all I/O that
- * those submitted, and made the epoch durable: nothing old can reach the disk any more.
+ * Before it answers HELLO, it demotes itself, ends all older sessions, waits for their I/O, and
+ * saves the epoch durably. No older write can reach the disk after that.
  */
 import { decodeSums } from "../../wire/block_frames.ts";
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
@@ -208,7 +208,7 @@ export class TargetLink {
     }
     if (!this.#frames.handle(header, buffer, head)) {
       if (buffer >= 0) io.release(buffer);
-      this.#refuse(`a frame of kind ${kind} for ${length} bytes at ${offset}`);
+      this.#refuse(`an invalid message (type ${kind}, ${length} bytes at offset ${offset})`);
     }
   }
 
@@ -239,7 +239,7 @@ export class TargetLink {
   #compare({ seq, offset, length, flags }: DataHeader, head: Uint8Array): void {
     const decoded = decodeSums(head, offset, length);
     if (decoded === null || !withinVolume(decoded.runs, this.#context.layout)) {
-      this.#refuse(`checksums for ${length} bytes at ${offset} that make no sense`);
+      this.#refuse(`invalid checksums for ${length} bytes at offset ${offset}`);
       return;
     }
     if ((flags & FLAG_COMPARE) !== 0) this.#comparedAt = this.#context.now;
@@ -282,17 +282,19 @@ export class TargetLink {
   }
 
   #refuse(what: string): void {
-    this.#context.note("error", "protocol", `the Primary sent ${what}`, { session: this.#session });
+    const text = `replication protocol error: ${this.#context.peerNode} sent ${what}`;
+    this.#context.note("error", "protocol", text, { session: this.#session });
     this.close();
   }
 
   #decline(hello: Hello, why: string): void {
-    const { superblock, knownEpoch, parting } = this.#context;
+    const { superblock, knownEpoch, parting, node, peerNode } = this.#context;
     const epoch = Math.max(superblock.durable.epoch, knownEpoch);
     const parted = isParted(this.#context, hello);
     if (parted) parting.part(why, viewOf(hello), false, "split-brain", why);
     else if (why !== this.#declined) {
-      this.#context.note("warning", "decline", `a Primary is declined: ${why}`, { epoch });
+      const text = `${node} refused replication from ${peerNode}: ${why}`;
+      this.#context.note("warning", "decline", text, { epoch });
     }
     this.#declined = why;
     this.#say({ type: "DECLINE", why, epoch, ...(parted && { parted: parting.own }) });
@@ -302,10 +304,7 @@ export class TargetLink {
     const context = this.#context;
     const link = this.#link;
     const refused = objectionTo(this.#context, hello, this.#host);
-    if (refused !== null) {
-      this.#decline(hello, refused);
-      return;
-    }
+    if (refused !== null) return this.#decline(hello, refused);
     const current = () => link === this.#link && this.#connected;
     context.tasks.add((done) => {
       // Roles may have changed while this waited for its turn.
@@ -320,7 +319,7 @@ export class TargetLink {
       this.#ready = false;
       this.#frames.abandon();
       const connection = ++this.#link;
-      this.#host.yieldRole(`a Primary of epoch ${hello.epoch} said HELLO`, () => {
+      this.#host.yieldRole(`${context.peerNode} has taken over (epoch ${hello.epoch})`, () => {
         context.whenDrained(() => {
           context.superblock.update(
             { epoch: hello.epoch, lineage: hello.lineage, sole: null },

@@ -75,12 +75,12 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
       const failed = Object.values((await lab.status(lab.b))?.groups[0]?.failed ?? {});
       return failed.length === 2 && failed.some((why) => why.includes("volume fsck data"));
     });
-    assert.match(await format(), /volume data holds .*ext/);
+    assert.match(await format(), /volume data already holds .*ext/);
     // Without its magic number it is not blank, and with it again it can be repaired.
     const magic = (bytes: string) =>
       `bascule volume fsck data -- bash -c 'printf "${bytes}" | dd of=$0 bs=1 seek=1080 conv=fsync'`;
     await lab.b.must(magic("xx"));
-    assert.match(await format(), /holds data of no known kind/);
+    assert.match(await format(), /holds unrecognized data/);
     await lab.b.must(magic("\\x53\\xef"));
     await lab.b.must("bascule volume fsck data --yes");
     await waitForCount(lab);
@@ -98,7 +98,7 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
     const holder = await next.must("sleep 600 3</dev/nbd0 4</dev/nbd1 &>/dev/null & echo $!");
     await lab.move(next);
     assert.equal(await next.must("readlink /run/bascule/data.dev"), "/dev/nbd2\n");
-    assert.match(await next.must("bascule volume status"), /volume data is \/dev\/nbd2 here/);
+    assert.match(await next.must("bascule volume status"), /volume data is \/dev\/nbd2 on \w+/);
     await next.must(`kill ${holder}nbd-client -d /dev/nbd0`);
     await waitForCount(lab);
     // Disconnected by hand, it is connected anew where it is.

@@ -1,10 +1,10 @@
 /**
- * Buffers for clients' requests.
+ * Buffers for client requests.
  *
- * Each client has memory of its own, whatever the others do: who reads its answers slowly, over a slow line,
- * keeps nobody else waiting. Beyond that clients borrow from a common budget, first come, first served: READs
- * one half of it and WRITEs the other, since how long their buffers are out is up to the clients. A WRITE that
- * finds too little left to borrow comes in parts through its client's own memory.
+ * Each client has its own memory, so a client that reads its replies slowly does not delay the
+ * others. Beyond that, clients borrow from a shared budget in order of arrival. READs use one half
+ * and WRITEs the other, because the clients determine how long the buffers stay in use. If too
+ * little is left to borrow, a WRITE is received in parts through its client's own memory.
  *
  * @module
  */

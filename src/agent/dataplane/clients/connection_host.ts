@@ -1,4 +1,4 @@
-/** What a client's connection has of the server that it came to, and tells it. */
+/** The interface between a client connection and its export server. */
 import type { BufferPool } from "../memory/buffers.ts";
 import type { IoStats } from "../memory/io_stats.ts";
 import type { Operations } from "../memory/operations.ts";

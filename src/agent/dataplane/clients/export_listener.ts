@@ -1,4 +1,4 @@
-/** The socket by which clients come to an export, and who may come in. */
+/** The listening socket of an export, and its access control. */
 import type { ExportInit, TcpExportInit } from "../control/messages.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import { inNetwork } from "../../../config/values/address.ts";
@@ -88,7 +88,7 @@ export class ExportListener implements Completion {
     } else if (this.#fd >= 0 && result === -ERRNO.ECANCELED) {
       this.#accept();
     } else if (this.#fd >= 0) {
-      const text = `a client was not taken: ${errnoText(result)}`;
+      const text = `cannot accept an NBD client: ${errnoText(result)}`;
       this.#host.note("warning", "export-accept", text);
     }
   }
@@ -117,7 +117,8 @@ export class ExportListener implements Completion {
       this.#host.note(
         "warning",
         "export-refused",
-        `${host} may not connect to ${this.#settings.address}: it is in no network of allow`,
+        `refused a connection from ${host} to ${this.#settings.address}, because the address ` +
+          "is not in the export's allow list",
       );
     } catch (error) {
       if (!(error instanceof OsError)) throw error;

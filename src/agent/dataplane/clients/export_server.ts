@@ -1,4 +1,4 @@
-/** Serves a volume to NBD clients on a unix socket or over TCP, for as long as it is Primary here. */
+/** Serves a volume to NBD clients over a Unix socket or TCP while the replica is Primary. */
 import type { ExportInit, PassedClient } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { IoStats } from "../memory/io_stats.ts";
@@ -346,10 +346,10 @@ export class ExportServer implements ConnectionHost {
     this.memory.overdue(slot);
     if (this.#overdue > 1 || this.#refusal !== NBD_ERROR.OK) return;
     const full = lateError(slot.kind, this.full) === NBD_ERROR.ENOSPC;
-    const why = full ? "the disk is full" : "the disk, or the other replica, does not answer";
+    const why = full ? "the disk is full" : "the disk or the other replica is not responding";
     const text =
-      `a request has waited for ${this.#limit} (freeze_limit), since ${why}: its client ` +
-      "gets an error, as will others";
+      `a request waited for ${this.#limit} (freeze_limit), because ${why}. It fails with an ` +
+      "I/O error, and other requests may fail too";
     this.#host.note("warning", "export-overdue", text);
   }
 
@@ -403,7 +403,7 @@ export class ExportServer implements ConnectionHost {
     this.#host.note(
       "debug",
       "export-client",
-      `client ${connection.index} of ${this.#settings.address} was dropped: ${reason}`,
+      `disconnected client ${connection.index} of ${this.#settings.address}: ${reason}`,
     );
   }
 
@@ -420,8 +420,8 @@ export class ExportServer implements ConnectionHost {
     if (error === this.#refusal) return;
     this.#refusal = error;
     if (error !== NBD_ERROR.OK) {
-      const text = `I/O has been frozen for ${this.#limit} (freeze_limit): clients get errors ` +
-        "until it thaws";
+      const text = `I/O has been frozen for ${this.#limit} (freeze_limit), so clients receive ` +
+        "errors until I/O resumes";
       this.#host.note("warning", "export-freeze-limit", text);
     }
     for (const connection of this.#connections) connection?.refuse(error);
@@ -443,7 +443,7 @@ export class ExportServer implements ConnectionHost {
   #place(): number {
     const index = this.#connections.indexOf(null);
     const { address, connections } = this.#settings;
-    const full = `${address} has ${connections} clients, one more was refused`;
+    const full = `refused a client, because ${address} is at its limit of ${connections} clients`;
     if (index < 0) this.#host.note("warning", "export-accept", full);
     return index;
   }

@@ -1,6 +1,6 @@
 /**
- * The WRITE of a client whose data are coming in: all into one buffer, or part after part through the client's
- * own memory. The volume carries out each part as soon as it is whole; the answer follows the last one.
+ * Receives the data of a client's WRITE, either into one buffer or in parts through the client's
+ * own memory. The volume writes each part as soon as it is complete, and replies after the last.
  */
 import {
   NBD_ERROR,

@@ -1,9 +1,9 @@
 /**
- * Clients over TCP that could not be told that their connection is over, since the address had gone before.
+ * Handles TCP clients whose connection was never closed, because the virtual IP address went first.
  *
- * A node that lost its power, or its way to the others, tells its clients nothing, and who waits for an answer
- * asks for nothing. So the Primary says who its clients are, and whoever serves next prompts them once it has the
- * address: they learn of it, and connect again.
+ * A node that loses power or its network cannot notify its clients, and a client that is waiting
+ * for a reply sends nothing. So the Primary tells its peer who its clients are. The next active
+ * node prompts them once it holds the address, so they notice the lost connection and reconnect.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** One NBD client: bytes in, requests to the volume, replies out. */
+/** One NBD client connection: it parses requests, passes them to the volume and sends replies. */
 import {
   NBD_CMD,
   NBD_CMD_FLAG,
@@ -121,7 +121,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   /** Handshake bytes. A client that leaves a whole ring of them unread is no client. */
   send(bytes: Uint8Array): void {
     if (!this.#replies.handshake(bytes)) {
-      return this.close("it does not read the answers to its options");
+      return this.close("the client does not read the replies to its options");
     }
     this.#server.touch(this);
   }
@@ -274,12 +274,12 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (this.#farewell && since >= FAREWELL_PATIENCE) return this.close(null);
     const patience = this.#leaving ? FAREWELL_PATIENCE : HANDSHAKE_PATIENCE;
     if (this.negotiating && since >= patience) {
-      return this.close(`its handshake took more than ${patience / 1000} s`);
+      return this.close(`the handshake took more than ${patience / 1000} s`);
     }
     if (!crowded || this.patient) return;
     const { sends, since: sending } = this.#replies;
     if (sends > 0 && now - sending >= CROWDED_PATIENCE) {
-      this.close("it does not read its answers, and others wait for the memory");
+      this.close("the client does not read its replies, and other clients need the memory");
     }
   }
 
@@ -381,7 +381,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (this.#closed || this.#session.closed && !this.#farewell) return this.#server.touch(this);
     // Without a client nobody is left to hear of what is under way.
     if (result <= 0) return this.close(null);
-    if (!this.#receiver.handle(this.#session, result)) this.close("it hung up within a WRITE");
+    if (!this.#receiver.handle(this.#session, result)) this.close("the client left during a write");
     this.#server.touch(this);
   }
 

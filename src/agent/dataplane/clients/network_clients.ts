@@ -1,8 +1,9 @@
 /**
- * The clients of an export that came over the network.
+ * The clients of an export that are connected over the network.
  *
- * One whose request the kernel has acknowledged waits for the answer and asks for nothing: when the address
- * went before its connection did, it would wait for ever. So they are let go first.
+ * Once the kernel has acknowledged a request, the client waits for the reply and sends nothing. If
+ * the address were removed before the connection was closed, the client would wait forever. Clients
+ * are therefore disconnected first.
  *
  * @module
  */
@@ -84,7 +85,8 @@ export class NetworkClients {
     try {
       this.#left.turn(now);
     } catch (error) {
-      const text = `clients of the node before may wait until they time out: ${error}`;
+      const text = "cannot notify the clients of the previous active node, so they may hang " +
+        `until they time out: ${error}`;
       this.#host.note("warning", "export-left-clients", text);
     }
   }

@@ -1,4 +1,4 @@
-/** What goes out to one NBD client: answers to its options, replies, data. */
+/** Sends option replies, request replies and data to one NBD client. */
 import type { Completion } from "../memory/operations.ts";
 import { SendRing } from "../memory/send_ring.ts";
 import {

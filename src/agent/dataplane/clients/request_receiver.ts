@@ -1,4 +1,4 @@
-/** What comes in from one NBD client. */
+/** Receives the bytes from one NBD client. */
 import type { Completion } from "../memory/operations.ts";
 import type { NbdSession } from "../../../nbd/mod.ts";
 import type { Slab } from "../../../os/memory.ts";

@@ -1,4 +1,4 @@
-/** One client request under way, as a connection keeps it. Reused; nothing is allocated per request. */
+/** The state of a client request in progress. Slots are reused, so requests allocate nothing. */
 import { NBD_CMD, NBD_ERROR, type NbdError, type NbdRequest } from "../../../nbd/mod.ts";
 import { RequestKind } from "../../../volume/types.ts";
 import { FrameKind } from "../../../wire/link_frames.ts";
@@ -188,7 +188,7 @@ export class RequestNumbers {
   /** The volume has answered it. */
   end(number: number): RequestSlot {
     const slot = this.at(number);
-    if (slot === null) throw new Error(`an answer to request ${number}, which is nobody's`);
+    if (slot === null) throw new Error(`a reply to request ${number}, which is not in progress`);
     this.#slots[number] = null;
     this.#free.push(number);
     return slot;

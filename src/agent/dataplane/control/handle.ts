@@ -1,17 +1,16 @@
 /**
- * The data plane: what serves the volumes, request by request, apart from the agent's main thread.
+ * The data plane, which serves the requests to volumes independently of the agent's main thread.
  *
- * Each volume has a Worker that waits in the kernel and nowhere else: clients' NBD connections, the
- * disk and the replication links are on one {@linkcode Engine}. In the Worker:
+ * Each volume has a Worker that blocks only in the kernel. Its NBD connections, its disk and its
+ * replication links all use one {@linkcode Engine}. The Worker consists of:
  *
- * - `worker.ts` is the entry, `data_plane.ts` the event loop that ties the parts together, `disk_io.ts` the disk
- *   half of the volume's I/O;
- * - `clients/`: the export's socket and whoever connects to it;
+ * - `worker.ts`, the entry point; `data_plane.ts`, the event loop; and `disk_io.ts`, the disk I/O;
+ * - `clients/`: the export's socket and its clients;
  * - `peers/`: replication over TCP;
- * - `control/`: what the main thread and the Worker say to each other;
+ * - `control/`: the messages between the main thread and the Worker;
  * - `memory/`: buffers, completions and counters, without allocation per request.
  *
- * Here is the main thread's side of it: {@linkcode VolumeWorker}.
+ * This file is the main thread's side: {@linkcode VolumeWorker}.
  *
  * @module
  */
@@ -107,7 +106,9 @@ export class VolumeWorker {
   }
 
   private constructor(options: VolumeWorkerOptions) {
-    this.#pipe = new OrderPipe((reason) => this.#fatal(`the data plane hangs: ${reason}`));
+    this.#pipe = new OrderPipe((reason) =>
+      this.#fatal(`the I/O thread is not responding: ${reason}`)
+    );
     this.#worker = new Worker(options.moduleUrl ?? Deno.mainModule, {
       type: "module",
       name: `volume ${options.volume.name}`,
@@ -115,7 +116,7 @@ export class VolumeWorker {
     this.#worker.onmessage = (event) => this.#message(event.data as WorkerMessage);
     this.#worker.onerror = (event) => {
       event.preventDefault();
-      this.#fatal(`the data plane broke down: ${event.message}`);
+      this.#fatal(`the I/O thread crashed: ${event.message}`);
     };
     this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     this.#init = workerInit(
@@ -203,7 +204,7 @@ export class VolumeWorker {
     if (this.#over) return;
     this.#pipe.send({ type: "end" });
     const timer = setTimeout(
-      () => this.#fatal("the data plane does not end: the disk does not answer"),
+      () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
       CLOSE_PATIENCE,
     );
     await this.#ended.promise;
@@ -249,7 +250,7 @@ export class VolumeWorker {
   #look(): void {
     const still = this.#silence.look(boottimeMs(), this.#replaceable, this.#stats.signs);
     if (still >= this.#patience) {
-      this.#fatal("the data plane stands still: the kernel holds it, as when the disk hangs");
+      this.#fatal("the I/O thread is blocked in the kernel, probably because the disk hangs");
     }
   }
 

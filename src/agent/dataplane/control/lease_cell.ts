@@ -1,10 +1,10 @@
 /**
- * The lease of a volume, in memory that the main thread writes and the Worker reads.
+ * The lease of a volume, in shared memory that the main thread writes and the Worker reads.
  *
- * It needs no message: when the main thread hangs, the time written last runs out by itself and the
- * Worker freezes I/O. Two 64-bit words: epoch, and the end of the lease in microseconds of
+ * No message is needed: if the main thread hangs, the last lease expires and the Worker freezes
+ * I/O. The cell has two 64-bit words: the epoch, and the end of the lease in microseconds of
  * CLOCK_MONOTONIC. The end is set to 0 before the epoch changes, and a reader that sees the epoch
- * change while it reads takes the lease for ended; so an end is never paired with another epoch.
+ * change treats the lease as expired. An end time is therefore never paired with the wrong epoch.
  *
  * @module
  */

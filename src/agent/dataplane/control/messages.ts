@@ -1,10 +1,10 @@
 /**
- * What the main thread and a volume's Worker say to each other.
+ * The messages between the main thread and a volume's Worker.
  *
- * To the Worker: one {@linkcode WorkerInit} by `postMessage`, then {@linkcode WorkerOrder}s as
- * length-prefixed JSON through a socket pair, because a Worker that waits in the kernel gets no
- * messages. From the Worker: {@linkcode WorkerMessage}s by `postMessage`, which does not need its
- * event loop.
+ * The Worker receives one {@linkcode WorkerInit} through `postMessage`. It then receives
+ * {@linkcode WorkerOrder}s as length-prefixed JSON through a socket pair, because a Worker that is
+ * blocked in the kernel cannot receive messages. It sends {@linkcode WorkerMessage}s through
+ * `postMessage`, which does not need its event loop.
  *
  * @module
  */

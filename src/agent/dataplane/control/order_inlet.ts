@@ -1,4 +1,4 @@
-/** The Worker's end of the socket pair: orders as they come. */
+/** The Worker's end of the socket pair, which receives orders from the main thread. */
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { Engine } from "../../../os/io/engine.ts";
 import { Slab } from "../../../os/memory.ts";

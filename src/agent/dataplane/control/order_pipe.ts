@@ -43,7 +43,7 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
     const bytes = encodeOrder(order);
     this.#backlog += bytes.length;
     if (this.#backlog > BACKLOG_BYTES) {
-      return this.#fail(`it left ${this.#backlog} bytes of orders unread`);
+      return this.#fail(`it has not read ${this.#backlog} bytes of commands`);
     }
     this.#waiting.push(bytes);
     this.#flush();
@@ -72,7 +72,7 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
       }
       // It closed its end: it is about to say why by a message.
       if (sent === -ERRNO.EPIPE || sent === -ERRNO.ECONNRESET) return this.close();
-      if (sent < 0) return this.#fail(`orders cannot be sent, ${errnoText(sent)}`);
+      if (sent < 0) return this.#fail(`cannot send commands to it: ${errnoText(sent)}`);
       this.#backlog -= sent;
       if (sent < bytes.length) this.#waiting[0] = bytes.slice(sent);
       else this.#waiting.shift();

@@ -1,4 +1,4 @@
-/** Memory for payloads: one slab, cut by halves, counted by holders. */
+/** Payload memory: a buddy allocator with reference counts over one slab. */
 import { Slab } from "../../../os/memory.ts";
 import { Views } from "../../../wire/views.ts";
 
@@ -150,7 +150,7 @@ export class BufferPool {
   }
 
   #check(handle: number): void {
-    if (!(this.#holders[handle]! > 0)) throw new Error(`buffer ${handle} is held by nobody`);
+    if (!(this.#holders[handle]! > 0)) throw new Error(`buffer ${handle} is not in use`);
   }
 
   #push(page: number, order: number): void {

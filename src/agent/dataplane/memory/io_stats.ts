@@ -1,12 +1,14 @@
 /**
- * Counters and latencies of one volume, in memory that its Worker writes and the main thread reads.
+ * The counters and latencies of one volume, in shared memory that its Worker writes and the main
+ * thread reads.
  *
- * The Worker is the only writer and stores plainly: nothing on the hot path waits for a reader. A
- * reader may see one count of a pair before the other; the numbers only grow, so that is no harm.
+ * The Worker is the only writer and uses plain stores, so the hot path never waits for a reader. A
+ * reader may see one counter of a pair updated before the other. This is harmless, because the
+ * counters only increase.
  *
- * Latencies are histograms of fixed buckets: bucket `b` counts what took from 2^(b-1) up to 2^b
- * microseconds, the first what took less than one, the last all that took longer. Times are those
- * at which the event loop heard of a thing, so that several that came at once have the same.
+ * Latencies are histograms with fixed buckets. Bucket `b` counts durations from 2^(b-1) to 2^b
+ * microseconds. The first counts those below one microsecond, and the last counts all longer ones.
+ * Times are taken when the event loop sees an event, so events that arrive together share a time.
  *
  * @module
  */

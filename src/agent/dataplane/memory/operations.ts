@@ -1,4 +1,4 @@
-/** Who is told when an operation of the engine ends. */
+/** Maps each operation of the engine to the handler of its completion. */
 
 /** Takes the end of an operation that it started. */
 export interface Completion {
@@ -8,7 +8,7 @@ export interface Completion {
 
 const NOBODY: Completion = {
   completed() {
-    throw new Error("an operation ended that nobody had begun");
+    throw new Error("an operation completed that was never started");
   },
 };
 

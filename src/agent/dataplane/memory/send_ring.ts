@@ -1,4 +1,4 @@
-/** Short records for one socket, gathered so that many leave in one send. */
+/** Collects short records for one socket, so that one send carries many of them. */
 import type { Slab } from "../../../os/memory.ts";
 
 /** Starts a send; its end is to be told to {@linkcode SendRing.release} with `freed`. */

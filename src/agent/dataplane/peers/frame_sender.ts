@@ -1,4 +1,4 @@
-/** The sending side of a replication link: frames in order, short ones together. */
+/** The sending side of a replication link. It keeps frames in order and batches short ones. */
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import { SendRing } from "../memory/send_ring.ts";

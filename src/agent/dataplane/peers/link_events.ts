@@ -1,4 +1,4 @@
-/** What the replication links tell the data plane. */
+/** The events that the replication links report to the data plane. */
 import type { ControlMessage } from "../../../wire/link_frames.ts";
 import type { DataHeader } from "../../../wire/replication.ts";
 import type { Rule } from "../../../journal/rules.ts";

@@ -1,4 +1,4 @@
-/** Finds out whether a peer's kernel answers at an address: connects, says nothing, and hangs up. */
+/** Tests whether a peer is reachable at an address by opening and closing a connection. */
 import type { Operations } from "../memory/operations.ts";
 import type { ReplicationAddress } from "../../../config/types.ts";
 import type { Engine } from "../../../os/io/engine.ts";

@@ -1,6 +1,6 @@
 /**
- * Finds out why a connection stands still although it can be made anew: the cards send longer packets than
- * something on the way takes. Then short echo requests are answered and long ones are not.
+ * Detects an MTU mismatch, which stalls a connection although new connections succeed. In that
+ * case, short echo requests are answered and long ones are not.
  */
 import { EchoSocket, familyOf } from "../../../os/net/ping.ts";
 
@@ -32,10 +32,10 @@ export class PathWidth {
 
   /** What the path does not take, in words. */
   get text(): string {
-    return `${this.#host} is ${
-      this.#heard ? "" : "probably "
-    }reached by short packets only, not by those of ` +
-      `${this.#longest} bytes that the card here sends: give all cards and switches on the way the same MTU`;
+    const problem = this.#heard ? "MTU mismatch" : "probable MTU mismatch";
+    return `${problem}: small packets reach ${this.#host}, but packets of ` +
+      `${this.#longest} bytes do not. Set the same MTU on all network interfaces and switches ` +
+      "on the path";
   }
 
   /** A connection stood still that could send packets of `longest` bytes: asks, unless it does already. */

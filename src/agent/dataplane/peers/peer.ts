@@ -1,4 +1,4 @@
-/** What the replication links keep about the node of another replica. */
+/** The connection state for the node of the other replica. */
 import type { ReplicationAddress } from "../../../config/types.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { PathProbe } from "./path_probe.ts";
@@ -50,7 +50,7 @@ export function movePeer(peer: Peer, { node, addresses }: PeerAddress): void {
     peer.link?.close();
     peer.link = null;
     peer.another = false;
-    peer.lost = "the configuration has another place for the replica";
+    peer.lost = "the node or address of the other replica changed in the configuration";
   }
   peer.probe.stop();
   for (const width of peer.widths.values()) width.close();

@@ -1,4 +1,4 @@
-/** The addresses of a peer, in order of preference, and which of them is to be tried next. */
+/** The addresses of a peer in order of preference, and the choice of the next one to try. */
 import type { ReplicationAddress } from "../../../config/types.ts";
 
 /** An address over which a connection was lost or not made is tried last for so long, milliseconds. */

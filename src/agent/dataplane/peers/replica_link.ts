@@ -1,4 +1,4 @@
-/** One TCP connection to a peer's data plane: challenge first, then frames both ways. */
+/** One TCP connection to a peer's data plane: authentication, then frames in both directions. */
 import { randomBytes } from "node:crypto";
 import { systemGcm } from "../../../os/crypto/aes_gcm.ts";
 import { doNotPace } from "../../../os/net/congestion.ts";
@@ -142,7 +142,7 @@ export class ReplicaLink implements Completion {
     this.#views = new Views(slab.bytes);
     this.#base = base;
     this.#sender = new FrameSender(host, fd, slab, base + RECEIVE_BYTES, RING_BYTES, (result) => {
-      if (result < 0) this.#fail(`sending failed, ${host.errorText(result)}`);
+      if (result < 0) this.#fail(`cannot send: ${host.errorText(result)}`);
       this.#settle();
     });
     this.#phase = this.initiator ? Phase.Connecting : Phase.Challenge;
@@ -232,7 +232,7 @@ export class ReplicaLink implements Completion {
 
   #connected(result: number): void {
     if (this.#phase === Phase.Closed) return;
-    if (result < 0) return this.#fail(`connecting failed, ${this.#host.errorText(result)}`);
+    if (result < 0) return this.#fail(`cannot connect: ${this.#host.errorText(result)}`);
     this.begin();
   }
 
@@ -265,12 +265,12 @@ export class ReplicaLink implements Completion {
   #received(what: number, result: number): void {
     this.#receiving = false;
     if (this.#phase === Phase.Closed) return;
-    if (result < 0) return this.#fail(`receiving failed, ${this.#host.errorText(result)}`);
+    if (result < 0) return this.#fail(`cannot receive: ${this.#host.errorText(result)}`);
     if (result === 0) return this.#fail("the peer closed the connection");
     this.#payloads = what === What.ReceivePayload;
     if (this.#payloads) {
       const left = this.#header.length - this.#got;
-      if (result < left) return this.#fail("the peer hung up within a frame");
+      if (result < left) return this.#fail("the peer closed the connection during a message");
       this.#got += left;
       this.#end = result - left;
       this.#payloadComplete();
@@ -303,7 +303,7 @@ export class ReplicaLink implements Completion {
       const size = opener.sizeOf(rest);
       if (size === 0) break;
       const plain = size < 0 ? null : opener.open(rest.subarray(0, size));
-      if (plain === null) return this.#fail("the peer sent what its key did not seal");
+      if (plain === null) return this.#fail("data from the peer could not be decrypted");
       at += size;
       bytes.set(plain, this.#base + this.#end);
       this.#end += plain.length;
@@ -336,7 +336,7 @@ export class ReplicaLink implements Completion {
         this.#proofs?.take(this.#slab.bytes, this.#base + this.#at);
         const error = decodeHeader(this.#slab.view, this.#base + this.#at, this.#header);
         if (error !== undefined) {
-          this.#fail(`the peer sent a broken frame (${error})`);
+          this.#fail(`the peer sent an invalid message header (${error})`);
           return false;
         }
         this.#at += REPLICATION_HEADER_BYTES;
@@ -450,8 +450,8 @@ export class ReplicaLink implements Completion {
     const proofs = this.#proofs;
     const intact = proofs?.holds(this.#control, data) ??
       payloadChecksum(data, this.#control) === this.#header.payloadCrc;
-    const what = proofs === null ? "checksum" : "proof";
-    if (!intact) this.#fail(`the peer sent a frame whose data do not match their ${what}`);
+    const what = proofs === null ? "checksum" : "authentication";
+    if (!intact) this.#fail(`a message from the peer failed its ${what} test`);
     return intact;
   }
 
@@ -459,7 +459,7 @@ export class ReplicaLink implements Completion {
     if (this.#proofs !== null && !this.#check(NO_HEAD)) return;
     this.#phase = Phase.Header;
     const { message, error } = decodeControl(this.#control, this.#header.payloadCrc);
-    if (error !== undefined) return this.#fail(`the peer sent a broken message (${error})`);
+    if (error !== undefined) return this.#fail(`the peer sent an invalid message (${error})`);
     this.#host.control(this.peer, message);
   }
 

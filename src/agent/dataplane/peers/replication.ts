@@ -1,4 +1,4 @@
-/** The replication links of a volume: who is connected, who is dialed, who knocks. */
+/** Manages the outgoing, incoming and established replication links of a volume. */
 import type { ReplicationAddress } from "../../../config/types.ts";
 import type { Engine } from "../../../os/io/engine.ts";
 import { errnoText } from "../../../os/errno.ts";
@@ -173,7 +173,7 @@ export class Replication implements Completion, ReplicationHost {
     for (const link of this.#links) {
       if (link === null || link.open || now < link.deadline) continue;
       link.close();
-      this.failed(link, "the peer does not answer the challenge", false);
+      this.failed(link, "the peer did not complete authentication in time", false);
     }
     for (let peer = 0; peer < this.#peers.length; peer++) {
       const entry = this.#peers[peer]!;
@@ -237,7 +237,7 @@ export class Replication implements Completion, ReplicationHost {
       this.#admit(result, open);
       if (open) this.#accept(index);
     } else if (open) {
-      const text = `a connection was not taken: ${errnoText(result)}`;
+      const text = `cannot accept a replication connection: ${errnoText(result)}`;
       this.#events.note("warning", "link-accept", text, "");
     }
   }
@@ -250,7 +250,7 @@ export class Replication implements Completion, ReplicationHost {
     if (link.initiator) {
       entry.probedAt = this.#now;
       if (entry.paths.count > 1) {
-        const text = `the replication link to ${entry.node} is made to ${entry.paths.text}`;
+        const text = `the replication link to ${entry.node} uses ${entry.paths.text}`;
         this.#events.note("info", "link-path", text, entry.node);
       }
       return this.#events.connected(link.peer, link.version);
@@ -266,7 +266,7 @@ export class Replication implements Completion, ReplicationHost {
   failed(link: ReplicaLink, why: string, wasOpen: boolean): void {
     const entry = link.peer < 0 ? undefined : this.#peers[link.peer];
     if (entry === undefined || entry.link !== link) {
-      return this.#events.note("debug", "link-refused", `a connection was refused: ${why}`, "");
+      return this.#events.note("debug", "link-refused", `refused a connection: ${why}`, "");
     }
     entry.link = null;
     const { node, paths } = entry;
@@ -275,8 +275,8 @@ export class Replication implements Completion, ReplicationHost {
     const level = wasOpen && !entry.reasons.has(why) ? "warning" : "debug";
     if (wasOpen) entry.reasons.add(why);
     const text = link.initiator
-      ? `the replication link to ${node} (${paths.text}): ${why}`
-      : `the replication link from ${node}: ${why}`;
+      ? `the replication link to ${node} (${paths.text}) is down: ${why}`
+      : `the replication link from ${node} is down: ${why}`;
     this.#events.note(level, "link-lost", text, node);
     // A peer that ends a connection is there: what it was made over is good.
     if (link.initiator && (!wasOpen || why.includes("ETIMEDOUT"))) paths.troubled(this.#now);
@@ -374,8 +374,8 @@ export class Replication implements Completion, ReplicationHost {
       link.close();
       const place = `${address.host}:${address.port}`;
       const why = stalled
-        ? `it stood still, and ${place} answers`
-        : `it moves to ${place}, which is preferred and answers again`;
+        ? `the link stalled and is switching to ${place}`
+        : `the link is returning to the preferred address ${place}, which is reachable again`;
       entry.lost = why;
     });
   }
@@ -392,12 +392,12 @@ export class Replication implements Completion, ReplicationHost {
   #measure(entry: Peer): void {
     for (const [address, width] of entry.widths) {
       if (!width.tick()) continue;
-      const text = width.narrow ? width.text : `${address.host} is reached by long packets again`;
+      const text = width.narrow ? width.text : `full-size packets reach ${address.host} again`;
       this.#events.note(width.narrow ? "warning" : "info", "link-width", text, entry.node);
       if (address !== entry.paths.current || !entry.link?.open || !entry.link.initiator) continue;
       entry.link.close();
       entry.link = null;
-      entry.lost = "it is made anew for packets of another length";
+      entry.lost = "the link is reconnecting with a different packet size";
     }
   }
 
