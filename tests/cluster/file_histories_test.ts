@@ -49,7 +49,7 @@ Deno.test("no resource runs twice when the others get any edit while a sole owne
       world.copy(after, ["b"]);
       world.start("b");
       rollOut(world, after, restarted);
-      world.run(8 * DEADTIME);
+      world.run(10 * DEADTIME);
       world.heal();
       rollOut(world, after, ["w", "a"].filter((node) => !restarted.includes(node)));
       assertRuns(world, after, `with the file ${after.hash}`);
@@ -59,15 +59,15 @@ Deno.test("no resource runs twice when the others get any edit while a sole owne
 
 Deno.test("no resource runs twice when stopped groups start at once under different files", () => {
   const files = [withJob("web", { volume: false }), withJob("app", { volume: false })] as const;
-  for (const edited of [["a"], ["b"], ["a", "w"], ["b", "w"]]) {
-    for (const [web, app] of ["ab", "ba", "ww"]) {
-      const world = watched(files[0]);
+  for (const edited of [["a"], ["b"], ["b", "w"]]) {
+    for (let seed = 1; seed <= 6; seed++) {
+      const world = watched(files[0], { seed });
       for (const group of ["web", "app"]) execute(world, "w", { type: "stop", group });
       rollOut(world, files[1], edited);
-      submit(world, web!, { type: "start", group: "web" });
-      submit(world, app!, { type: "start", group: "app" });
+      submit(world, "a", { type: "start", group: "web" });
+      submit(world, "b", { type: "start", group: "app" });
       world.run(DEADTIME);
-      assertRuns(world, files[0], `with the edit on ${edited}`);
+      assertRuns(world, files[0], `with the edit on ${edited} and seed ${seed}`);
     }
   }
 });

@@ -35,6 +35,23 @@ function votes(world: World, node: string): number {
   return world.view(node).quorum.votes;
 }
 
+Deno.test("a quorum that is forced on any node serves no stale replica, whichever disk is replaced", () => {
+  for (const forcer of ["a", "b", "w"]) {
+    for (const replaced of ["", "a", "b"].filter((node) => node !== forcer)) {
+      const world = settled();
+      leaveAlone(world);
+      world.watch = () => assert.notEqual(world.owner(), "b", `${forcer}, new disk: ${replaced}`);
+      lose(world, "a", "w");
+      world.start(forcer);
+      assert.equal(ask(world, forcer, FORCE), null);
+      for (const node of replaced) world.node(node).newDisk();
+      for (const node of ["a", "b", "w"].filter((node) => node !== forcer)) world.start(node);
+      world.run(15 * DEADTIME);
+      assert.equal(votes(world, forcer), 3);
+    }
+  }
+});
+
 for (const [left, lost] of [["a", "b"], ["b", "a"]] as const) {
   Deno.test(`a forced quorum on ${left} starts a group without volumes, and the others rejoin`, () => {
     const world = withoutVolume();

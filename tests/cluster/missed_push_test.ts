@@ -53,6 +53,27 @@ function takesOver(world: World, group = "web"): void {
   world.until(`b serves ${group}`, () => world.owner(group) === "b", 20 * DEADTIME);
 }
 
+Deno.test("no node serves an old address, whichever of two pushes it has missed", () => {
+  const third = at("192.0.2.52");
+  for (const absentFrom of [0, 1]) {
+    for (const last of [NEW, third].slice(absentFrom)) {
+      const world = settled();
+      for (const [index, config] of (last === NEW ? [NEW] : [NEW, third]).entries()) {
+        if (index === absentFrom) world.crash("b");
+        world.run(2 * DEADTIME);
+        push(world, config, index < absentFrom ? ["a", "b", "w"] : ["a", "w"]);
+      }
+      world.start("b");
+      world.run(6 * DEADTIME);
+      world.crash("a");
+      world.run(8 * DEADTIME);
+      assert.equal(world.owner(), null, `b serves its old address, not ${last.hash}`);
+      restart(world, "b", last);
+      world.until("b serves the new address", () => world.owner() === "b", 20 * DEADTIME);
+    }
+  }
+});
+
 Deno.test("who missed a push takes the groups whose addresses stayed, the others once it runs that file", () => {
   // Breaks when an address of the past is served, or a group stays down for another one's change.
   const world = settled();

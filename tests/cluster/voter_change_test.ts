@@ -41,14 +41,6 @@ Deno.test("an era of three voters admits a fourth while one of the three is dead
   assertFailsOver(world);
 });
 
-Deno.test("a working voter leaves only when leases under the list before have ended", () => {
-  const world = settled("abw");
-  push(world, file("abv"));
-  world.until("v joins", () => voters(world, "a") === "abvw", 3 * DEADTIME);
-  const took = world.until("w leaves", () => voters(world, "a") === "abv", 2 * HOLD);
-  assert.ok(took > 0.95 * HOLD, `after ${took} ms`);
-});
-
 /** A change, up to the moment from which it proceeds automatically. */
 interface Kind {
   readonly begin: () => World;
@@ -114,9 +106,25 @@ function acceptedValues(world: World): number {
     .flatMap(({ voterLog }) => voterLog.filter(({ kind }) => kind === "accept")).length;
 }
 
+/** A lease may rest on an earlier list for a whole hold, and only a new voter waits for that by itself. */
+function checkRemovals(world: World): () => void {
+  let [last, since] = [voters(world, "a"), -Infinity];
+  return () => {
+    const list = voters(world, "a");
+    if (list === last) return;
+    const age = world.now - since;
+    assert.ok(
+      list.length >= last.length || age > 0.95 * HOLD,
+      `${last} to ${list} after ${age} ms`,
+    );
+    [last, since] = [list, world.now];
+  };
+}
+
 function stepsOf({ begin, target }: Kind): { steps: number; nodes: string[] } {
   const world = begin();
   const before = acceptedValues(world);
+  world.watch = checkRemovals(world);
   world.until("the change is complete", () => voters(world, "a") === target, 15 * DEADTIME);
   world.run(2 * DEADTIME);
   assert.equal(world.view("b").quorum.votes, target.length);

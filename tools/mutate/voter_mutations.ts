@@ -73,7 +73,7 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     number: 426,
     name: "longer-list-is-not-tried",
     seeds: 1,
-    test: "tests/cluster/voter_histories_test.ts",
+    test: "tests/cluster/voter_change_test.ts",
     patches: [{
       file: "src/cluster/register/electorate.ts",
       before: "!canReach(state, votersOf(state, known, hasLentVote(state)))",
