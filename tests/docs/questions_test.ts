@@ -43,6 +43,19 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["Is the traffic encrypted?", "encryption", /encrypt = true/],
   ["How do I rotate the key?", "key rotation", /bascule config rotate-key/],
   ["What if the MTU differs?", "MTU mismatch", /same MTU/],
+  ["Why does umount fail?", "target is busy", /lazy unmount/],
+  ["Why do processes hang?", "D state", /volume is frozen/],
+  ["Must I tune the resync rate?", "resync speed", /floor_percent/],
+  ["Can replicas diverge unnoticed?", "silent corruption", /bascule volume verify/],
+  ["Can I avoid a full initial sync?", "truck-based", /--keep-data/],
+  ["Can I enlarge a volume?", "online resize", /bascule volume resize/],
+  ["What happens with a bad sector?", "bad sectors", /from the other replica/],
+  ["Can both nodes write to a volume?", "dual-primary", /only one node at a time/],
+  ["Can I use a master/slave resource?", "master/slave", /unpromoted = true/],
+  ["How do I keep two groups apart?", "anti-affinity", /never_with/],
+  ["How do I disable a resource?", "target-role", /bascule stop/],
+  ["Can I test a failover offline?", "crm_simulate", /bascule simulate/],
+  ["Why is the agent busy in top?", "CPU usage", /polls for the next request/],
 ];
 
 Deno.test("a search in the manual leads to the section with the answer", () => {

@@ -14,7 +14,7 @@ begin() {
   case $fault in
   'start fails') exit 1 ;;
   'start hangs') cd "$dir/alive" && exec sleep 300 ;;
-  'start lies') exit 0 ;;
+  'start does nothing') exit 0 ;;
   esac
 }
 
@@ -22,10 +22,10 @@ serve() {
   cd "$dir/alive" || exit
   trap 'kill $!; wait; exit' TERM
   case $fault in
-  'ignores TERM') trap '' TERM ;;
+  'ignores SIGTERM') trap '' TERM ;;
   'double fork') (setsid sleep 300 &) ;;
   esac
-  if [ "$fault" = 'prints without end' ]; then timeout 300 yes "$(printf %01000d 0)" & else sleep 300 & fi
+  if [ "$fault" = 'endless output' ]; then timeout 300 yes "$(printf %01000d 0)" & else sleep 300 & fi
   # In a container $$ is 1.
   read -r pid _ </proc/self/stat && echo "$pid" >"$dir/pid"
   wait
@@ -37,7 +37,7 @@ status() {
   [ -e "$dir/armed" ] || return 0
   case $fault in
   'monitor fails once') rm "$dir/armed" && return 4 ;;
-  'monitor fails always') return 4 ;;
+  'monitor always fails') return 4 ;;
   'monitor hangs') sleep 300 ;;
   esac
 }
@@ -56,7 +56,7 @@ stop)
   [ "$fault" != 'stop fails' ] || exit 1
   [ "$fault" != 'stop hangs' ] || sleep 300
   kill "$pid"
-  if [ "$2 $fault" = '-t ignores TERM' ]; then sleep "$3" && kill -KILL "$pid"; fi
+  if [ "$2 $fault" = '-t ignores SIGTERM' ]; then sleep "$3" && kill -KILL "$pid"; fi
   while lives; do sleep 0.1; done
   ;;
 kill) lives && kill -KILL "$pid" ;;

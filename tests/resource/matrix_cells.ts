@@ -17,11 +17,11 @@ const OCF_ROOT = "/run/matrix";
 /** The limits that a fault has to run into; all others are long. */
 const SHORT: Readonly<Record<string, readonly string[]>> = {
   "start hangs": ["start"],
-  "start lies": ["start"],
+  "start does nothing": ["start"],
   "stop fails": ["stop"],
   "stop hangs": ["stop"],
-  "ignores TERM": ["stop"],
-  "monitor fails always": ["start"],
+  "ignores SIGTERM": ["stop"],
+  "monitor always fails": ["start"],
   "monitor hangs": ["start", "stop", "monitor"],
 };
 /** Kinds that need no monitor in turn to see an end. */
@@ -82,7 +82,7 @@ async function cell(kind: string, fault: string): Promise<string> {
   const dir = install(fault, name);
   const resources: readonly ResourceConfig[] = [resourceOf(kind, fault, name, dir)];
   const context = testContext({ instance: dir, runtimeDir: dir, group: name, output() {} });
-  if (fault === "runs already") await createResource(resources[0]!, context).start(never());
+  if (fault === "already running") await createResource(resources[0]!, context).start(never());
   const said: string[] = [];
   const runner = new GroupRunner({ name, resources } as GroupConfig, context, {
     started: () => said.push("started"),
@@ -105,8 +105,8 @@ async function cell(kind: string, fault: string): Promise<string> {
     Deno.writeTextFileSync(`${dir}/armed`, "");
     if (fault === "killed") killAll(dir);
     if (/killed|once/.test(fault)) await until("resource-start", "given up");
-    else if (/monitor|lies/.test(fault)) await until("given up");
-    else if (fault === "prints without end") await pause(1_000);
+    else if (/monitor|nothing/.test(fault)) await until("given up");
+    else if (fault === "endless output") await pause(1_000);
   }
   runner.stop({ epoch: 1, forced: false });
   await until("stopped");
@@ -114,16 +114,16 @@ async function cell(kind: string, fault: string): Promise<string> {
   const isLeft = processesOf(dir).length > 0;
   if (isLeft) killAll(dir);
   const starts = Deno.readTextFileSync(`${dir}/starts`).length;
-  return isLeft ? "left" : wordFor(said, starts);
+  return isLeft ? "orphan" : wordFor(said, starts);
 }
 
 function wordFor(said: readonly string[], starts: number): string {
   if (said.includes("unclean")) return "unclean";
-  if (said.includes("failed")) return "failed";
-  if (said.includes("given up")) return "given up";
-  if (said.includes("resource-forcedStop")) return "forced";
-  if (starts === 2 && said.includes("restart")) return "restarted";
-  return starts === 1 ? "well" : `${starts} starts`;
+  if (said.includes("failed")) return "no start";
+  if (said.includes("given up")) return "failover";
+  if (said.includes("resource-forcedStop")) return "SIGKILL";
+  if (starts === 2 && said.includes("restart")) return "restart";
+  return starts === 1 ? "normal" : `${starts} starts`;
 }
 
 Deno.env.set("OCF_ROOT", OCF_ROOT);

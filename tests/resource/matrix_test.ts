@@ -1,25 +1,25 @@
-/** Each fault of a service under each kind. docs/services.md says what the words mean. */
+/** Each fault of a service under each kind. docs/services.md explains the outcomes. */
 import assert from "node:assert/strict";
 import { textOf } from "../../tools/source_tree.ts";
 import { systemdTest } from "./with_systemd.ts";
 
 const MATRIX = `
-| fault                | process   | command   | systemd   | lsb       | heartbeat | ocf       | container |
-| -------------------- | --------- | --------- | --------- | --------- | --------- | --------- | --------- |
-| runs already         | well      | well      | well      | well      | well      | well      | well      |
-| program missing      | failed    | failed    | failed    | failed    | failed    | failed    | failed    |
-| start fails          | failed    | failed    | failed    | failed    | failed    | failed    | failed    |
-| start hangs          | failed    | failed    | failed    | failed    | failed    | failed    | failed    |
-| start lies           | failed    | given up  | failed    | failed    | failed    | given up  | failed    |
-| stop fails           | –         | forced    | well      | forced    | forced    | forced    | forced    |
-| stop hangs           | –         | forced    | forced    | forced    | forced    | forced    | forced    |
-| monitor fails once   | restarted | restarted | –         | restarted | restarted | restarted | restarted |
-| monitor fails always | given up  | given up  | –         | given up  | given up  | given up  | given up  |
-| monitor hangs        | given up  | given up  | –         | given up  | given up  | given up  | given up  |
-| killed               | restarted | restarted | restarted | restarted | restarted | restarted | restarted |
-| double fork          | well      | left      | well      | left      | left      | left      | well      |
-| ignores TERM         | forced    | forced    | forced    | forced    | forced    | forced    | well      |
-| prints without end   | well      | well      | well      | well      | well      | well      | well      |
+| Fault                | process  | command  | systemd  | lsb      | heartbeat | ocf      | container |
+| -------------------- | -------- | -------- | -------- | -------- | --------- | -------- | --------- |
+| already running      | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
+| program missing      | no start | no start | no start | no start | no start  | no start | no start  |
+| start fails          | no start | no start | no start | no start | no start  | no start | no start  |
+| start hangs          | no start | no start | no start | no start | no start  | no start | no start  |
+| start does nothing   | no start | failover | no start | no start | no start  | failover | no start  |
+| stop fails           | –        | SIGKILL  | normal   | SIGKILL  | SIGKILL   | SIGKILL  | SIGKILL   |
+| stop hangs           | –        | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL   | SIGKILL  | SIGKILL   |
+| monitor fails once   | restart  | restart  | –        | restart  | restart   | restart  | restart   |
+| monitor always fails | failover | failover | –        | failover | failover  | failover | failover  |
+| monitor hangs        | failover | failover | –        | failover | failover  | failover | failover  |
+| killed               | restart  | restart  | restart  | restart  | restart   | restart  | restart   |
+| double fork          | normal   | orphan   | normal   | orphan   | orphan    | orphan   | normal    |
+| ignores SIGTERM      | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL   | SIGKILL  | normal    |
+| endless output       | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
 `;
 /** The other rows wait for timeouts, or take all of a machine: `deno task matrix`. */
 const QUICK = /already|missing|start fails|once|killed|fork/;
