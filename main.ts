@@ -1,7 +1,7 @@
 /**
- * The program's entry: parses the command line and hands over. The one bundled file is also what
- * the data-plane workers load; a worker must not run the command line, and has no use for its modules,
- * so that each side imports its own.
+ * The entry point. The main thread runs the command line. The data-plane workers load the same
+ * bundled file, but must not run the command line and do not need its modules, so each side imports
+ * only its own code.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * The command line. {@link runCli} parses it and hands over to a command: `commands.ts` lists them,
- * `command.ts` says what one is, `options.ts` holds what they share. Standard output carries what
- * was asked for; errors go to standard error, first one line with what, where and the mend.
+ * The command line. {@link runCli} parses the arguments and runs the selected command.
+ * `commands.ts` lists the commands, `base/command.ts` defines what a command is, and
+ * `base/options.ts` contains the global options. Results go to standard output. Errors go to
+ * standard error, and state the problem and how to fix it.
  *
  * @module
  */
@@ -15,9 +16,8 @@ import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { VERSION } from "./inspect/version.ts";
 
-/** What the program is, for the help and the manual page. */
-export const BRIEF: Message =
-  message`Two machines that stand in for each other: addresses, services and disks.`;
+const BRIEF: Message =
+  message`High availability for two or three Linux machines: failover and replicated storage.`;
 
 /**
  * Runs the command line `args` (without the program's name) and resolves to the exit code: 0 done,
@@ -57,7 +57,7 @@ function parse(args: readonly string[]): () => Promise<number> {
       brief: BRIEF,
       // Every command with all its options would fill screens.
       usageLine: [{ type: "argument", metavar: "COMMAND" }],
-      description: message`What a command takes: bascule COMMAND --help`,
+      description: message`Run "bascule COMMAND --help" for the details and options of a command.`,
       maxWidth: helpWidth(),
       help: { command: true, option: { names: ["-h", "--help"] }, onShow: () => end(EXIT.done) },
       version: { value: VERSION, option: true, onShow: () => end(EXIT.done) },
@@ -67,7 +67,7 @@ function parse(args: readonly string[]): () => Promise<number> {
       stdout: (text) => printLine(text.replace(/ +$/gm, "")),
       stderr: () => {},
       onError: (_, error) => {
-        printError(`bascule: ${oneLine(error)} See bascule --help.`);
+        printError(`bascule: ${oneLine(error)} See "bascule --help".`);
         return end(EXIT.usage);
       },
     },

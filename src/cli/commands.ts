@@ -1,5 +1,5 @@
 /**
- * All commands, in the order of the help. A new one takes an import and a line.
+ * The list of all commands, in the order in which the help shows them.
  *
  * @module
  */
@@ -71,13 +71,13 @@ export const commands: readonly Command[] = [
     quorumForceCommand,
   ]),
   maintenanceCommand,
-  commandFamily("config", message`Manage what the nodes of a cluster share.`, [
+  commandFamily("config", message`Apply the configuration file and manage the cluster key.`, [
     configKeyCommand,
     configRotateKeyCommand,
     configPushCommand,
     configReceiveCommand,
   ]),
-  commandFamily("volume", message`Make and look at the replicas of this node.`, [
+  commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [
     volumeCreateCommand,
     volumeFormatCommand,
     volumeFsckCommand,

@@ -1,5 +1,5 @@
 /**
- * `bascule run`: the agent, in the foreground; systemd or a shell keeps it.
+ * `bascule run`: runs the agent in the foreground, under systemd or from a shell.
  *
  * @module
  */
@@ -25,14 +25,17 @@ import { SPOKEN } from "../cluster/protocol/versions.ts";
 /** The command `run`. */
 export const runCommand = defineCommand(
   "run",
-  message`Run the agent of this node in the foreground.`,
+  message`Run the local node's agent in the foreground.`,
   object({
-    logLevel: optional(option("--log-level", choice(["debug", "info", "warning", "error"]), {
-      description: message`Least level that is logged; default: info.`,
-    })),
+    logLevel: optional(
+      option("--log-level", choice(["debug", "info", "warning", "error"], { metavar: "LEVEL" }), {
+        description:
+          message`The lowest level to log: debug, info, warning or error. Default: info.`,
+      }),
+    ),
     dryRun: option("--dry-run", {
       description:
-        message`Read configuration and key, say "fit" if the agent would start with them, and change nothing.`,
+        message`Only check the configuration file and the key file. Print a line that begins with "fit" if the agent would accept them.`,
     }),
   }),
   runRun,
@@ -55,12 +58,12 @@ export async function runRun(options: RunOptions): Promise<number> {
   switch (key.state) {
     case "absent":
       throw new CommandError(
-        `${keyFile}: no such file; copy the cluster's key here, or make one with ` +
-          `bascule config key ${keyFile}`,
+        `${keyFile}: the key file does not exist. Copy it from another node of the cluster. ` +
+          `For a new cluster, create it with "bascule config key ${keyFile}"`,
         EXIT.usage,
       );
     case "unchecked":
-      throw new CommandError(`${keyFile}: ${key.why}; run the agent as root`, EXIT.usage);
+      throw new CommandError(`${keyFile}: ${key.why}. Run the agent as root`, EXIT.usage);
     case "bad":
       throw new CommandError(
         key.problems.map((problem) => formatProblem(keyFile, problem)).join("\n"),

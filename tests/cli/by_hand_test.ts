@@ -18,25 +18,25 @@ function risk(group: Partial<GroupStatus>, upToDate: readonly string[]): string 
 Deno.test("a forced promotion never says that a group is stopped which may be served unheard", () => {
   assert.match(
     risk({ owner: null, state: "unknown" }, []),
-    /^group web: who owns it is not known here; .* not heard MAY SERVE CLIENTS right now: look/,
+    /^group web: node1 does not know which node is active\. .* MAY STILL BE SERVING CLIENTS\. Check/,
   );
   assert.match(
     risk({ owner: "node2", state: "unknown" }, []),
-    /^group web: node2 is the owner on record, .* it is not heard, and MAY SERVE CLIENTS/,
+    /^group web: the last known active node is node2 .* is unreachable and MAY STILL BE SERVING/,
   );
   assert.match(
     risk({ owner: null, state: "stopped" }, []),
-    /^group web: nobody is the owner on record, in epoch \d+; it is stopped$/m,
+    /^group web: no node is recorded as active \(epoch \d+\)\. The group is stopped$/m,
   );
 });
 
 Deno.test("a forced promotion names who has what it gives up, by its node or its id", () => {
   assert.match(
     risk({}, ["node2"]),
-    /every acknowledged write is on node2\n +LOST .*: what n/,
+    /all acknowledged writes are on node2\n +DATA LOSS .*: any writes that n/,
   );
   assert.match(
     risk({}, ["0a1b"]),
-    /every acknowledged write is on replica 0a1b\n +LOST .*: what r/,
+    /all acknowledged writes are on replica 0a1b\n +DATA LOSS .*: any writes that r/,
   );
 });

@@ -56,7 +56,7 @@ test("check of a good file with its key says so and exits 0", async (directory) 
   assert.deepEqual([code, err], [0, NO_NODE]);
   assert.match(
     out,
-    /bascule\.toml: good; cluster web, 3 nodes, 2 volumes, 1 group, hash [0-9a-f]{12}\n$/,
+    /bascule\.toml: valid; cluster web, 3 nodes, 2 volumes, 1 group, hash [0-9a-f]{12}\n$/,
   );
 });
 
@@ -66,8 +66,8 @@ test("check names the key file that it could not check, and exits 0", async (dir
   assert.equal(code, 0);
   assert.equal(
     err,
-    `warning: key file ${directory}/key does not exist here; ` +
-      `make one with bascule config key ${directory}/key\n${NO_NODE}`,
+    `warning: key file ${directory}/key does not exist. Copy it from another node. ` +
+      `For a new cluster, create it with "bascule config key ${directory}/key"\n${NO_NODE}`,
   );
 });
 
@@ -143,7 +143,7 @@ test("check names fence programs that are not on this machine", async (directory
   await Deno.writeTextFile(file, text);
   const { code, err } = await bascule("check", "-c", file);
   assert.equal(code, 0, err);
-  assert.match(err, /nodes\.a\.fence: \/nowhere\/power is no program on this machine/);
+  assert.match(err, /nodes\.a\.fence: \/nowhere\/power is missing or not executable on/);
   assert.ok(!err.includes("/bin/true"));
 });
 
@@ -207,13 +207,13 @@ test("check --host takes what this node lacks for an error", async (directory) =
   const file = await writeSample(directory);
   const keyless = await bascule("check", "-c", file, "--node", "a", "--host");
   assert.equal(keyless.code, 2);
-  assert.match(keyless.err, /^key file \S+ does not exist here; make one with bascule config key/);
+  assert.match(keyless.err, /^key file \S+ does not exist\. .* "bascule config key/);
   assert.match((await bascule("check", "-c", file, "--host")).err, /is not a node of the cluster/);
   await bascule("config", "key", `${directory}/key`);
   const elsewhere = await bascule("check", "-c", file, "--node", "a");
   assert.equal(elsewhere.code, 0, elsewhere.err);
-  const lacks = "volumes.data.replicas.a: there is no /dev/sdb on this machine";
-  const address = "nodes.a.links[0]: no interface of this machine has 192.0.2.1; bring it up";
+  const lacks = "volumes.data.replicas.a: /dev/sdb does not exist on a";
+  const address = "nodes.a.links[0]: no interface on a has the address 192.0.2.1. Bring";
   for (const text of [lacks, address]) assert.ok(elsewhere.err.includes(`warning: ${text}`), text);
   const strict = await bascule("check", "-c", file, "--node", "a", "--host");
   assert.equal(strict.code, 2);
@@ -236,12 +236,12 @@ test("check warns of services that this node lacks, and of no other node's", asy
   assert.equal(code, 0, err);
   for (
     const finding of [
-      `groups.web: lsb:${directory}/none: on this machine, there is no executable ${directory}/none`,
-      "groups.web: heartbeat:None::1: on this machine, there is no executable None in /etc/ha.d",
-      "groups.web: ocf:None: on this machine, there is no agent ",
+      `groups.web: lsb:${directory}/none: on a, there is no executable ${directory}/none`,
+      "groups.web: heartbeat:None::1: on a, there is no executable None in /etc/ha.d",
+      "groups.web: ocf:None: on a, there is no agent ",
     ]
   ) assert.ok(err.includes(`warning: ${finding}`), err);
-  assert.ok(!(await bascule("check", "-c", file, "--node", "w")).err.includes("on this machine"));
+  assert.ok(!(await bascule("check", "-c", file, "--node", "w")).err.includes("groups.web:"));
 });
 
 test("check warns of programs and interfaces that this node lacks", async (directory) => {
@@ -258,11 +258,11 @@ test("check warns of programs and interfaces that this node lacks", async (direc
   assert.equal(code, 0, err);
   assert.match(
     err,
-    /groups\.web: ip:192\.0\.2\.3\/24: on this machine, there is no interface none7/,
+    /groups\.web: ip:192\.0\.2\.3\/24: on a, there is no interface none7/,
   );
   assert.match(
     err,
-    /groups\.web: command:c: on this machine, there is no executable \/usr\/bin\/none;/,
+    /groups\.web: command:c: on a, there is no executable \/usr\/bin\/none;/,
   );
   assert.doesNotMatch(err, /of-a-volume/);
 });
@@ -334,7 +334,7 @@ test("check --node wants a node of the cluster", async (directory) => {
   assert.equal(unknown.code, 2);
   assert.equal(
     unknown.err,
-    `${file}: c is not a node of the cluster; name one of a, b, w with --node\n`,
+    `${file}: c is not a node of the cluster. Use --node to specify one of a, b, w\n`,
   );
 });
 
@@ -358,7 +358,7 @@ test("config key refuses to overwrite and names what to do", async (directory) =
   assert.equal(again.code, 1);
   assert.equal(
     again.err,
-    `key file ${key} exists already and is left as it is; name another file\n`,
+    `key file ${key} already exists and was not changed. Specify a different file\n`,
   );
   assert.equal(await Deno.readTextFile(key), before);
   const nowhere = await bascule("config", "key", `${directory}/no/key`);
@@ -368,11 +368,11 @@ test("config key refuses to overwrite and names what to do", async (directory) =
 
 test("mistakes in usage are one line and exit 2", async () => {
   const cases: [string[], RegExp][] = [
-    [[], /^bascule: No matching command( or argument)? found\. See bascule --help\.\n$/],
-    [["chek"], /^bascule: .*"chek".* Did you mean `check`\? See bascule --help\.\n$/],
-    [["check", "--bogus"], /^bascule: .*"--bogus"\..* See bascule --help\.\n$/],
-    [["check", "-c"], /^bascule: `-c` requires `FILE`\. See bascule --help\.\n$/],
-    [["config", "fetch"], /^bascule: .*"fetch".* See bascule --help\.\n$/],
+    [[], /^bascule: No matching command( or argument)? found\. See "bascule --help"\.\n$/],
+    [["chek"], /^bascule: .*"chek".* Did you mean `check`\? See "bascule --help"\.\n$/],
+    [["check", "--bogus"], /^bascule: .*"--bogus"\..* See "bascule --help"\.\n$/],
+    [["check", "-c"], /^bascule: `-c` requires `FILE`\. See "bascule --help"\.\n$/],
+    [["config", "fetch"], /^bascule: .*"fetch".* See "bascule --help"\.\n$/],
   ];
   for (const [args, expected] of cases) {
     const { code, out, err } = await bascule(...args);

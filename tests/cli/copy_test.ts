@@ -71,16 +71,16 @@ Deno.test("a node keeps its paths, however they are written", () => {
 
 withMachines("each node gets what it needs, and keeps what it had", async (machines) => {
   const copy = await sender(machines);
-  assert.match(await copy("--dry-run"), /^0,b: would get .*serve/);
+  assert.match(await copy("--dry-run"), /^0,b: would receive .*serve/);
   assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
-  assert.match(await copy(), /^0,b: got .*\nw: got .*\nno agent runs here/);
+  assert.match(await copy(), /^0,b: received .*\nw: received .*\nThe local agent is not running/);
   assert.equal(
     await machines.sh("diff -r a b; stat -c '%a %U' b/bin/serve w/etc/key; ls -A w/*"),
     "750 nobody\n600 root\nbascule.toml\nkey\n",
   );
   await machines.sh(`echo two >a/bin/serve; mv b/bin/serve b/real; ln -s ../real b/bin/serve
     sed -i s/client/other/ b/etc/psk; printf '\n[paths]\nstate = "/own"\n' >>w/etc/bascule.toml`);
-  assert.match(await copy(`--except=${machines.home}/etc/psk`), /^0,b: got .*serve\n/);
+  assert.match(await copy(`--except=${machines.home}/etc/psk`), /^0,b: received .*serve\n/);
   assert.equal(
     await machines.sh("cat b/real b/.real.bascule-old; grep -c /own w/etc/*.toml"),
     "two\none\n1\n",
@@ -96,11 +96,14 @@ withMachines("one node that cannot take the files keeps them from all", async (m
   };
   await fails(
     "echo exit 1 >b.boot; echo 'hostname x; ip address flush lo' >w.boot",
-    /^1,,b: ssh does not get in.*--without b.*\nw: ssh leads to x/s,
+    /^1,,b: cannot log in with ssh.*--without b.*\nw: ssh connected to x/s,
   );
-  await fails("rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key", /^1,,w: .*holds other keys/);
+  await fails(
+    "rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key",
+    /^1,,w: .*contains different keys/,
+  );
   const lock = lockFolderOf(`${machines.dir}/w/etc/bascule.toml`);
-  await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is under way/)
+  await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is in progress/)
     .finally(() => lock.close());
   // The witness loses the sender when the other has been told to replace.
   await machines.sh(
@@ -109,7 +112,7 @@ withMachines("one node that cannot take the files keeps them from all", async (m
   );
   await fails(
     "echo mount --bind cut bin >w.boot",
-    /^1,,w: .*\nevery node has its former files again\n/,
+    /^1,,w: .*\nThe previous files were restored on every node\n/,
   );
 });
 
@@ -125,10 +128,10 @@ withMachines("the copy is pushed; what could not be is not copied", async (machi
   });
   try {
     const agent = `--runtime-dir=${machines.dir}`;
-    assert.match(await copy(agent), /^1,.*nothing is copied/s);
+    assert.match(await copy(agent), /^1,.*nothing was copied/s);
     assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
     refused.pop();
-    assert.match(await copy(agent, "--without=w"), /^0,.*w: left out.*is in force/s);
+    assert.match(await copy(agent, "--without=w"), /^0,.*w: skipped.*is applied/s);
   } finally {
     await api.close();
     await journal.close();
@@ -154,12 +157,15 @@ withMachines("nothing is pushed that the owner could not start again", async (ma
   });
   try {
     const agent = `--runtime-dir=${machines.dir}`;
-    assert.match(await copy(agent), /^1,.*in vain: b: process:two: .*\nthe files .* stay/s);
+    assert.match(
+      await copy(agent),
+      /^1,.*not start again: b: process:two: .*\nThe copied files remain/s,
+    );
     assert.equal(pushes, 0);
     await machines.sh(
       "echo 'mount -t tmpfs local /usr/local; ln -s /bin/sh /usr/local/shell' >b.boot",
     );
-    assert.match(await copy(agent), /^1,.*no quorum\nthe files .* stay/s);
+    assert.match(await copy(agent), /^1,.*no quorum\nThe copied files remain/s);
   } finally {
     await api.close();
     await journal.close();

@@ -94,7 +94,7 @@ await deviceTest("ext4", "the printed filter hides a backing disk from LVM", asy
   assert.ok(filter !== undefined, exposed);
   writeEtc(loop, "lvm/lvm.conf", `devices { ${filter} }\n`);
   const hidden = await bascule(loop, "check");
-  assert.match(hidden, /: good; /);
+  assert.match(hidden, /: valid; /);
   assert.doesNotMatch(hidden, /LVM/);
 });
 
@@ -117,7 +117,7 @@ await deviceTest(
     assert.ok(file !== undefined && rule !== undefined, exposed);
     writeEtc(loop, file, rule);
     const hidden = await bascule(loop, "check");
-    assert.match(hidden, /: good; /);
+    assert.match(hidden, /: valid; /);
     assert.doesNotMatch(hidden, /RAID/);
   },
 );

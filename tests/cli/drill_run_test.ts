@@ -86,7 +86,7 @@ drills("a drill leaves the mark of another operator's move", async (agent, drill
   };
   const [code, , err] = await drill();
   assert.equal(code, 1);
-  assert.match(err, /another operator moved web to c meanwhile: that counts\n$/);
+  assert.match(err, /Another administrator moved web to c during the drill\. .* in effect\n$/);
   assert.deepEqual(agent.commands.map(({ type }) => type), ["move"]);
 });
 
@@ -108,13 +108,13 @@ drills(
     assert.match(out, /^a +b +[\d.]+ s/m);
     assert.match(
       err,
-      /the move to b failed: the agent ends\nweb is running on b; bring it back with: /,
+      /the move to b failed: the agent ends\nweb is running on b\. To move it back, run /,
     );
     assert.equal(agent.movedTo, null);
   },
 );
 
-drills("a probe that is answered while the group moves asks somebody else", async (_, drill) => {
+drills("a probe that is answered while the group moves is reported as wrong", async (_, drill) => {
   const other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const served = (async () => {
     for await (const connection of other) connection.close();
@@ -125,8 +125,8 @@ drills("a probe that is answered while the group moves asks somebody else", asyn
     // A machine that is busy at that moment answers late.
     for (let tries = 1; code === 0 && tries < 40; tries++) [code, out, err] = await run();
     assert.equal(code, 1);
-    assert.match(err, /it asks somebody else; give it an address of the group\n$/);
-    assert.doesNotMatch(out, /everything was as it should be/);
+    assert.match(err, /a different service\. Use an address that belongs to the group\n$/);
+    assert.doesNotMatch(out, /The drill succeeded/);
   } finally {
     other.close();
     await served;

@@ -34,19 +34,23 @@ Deno.test("a drill begins only where the cluster can stand it, and names every r
   const node = (change: object) => ({ nodes: [{ ...SOUND.nodes[0]!, ...change }] });
   assert.deepEqual(found({}), []);
   const cases: [Partial<StatusDocument>, Partial<GroupStatus>, RegExp][] = [
-    [{ maintenance: true }, {}, /^the cluster is in maintenance: bascule maintenance off$/],
+    [
+      { maintenance: true },
+      {},
+      /^the cluster is in maintenance mode\. Run "bascule maintenance off"$/,
+    ],
     [{ quorum: { ...SOUND.quorum, have: false } }, {}, /^there is no quorum/],
     [node({ state: "late" }), {}, /^a is late/],
-    [node({ state: "standby" }), {}, /bascule unstandby a$/],
+    [node({ state: "standby" }), {}, /"bascule unstandby a"$/],
     [
       node({ links: [{ address: "udp://192.0.2.1:6940", up: false }] }),
       {},
-      /^a is not heard on udp/,
+      /^a is unreachable on udp/,
     ],
-    [node({ sameConfig: false }), {}, /^a runs another configuration/],
+    [node({ sameConfig: false }), {}, /^configuration mismatch on a\./],
     [{}, { state: "frozen" }, /^web is frozen/],
-    [{}, { failures: { b: { reason: "it exited", count: 1 } } }, /bascule cleanup web$/],
-    [{}, { candidates: GROUP.candidates!.slice(0, 1) }, /^no other node may run web$/],
+    [{}, { failures: { b: { reason: "it exited", count: 1 } } }, /"bascule cleanup web"$/],
+    [{}, { candidates: GROUP.candidates!.slice(0, 1) }, /^no other node is a candidate for web$/],
     [
       {},
       { candidates: [{ ...GROUP.candidates![1]!, against: "has no replica of data" }] },
@@ -58,12 +62,12 @@ Deno.test("a drill begins only where the cluster can stand it, and names every r
       /^b reaches fewer ping targets than a$/,
     ],
     [{ volumes: [{ ...VOLUME, connection: "SyncSource" }] }, {}, /^volume data is SyncSource$/],
-    [{ volumes: [{ ...VOLUME, upToDate: ["a"] }] }, {}, /up to date on a only/],
+    [{ volumes: [{ ...VOLUME, upToDate: ["a"] }] }, {}, /is degraded \(in sync: a\)/],
     // As a witness sees it.
     [
       { volumes: [{ ...VOLUME, role: "Unknown", disk: "Diskless", upToDate: [] }] },
       {},
-      /up to date on no node only/,
+      /is degraded \(in sync: no node\)/,
     ],
   ];
   for (const [document, group, text] of cases) {
@@ -128,7 +132,7 @@ Deno.test("a probe is a TCP address or a URL of HTTP", async () => {
     await server.shutdown();
   }
   for (const wrong of ["192.0.2.3:80", "tcp://192.0.2.3", "udp://192.0.2.3:53", ""]) {
-    assert.throws(() => probeOf(wrong), /cannot be probed; write tcp:\/\/ADDRESS:PORT/);
+    assert.throws(() => probeOf(wrong), /is not a valid probe\. Use tcp:\/\/ADDRESS:PORT/);
   }
 });
 

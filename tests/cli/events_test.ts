@@ -25,7 +25,7 @@ withApi("events shows the newest, of a level and about a group", async ({ dir, j
   assert.deepEqual(await bascule("events", "mial", ...at), [
     1,
     "",
-    'the journal has nothing of level info or above about a group mial; see "bascule status"\n',
+    "the event log has no entries of level info or above for group mial\n",
   ]);
 });
 
@@ -41,7 +41,7 @@ withDirectory("without an agent events reads what the last one left", async (dir
   await journal.close();
   const [code, out, err] = await bascule("events", "--last", "2", ...at);
   assert.deepEqual([code, numbers(out)], [0, [28, 29]]);
-  assert.match(err, /^no agent is listening .*; from the journal in .*\/state:\n$/);
+  assert.match(err, /^no agent is listening .*\nShowing the event log stored in .*\/state:\n$/);
 });
 
 withApi("events puts the journals of several nodes in order", async ({ dir, journal }) => {
@@ -66,6 +66,6 @@ withApi("events puts the journals of several nodes in order", async ({ dir, jour
   const [wrong, , why] = await bascule("events", "--with", file, ...at);
   assert.deepEqual([wrong, why], [
     1,
-    `${file} holds no entry of a journal; write it with bascule events --json\n`,
+    `${file} contains no events. It must be the output of "bascule events --json"\n`,
   ]);
 });

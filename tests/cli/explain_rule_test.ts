@@ -11,5 +11,5 @@ Deno.test("explain --rule says what a line of the journal means, without an agen
   assert.deepEqual(Object.keys(JSON.parse(told)), ["rule", "urgency", "means", "mend"]);
   const [code, , error] = await bascule("explain", "--rule", "peer-daed");
   assert.equal(code, 2);
-  assert.match(error, /no line of the journal has the rule peer-daed; did you mean "peer-dead"\?/);
+  assert.match(error, /the event log has no rule named peer-daed; did you mean "peer-dead"\?/);
 });

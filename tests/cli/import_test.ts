@@ -10,7 +10,7 @@ Deno.test("import reads what files include, and never overwrites one", async () 
     const run = () => bascule("import", `${SAMPLES}drbd9/drbd.conf`, "--output", output);
     assert.deepEqual(await run(), [
       0,
-      `${output}: written; its first lines say what is left to do\n`,
+      `${output}: written. The comments at the top list the remaining manual steps\n`,
       "",
     ]);
     const text = await Deno.readTextFile(output);
@@ -18,11 +18,11 @@ Deno.test("import reads what files include, and never overwrites one", async () 
     assert.match(text, /\[volumes\.web-1\]/);
     const [code, , err] = await run();
     assert.equal(code, 1);
-    assert.match(err, /exists already and is left as it is; name another file/);
+    assert.match(err, /already exists and was not changed\. Specify a different file/);
 
     await Deno.writeTextFile(`${folder}/drbd.conf`, 'include "none/*.res";\n');
     const [, , warning] = await bascule("import", `${folder}/drbd.conf`);
-    assert.match(warning, /includes none\/\*\.res, and there is none/);
+    assert.match(warning, /includes none\/\*\.res, but no such file exists/);
 
     // What an editor leaves beside a file that it has open.
     await Deno.mkdir(`${folder}/parts`);
@@ -42,6 +42,6 @@ Deno.test("import says which file it cannot read", async () => {
   assert.deepEqual(await bascule("import", "/nonexistent/ha.cf"), [
     2,
     "",
-    "/nonexistent/ha.cf: cannot be read, no such file\n",
+    "/nonexistent/ha.cf: cannot be read: no such file\n",
   ]);
 });

@@ -41,10 +41,10 @@ Deno.test("a mistake names its option", () => {
   const cases: [Partial<Answers>, RegExp][] = [
     [{ cluster: 'x"\n[y]' }, /is not a valid name.*--cluster$/],
     [{ witnessNode: "w" }, /NAME=ADDRESS.*--witness-node$/],
-    [{ witnessNode: "b=192.0.2.9" }, /named twice/],
-    [{ witnessNode: "w=192.0.2.9/24" }, /no IP address/],
-    [{ witnessNode: undefined }, /give one of --witness-node/],
-    [{ survivor: true }, /two servers alone/],
+    [{ witnessNode: "b=192.0.2.9" }, /used twice/],
+    [{ witnessNode: "w=192.0.2.9/24" }, /not an IP address/],
+    [{ witnessNode: undefined }, /Specify one of --witness-node/],
+    [{ survivor: true }, /only to a two-node cluster/],
     [{ disks: ["sdb"] }, /--disk$/],
     [{ size: "big" }, /--size$/],
     [{ size: undefined }, /^--size/],
@@ -74,10 +74,10 @@ withMachines(
     assert.match(err, /warning: groups.main: mount:/);
     assert.match(out, /volume format data --type ext4/);
     const files = await machines.sh("cat a/etc/*");
-    assert.match((await init()).join(), /^1,.*exists already/);
+    assert.match((await init()).join(), /^1,.*already exists/);
     await machines.sh("rm a/etc/bascule.toml; /sbin/mkfs.ext4 -q a/disk 8M");
     const [, again] = await init();
-    assert.match(again, /The disk holds .*ext/);
+    assert.match(again, /The disk contains .*ext/);
     assert.doesNotMatch(again, /volume format/);
     const steps = again.match(/^ {2}(mkdir|#|.*--keep-data).*/gm)!.join("\n");
     assert.match(
@@ -97,7 +97,7 @@ withMachines("a terminal is asked, and again after a mistake", async (machines) 
   );
   const type = (...lines: string[]) =>
     machines.on("a", "sh", "-c", `${shellLine("printf", "%s\n", ...lines)} | ${init}`);
-  assert.match((await type("web", "\x04")).join(), /^1,.*nothing is written/s);
+  assert.match((await type("web", "\x04")).join(), /^1,.*No files were written/s);
   const said = await type(
     "",
     "a=192.0.2.1",
@@ -110,7 +110,7 @@ withMachines("a terminal is asked, and again after a mistake", async (machines) 
     "",
     "192.0.2.3/24",
   );
-  assert.match(said.join(), /^0,.*"x" is no IP address/s);
+  assert.match(said.join(), /^0,.*"x" is not an IP address/s);
   const { cluster, groups } = configOf(await machines.sh("cat a/etc/bascule.toml"));
   assert.deepEqual([cluster.name, cluster.quorum, groups[0]!.prefer], ["main", "survivor", [
     "a",

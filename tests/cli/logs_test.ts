@@ -37,7 +37,7 @@ Deno.test("logs shows resources that the file has not yet, or not any more", asy
     }
     assert.match(all, /mount:\/srv new/);
     assert.match((await bascule(...logs, "/srv")).join(), /^0,(.* mount:\/srv new\n)+,$/);
-    assert.match((await bascule(...logs, "/no")).join(), /^2,,.*no resource \/no; .* lsb:old/);
+    assert.match((await bascule(...logs, "/no")).join(), /^2,,.*no resource \/no\. .* lsb:old/);
     // Breaks when a typo in the file hides what a service says, while its agent runs on.
     Deno.writeTextFileSync(`${dir}/file`, `paths.state = "${dir}"\n${TEXT}[typo`);
     assert.match((await bascule(...logs.slice(0, 3), "old")).join(), /^0,.* lsb:old first\n/);

@@ -41,7 +41,7 @@ Deno.test("explain names the one way out of a failure that does not age", () => 
     candidates: [],
     failures: { b: { reason: "it did not stop", count: 1 } },
   };
-  const line = "  failed     on b once: only bascule cleanup web lets it try again";
+  const line = '  failed     on b once: banned until you run "bascule cleanup web"';
   assert.equal(explainGroup(DOCUMENT, group, []).at(-1), line);
 });
 
@@ -54,15 +54,15 @@ Deno.test("explain says what is known, the rule, every candidate, and the last d
   };
   assert.deepEqual(explainGroup(DOCUMENT, WEB, [decision]), [
     "web: running on node1, epoch 7",
-    "  seen from  node1, with a quorum (2 of 3 votes)",
-    "  decision   none node2, by the rule connectivity-soon",
+    "  seen from  node1, with quorum (2 of 3 votes)",
+    "  decision   none node2 (rule connectivity-soon)",
     "  because    node2 reaches 1 of 1 ping targets, node1 0: the group goes there if that lasts",
     "  known      own=0, reaches=1",
-    "  candidates  node2  could take it                 reaches 1 of 1 targets",
-    "              node1  owns it                       reaches 0 of 1 targets",
+    "  candidates  node2  can take over                 reaches 1 of 1 ping targets",
+    "              node1  is the active node            reaches 0 of 1 ping targets",
     "              node3  failed the group (it exited)  pings not measured",
-    "  failed     on node3 2 times: it may try again in 90 s, or at once after bascule cleanup web",
-    "  last decisions on node1",
+    '  failed     on node3 2 times: banned for another 90 s, or until you run "bascule cleanup web"',
+    "  recent events on node1",
     "    2026-11-25T10:00:00Z take: it is taken [epoch=4, sole=true]",
   ]);
 });
@@ -80,7 +80,7 @@ withApi("explain asks the agent and its journal", async ({ dir, journal }) => {
   assert.deepEqual(await bascule("explain", "wbe", "--runtime-dir", dir), [
     2,
     "",
-    "there is no group wbe; the configuration has web, mail\n",
+    "there is no group wbe. Configured groups: web, mail\n",
   ]);
 });
 
@@ -90,7 +90,7 @@ withApi("maintenance and config push reach the agent", async ({ dir, commands })
   const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
   assert.match(
     (await tell("maintenance", "on"))[1],
-    /is on: nothing is started[^]*Fencing continues/,
+    /is on: no group will be started[^]*Fencing continues/,
   );
   assert.match((await tell("maintenance", "off"))[1], /maintenance is off/);
   assert.equal((await tell("maintenance", "off", "--force"))[0], 0);
@@ -113,10 +113,12 @@ withApi("maintenance and config push reach the agent", async ({ dir, commands })
 
 Deno.test("push says what differs, what is in force, and whom to restart", () => {
   const differing = { ...CONFIG, live: ["x"], restart: ["y"], refused: ["z"] };
-  assert.deepEqual(differenceLines(CONFIG), ["the file holds what runs here"]);
+  assert.deepEqual(differenceLines(CONFIG), [
+    "The configuration file matches the running configuration",
+  ]);
   assert.deepEqual(differenceLines(differing).slice(1), [
     "  x",
-    "  y (needs a restart of the agent)",
+    "  y (requires an agent restart)",
     "  z (cannot be pushed)",
   ]);
   const nodes = DOCUMENT.nodes.map((node) => ({
@@ -125,12 +127,12 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
     config: node.name === "node2" ? "aaaa" : "bbbb",
   }));
   assert.deepEqual(outcomeLines({ ...DOCUMENT, nodes, config: CONFIG }, "bbbb"), [
-    "configuration bbbb is in force; voters: node1, node2, witness",
-    "node2 still runs another: what changes there needs a restart of the agent; " +
-    'say "bascule restart" there, one node after the other (in place: its groups go on)',
+    "Configuration bbbb is applied. Voters: node1, node2, witness",
+    "An agent restart is required for the changes to take effect on: node2. " +
+    'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)',
   ]);
   const [, handover] = outcomeLines({ ...DOCUMENT, nodes }, "bbbb", ["groups.web is taken out"]);
-  assert.match(handover!, /systemctl restart bascule.*handed over/);
+  assert.match(handover!, /systemctl restart bascule.*move to another node/);
   const change = {
     group: "web",
     isNew: false,
@@ -140,13 +142,16 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
     starts: ["s"],
   };
   assert.equal(changeLine(change, DOCUMENT), "web: node1 keeps k; restarts r; starts s");
-  assert.match(changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT), /stops all of it/);
+  assert.match(
+    changeLine({ ...change, restarts: ["volume:data"] }, DOCUMENT),
+    /stops the whole group/,
+  );
 });
 
 Deno.test("push promises no restart in place that will be refused", () => {
   const groups = [{ name: "web", owner: "node2", state: "stopped", resources: [] }] as const;
   const [, stopped, clients] = selfRestartLines({ ...DOCUMENT, groups }, "bbbb");
-  assert.match(stopped!, /^node2 waits .*"bascule start web"/);
+  assert.match(stopped!, /^The agent on node2 will not restart .*"bascule start web"/);
   assert.match(clients!, /NBD clients.*--disconnect/);
 });
 
@@ -187,7 +192,7 @@ Deno.test("status shows maintenance, pings, and every configuration that is not 
   const measured = DOCUMENT.nodes.map((node) => ({ ...node, reach }));
   const lines = show({ nodes: measured, groups: [WEB] });
   assert.match(lines[1]!, /PINGS$/);
-  assert.match(lines[2]!, /1 of 2; lost: 192\.0\.2\.254$/);
+  assert.match(lines[2]!, /1 of 2; unreachable: 192\.0\.2\.254$/);
 });
 
 withApi("commands reach an agent whose configuration file is broken just now", async ({ dir }) => {
@@ -201,7 +206,7 @@ withApi("commands reach an agent whose configuration file is broken just now", a
   }
   assert.deepEqual(await bascule("unstandby", "-c", file), [
     0,
-    "node1 may run groups again\n",
+    "node1 has left standby mode and can run groups again\n",
     "",
   ]);
   assert.match((await bascule("volume", "status", "-c", file))[1], /data +Primary/);

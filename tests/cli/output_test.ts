@@ -57,6 +57,6 @@ Deno.test("text: a reader that went away is no error, another failure is", () =>
   };
   assert.throws(
     () => writeText({ writeSync: full }, "text"),
-    /^CommandError: bascule: the output cannot be written: full$/,
+    /^CommandError: bascule: cannot write the output: full$/,
   );
 });

@@ -22,5 +22,5 @@ export async function bascule(...args: string[]): Promise<[number, string, strin
 
 /** What `check` says on a machine that the file does not name. */
 export const NO_NODE =
-  `warning: this host, ${Deno.hostname()}, is no node of the file, so disks, ` +
-  "addresses and services were not looked for; if it is one, name it with --node\n";
+  `warning: this host, ${Deno.hostname()}, is not a node in the configuration file, so disks, ` +
+  "addresses and services were not checked. If it is a node, specify its name with --node\n";

@@ -19,7 +19,7 @@ function statusWith(
 Deno.test("no key is changed while some node would be locked out", () => {
   assert.equal(whyNoRotation(statusWith({}), ["b", "a"]), null);
   assert.match(whyNoRotation(statusWith({}, "offline"), ["a", "b"])!, /^b is offline/);
-  assert.match(whyNoRotation(statusWith({}), ["a"])!, /config push first/);
+  assert.match(whyNoRotation(statusWith({}), ["a"])!, /config push" first/);
   assert.match(whyNoRotation(DOCUMENT, [])!, /too old/);
 });
 

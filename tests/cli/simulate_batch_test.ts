@@ -25,7 +25,7 @@ Deno.test("a world that loops for ever is named by its seed, and the others go o
     assert.deepEqual(bySeed.map(({ seed }) => seed), [10, 11, 12, 13, 14, 15, 16, 17]);
     const broken = bySeed.filter(({ violation }) => violation !== null);
     assert.deepEqual(broken.map(({ seed, violation }) => [seed, violation]), [
-      [13, "it did not end within 3 s of real time"],
+      [13, "the simulation did not finish within 3 s of real time"],
     ]);
   } finally {
     await Deno.remove(file);
@@ -43,6 +43,6 @@ Deno.test("only worlds in which something may go wrong, each to be replayed by i
   assert.deepEqual(run.toSorted((one, other) => one - other), lossy.slice(0, batch.seeds));
   await assert.rejects(
     runBatch({ ...batch, with: ["voterLoss", "wallJump"] }, () => {}),
-    /^CommandError: no world has voterLoss and wallJump together; leave one of them out$/,
+    /^CommandError: no world has voterLoss and wallJump together\. Remove one of them$/,
   );
 });

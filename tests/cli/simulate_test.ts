@@ -15,17 +15,26 @@ async function simulate(...args: string[]): Promise<{ code: number; out: string;
 Deno.test("simulate: what cannot be done is said in one line, with the mend", async () => {
   const config = ["-c", `${ROOT}config/bascule.toml`];
   const cases: [string[], RegExp][] = [
-    [["--shrink"], /^--shrink is about one world; name it with --seed N or --faults FILE\n$/],
-    [["--seed", "1", "--faults", "x"], /^--seed draws a world and --faults reads one/],
-    [["--faults", "/nowhere"], /^\/nowhere: no such file; make one with --seed N --save FILE\n$/],
+    [
+      ["--shrink"],
+      /^--shrink applies to a single world\. Select one with --seed N or --faults FILE\n$/,
+    ],
+    [["--seed", "1", "--faults", "x"], /^--seed and --faults each select a world/],
+    [
+      ["--faults", "/nowhere"],
+      /^\/nowhere: no such file\. To save a world, use --seed N --save FILE\n$/,
+    ],
     [[...config, "--crash", "node9@5s"], /no node is called node9; .*node1/],
     [
       [...config, "--crash", "witness@50s", "--until", "9s"],
-      /^--until 9s: something happens later, at 50\.000 s; look on longer\n$/,
+      /^--until 9s: the last event is at 50\.000 s\. Specify a later time\n$/,
     ],
-    [config, /bascule\.toml: say what happens to that cluster, as in --crash NODE@5s/],
-    [[...config, "--crash", "witness@5s", "--seeds", "9"], /^--seeds has no effect on your own/],
-    [["--seed", "1", "--jobs", "2"], /^--jobs has no effect on --seed N; leave it out\n$/],
+    [config, /bascule\.toml: specify an event to simulate, for example --crash NODE@5s/],
+    [
+      [...config, "--crash", "witness@5s", "--seeds", "9"],
+      /^--seeds has no effect with what-if options/,
+    ],
+    [["--seed", "1", "--jobs", "2"], /^--jobs has no effect with --seed N\. Remove it\n$/],
     [["-c", "/nowhere.toml", "--crash", "a@5s"], /^\/nowhere\.toml: no such file/],
   ];
   for (const [args, expected] of cases) {
@@ -68,7 +77,7 @@ Deno.test("simulate: seeds on several processes, and the line that counts them",
   const args = ["--seeds", "4", "--from", "10", "--minutes", "0.5", "--jobs", "2"];
   const { code, out } = await simulate(...args);
   assert.equal(code, 0, out);
-  assert.match(out, /^4 worlds from seed 10 on, 0\.5 minutes each\n/);
-  assert.match(out, /\n\d+ seeds a minute; on average \d+ faults, \d+ starts of groups and /);
+  assert.match(out, /^4 worlds starting at seed 10, 0\.5 minutes each\n/);
+  assert.match(out, /\n\d+ seeds per minute; average per world: \d+ faults, \d+ group starts, /);
   assert.match(out, /\n4 seeds, \d+\.\d simulated hours, 0 violations\n$/);
 });

@@ -13,7 +13,7 @@ node1    online   data     1 of 1 up
 node2    late     data     1 of 2 up; down: udp://198.51.100.2:6940
 witness  offline  witness  0 of 0 up
 
-GROUP  OWNER  STATE    RESOURCES HERE
+GROUP  OWNER  STATE    LOCAL RESOURCES
 web    node1  running  volume:data, ip:192.0.2.3/24 (suspended)
 mail   -      stopped  no candidate is online
 
@@ -49,17 +49,20 @@ withApi("operators' commands reach the agent", async ({ dir, commands }) => {
   await Deno.writeTextFile(config, SAMPLE);
   const [node = ""] = /(?<=\[nodes\.)[^\]]+/.exec(SAMPLE)!;
   const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-  assert.deepEqual(await tell("standby", "node2"), [0, "node2 is in standby\n", ""]);
+  assert.deepEqual(await tell("standby", "node2"), [0, "node2 is in standby mode\n", ""]);
   // The agent of this test moves nothing, as one in maintenance.
   assert.deepEqual(
     await tell("standby", "node1"),
-    [1, "node1 is in standby\n", "web still runs on node1\n"],
+    [1, "node1 is in standby mode\n", "web is still running on node1\n"],
   );
-  assert.equal((await tell("unstandby", "--node", node))[1], `${node} may run groups again\n`);
+  assert.equal(
+    (await tell("unstandby", "--node", node))[1],
+    `${node} has left standby mode and can run groups again\n`,
+  );
   assert.equal((await tell("move", "web"))[1], "web has moved to node1\n");
   assert.equal((await tell("move", "web", "node2"))[1], "web has moved to node2\n");
-  assert.match((await tell("unmove", "web"))[1], /^web may go back by itself/);
-  assert.equal((await tell("cleanup", "web"))[1], "failures of web are forgotten\n");
+  assert.match((await tell("unmove", "web"))[1], /^web now follows its prefer and failback/);
+  assert.equal((await tell("cleanup", "web"))[1], "The failures of web have been cleared\n");
   assert.deepEqual(commands, [
     { type: "standby", node: "node2", on: true },
     { type: "standby", node: "node1", on: true },

@@ -35,7 +35,7 @@ e2eTest(
         PROBE,
       );
       assert.deepEqual([code, stderr], [0, ""], stdout);
-      assert.match(stdout, /^web moves alpha → beta → alpha: 2 moves\.\n/);
+      assert.match(stdout, /^web will move alpha → beta → alpha \(2 moves\)\.\n/);
       const rows = [...stdout.matchAll(
         /^(alpha|beta) +(alpha|beta) +([\d.]+) s +([\d.]+) s +(\S+) (?:started|stopped) in [\d.]+ s$/gm,
       )];
@@ -47,7 +47,7 @@ e2eTest(
         assert.ok(Number(stood) > 0 && Number(stood) < 20, row);
         assert.ok(Number(unanswered) > 0 && Number(unanswered) < 20, row);
       }
-      assert.match(stdout, /web runs on alpha again; everything was as it should be\n$/);
+      assert.match(stdout, /The drill succeeded\. web is running on alpha again\n$/);
       await asBefore(cluster);
       assert.equal(await cluster.epoch(alpha), epoch + 2);
 
@@ -61,13 +61,13 @@ e2eTest(
       assert.equal(refused.code, 1);
       assert.match(
         refused.stderr,
-        /nothing was moved:\n {2}beta is in standby: bascule unstandby beta\n/,
+        /was not moved:\n {2}beta is in standby mode\. Run "bascule unstandby beta"\n/,
       );
       assert.equal((await alpha.bascule("unstandby", "beta")).code, 0);
       const unasked = await alpha.bascule("drill", "web");
       assert.deepEqual([unasked.code, unasked.stderr], [
         2,
-        "nothing was done: there is no terminal to ask on; add --yes\n",
+        "nothing was changed, because there is no terminal to ask for confirmation. Add --yes\n",
       ]);
       const silent = await alpha.bascule(
         "drill",
@@ -76,7 +76,7 @@ e2eTest(
         "--probe",
         `tcp://${VIRTUAL_ADDRESS}:9`,
       );
-      assert.match(silent.stderr, /the probe is not answered/);
+      assert.match(silent.stderr, /the probe gets no response/);
       assert.equal(await cluster.epoch(beta), epoch + 2);
     }),
 );
@@ -113,7 +113,7 @@ e2eTest(
       assert.doesNotMatch(said, /beta → alpha …/);
       assert.match(
         errors,
-        /interrupted: .*\nweb is running on beta; bring it back with: bascule move web alpha && bascule unmove web\n$/,
+        /Interrupted\. .*\nweb is running on beta\. To move it back, run "bascule move web alpha && bascule unmove web"\n$/,
       );
       await cluster.until("beta knows of no move any more", async () => {
         const group = await beta.group();
@@ -140,8 +140,8 @@ e2eTest(
         stderr,
         /the move to beta failed: group web was moved to beta and failed on that node: .*app/,
       );
-      assert.match(stderr, /it failed on beta: mend that, then bascule cleanup web\n$/);
-      assert.doesNotMatch(stdout, /everything was as it should be/);
+      assert.match(stderr, /web failed on beta\. Fix the cause, then run "bascule cleanup web"\n$/);
+      assert.doesNotMatch(stdout, /The drill succeeded/);
       await cluster.waitForOwner(alpha);
       await asBefore(cluster);
     }),

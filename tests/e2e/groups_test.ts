@@ -31,9 +31,12 @@ e2eTest(
       await cluster.until("batch runs on beta", async () => await batch() === "running");
       assert.equal((await alpha.group())!.epoch, epoch);
 
-      assert.match(await say("stop", "web"), /web is stopped.*\nalpha serves its volumes/);
+      assert.match(
+        await say("stop", "web"),
+        /web is stopped.*\nThe volumes of web remain available on alpha/,
+      );
       cluster.reconfigure(["86399", "86397"]);
-      assert.match(await say("config", "push"), /web does not run: its next start has/);
+      assert.match(await say("config", "push"), /web is not running and will use the new/);
       const up = (await alpha.group())!.resources.filter(({ state }) => state !== "stopped");
       assert.deepEqual(up.map(({ id }) => id), ["volume:data"]);
       assert.match(await say("status"), /An administrator stopped the group/);
@@ -42,7 +45,7 @@ e2eTest(
       await cluster.until("beta serves the volume", async () =>
         (await beta.volume())?.role === "Primary");
       assert.equal(await batch(), "running");
-      assert.equal(await say("start", "web"), "web runs on beta\n");
+      assert.equal(await say("start", "web"), "web is running on beta\n");
       assert.equal(await batch(), "stopped");
     }),
 );

@@ -17,7 +17,7 @@ e2eTest(
         nodes.map((node) => node.journal().filter((entry) => entry.rule === rule).length).join();
 
       const added = await alpha.bascule("config", "key", "--add", cluster.key);
-      assert.match(added.stdout, /key 2 added; copy the file to every node/);
+      assert.match(added.stdout, /key 2 added\. Copy the key file to every node/);
       await cluster.until("each uses it for both others", () => said("key-change") === "2,2,2");
       const [ledger, client] = [new Ledger(), await alpha.nbd()];
       const load = ledger.load(client, blocks(0, 64));

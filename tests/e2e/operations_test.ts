@@ -90,7 +90,7 @@ e2eTest(
       spare.start();
       const told = await say(beta, "config", "push");
       assert.match(told, /nodes\.witness is removed\n +nodes\.spare is new/);
-      assert.match(told, /in force; voters: alpha, beta, spare\n$/);
+      assert.match(told, /is applied\. Voters: alpha, beta, spare\n$/);
       await cluster.until("alpha runs it", async () => {
         const { config, nodes = [] } = await alpha.status() ?? {};
         return config?.running === config?.pushed && config?.leaving.length === 0 &&
@@ -127,8 +127,8 @@ e2eTest(
         ["[cluster]", '[cluster]\nshrink_after = "77s"'],
       );
       const told = await say(alpha, "config", "push");
-      assert.match(told, /cluster\.shrink_after .*\(needs a restart of the agent\)/);
-      assert.match(told, /alpha, beta, witness still run another: .*restart of the agent/);
+      assert.match(told, /cluster\.shrink_after .*\(requires an agent restart\)/);
+      assert.match(told, /An agent restart is required .*: alpha, beta, witness\./);
       for (const node of [beta, witness, alpha]) {
         assert.equal(await node.stop(), 0);
         node.start();
@@ -171,7 +171,7 @@ e2eTest(
         const said = alpha.journal().find(({ rule }) => rule === "connectivity");
         assert.match(said?.text ?? "", /beta reaches 1 of 1 ping targets, alpha reaches 0.* 2 s /);
         assert.deepEqual([said?.known.own, said?.known.reaches], [0, 1]);
-        assert.match(await say(beta, "status"), /alpha .*0 of 1; lost: 10\.88\.0\.100/);
+        assert.match(await say(beta, "status"), /alpha .*0 of 1; unreachable: 10\.88\.0\.100/);
 
         await network.cut("beta", ["client"]);
         await pass(6000);

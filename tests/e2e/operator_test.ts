@@ -37,7 +37,10 @@ e2eTest(
       await cluster.waitForOwner(beta);
 
       const back = await alpha.bascule("unstandby");
-      assert.deepEqual([back.code, back.stdout], [0, "alpha may run groups again\n"], back.stderr);
+      assert.deepEqual([back.code, back.stdout], [
+        0,
+        "alpha has left standby mode and can run groups again\n",
+      ], back.stderr);
       await cluster.waitInSync(beta);
       const home = await witness.bascule("move", "web", "alpha");
       assert.deepEqual([home.code, home.stdout], [0, "web has moved to alpha\n"], home.stderr);

@@ -54,7 +54,7 @@ async function showsLogs(cluster: Cluster): Promise<void> {
   assert.deepEqual([resource, text], ["process:chatty", "later"]);
   const wrong = await alpha.bascule("logs", "web", "chaty");
   assert.equal(wrong.code, 2);
-  assert.match(wrong.stderr, /web has no resource chaty; name one of .*process:chatty/);
+  assert.match(wrong.stderr, /web has no resource chaty\. Specify one of .*process:chatty/);
 }
 
 async function refusesRotation({ alpha, network }: Cluster, ssh: string): Promise<void> {
@@ -62,7 +62,7 @@ async function refusesRotation({ alpha, network }: Cluster, ssh: string): Promis
   const before = await sh(network.directory, `chmod 644 witness/etc/key; ${files}`);
   const { code, stderr } = await alpha.bascule("config", "rotate-key", ssh);
   assert.equal(code, 1);
-  assert.match(stderr, /^witness: .*chmod 600 it\nno key has changed/);
+  assert.match(stderr, /^witness: .*chmod 600 it\nNo key was changed/);
   assert.equal(await sh(network.directory, `chmod 600 witness/etc/key; ${files}`), before);
 }
 

@@ -212,7 +212,7 @@ e2eTest(
 
       const refused = await beta.bascule("volume", "promote", "data");
       assert.equal(refused.code, 2);
-      assert.match(refused.stderr, /nothing was done/);
+      assert.match(refused.stderr, /nothing was changed/);
       const done = await beta.bascule("volume", "promote", "data", "--force", "--yes");
       assert.equal(done.code, 0, done.stderr);
       await cluster.waitForOwner(beta);

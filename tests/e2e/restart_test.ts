@@ -86,7 +86,7 @@ async function upgrade(cluster: Cluster): Promise<void> {
   // As if the old program had not known a key.
   const list = `${cluster.alpha.directory}/run/resources.web`;
   Deno.writeTextFileSync(list, Deno.readTextFileSync(list).replaceAll('"restarts"', '"other"'));
-  assert.match(await say(cluster.alpha, "restart", "--disconnect"), /web has gone on/);
+  assert.match(await say(cluster.alpha, "restart", "--disconnect"), /web kept running/);
   assert.equal(Deno.readLinkSync(`/proc/${cluster.alpha.pid}/exe`), path);
 }
 

@@ -26,7 +26,7 @@ testWhere("which npm", "what npm packs runs in the folder of another project", a
   const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: (await currentSurroundings()).denoDir };
   const bascule = async (...args: string[]) =>
     (await ran([`${dir}/bascule`, ...args], { cwd: `${dir}/other`, env })).join();
-  assert.match(await bascule("version"), /^1,.*has no Deno/);
+  assert.match(await bascule("version"), /^1,.*no Deno executable/);
   const deno = `${dir}/${root}/node_modules/@deno/linux-${
     Deno.build.arch === "aarch64" ? "arm64" : "x64"
   }-glibc`;

@@ -40,9 +40,9 @@ testWhere(
     const own =
       "etc/bascule/bascule.toml etc/bascule/key usr/local/bin/bascule var/lib/bascule/voter.log";
     await sh(dir, `mkdir -p usr/local/bin var/lib/bascule; touch ${own}`);
-    assert.match(await dpkg(`-i ${await made("2")}`), /local\/bin\/bascule is used in place of/);
+    assert.match(await dpkg(`-i ${await made("2")}`), /local\/bin\/bascule takes precedence over/);
     assert.equal(await sh(dir, "usr/bin/bascule"), "2\n");
-    assert.match(await dpkg("--purge bascule"), /\/etc\/bascule is kept/);
+    assert.match(await dpkg("--purge bascule"), /\/etc\/bascule was not removed/);
     assert.deepEqual(
       words(await sh(dir, "find etc usr var/lib/bascule -type f")).sort(),
       words(own),

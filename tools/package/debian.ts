@@ -1,4 +1,4 @@
-/** What is in the Debian package, and how it is put together: deb(5), deb-control(5). */
+/** The contents of the Debian package, and how it is built: deb(5), deb-control(5). */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
@@ -84,7 +84,7 @@ function contentOf({ version, date, executable }: Release): Files {
     ...Object.fromEntries(pages.map((page) => [`${DOC}/${page}`, textOf(page)])),
     [`${DOC}/copyright`]: `${textOf("LICENSE")}\n${textOf("tools/package/debian/bundled.txt")}`,
     [`${DOC}/changelog.gz`]: packed(
-      `bascule (${version}) unstable; urgency=medium\n\n  * The commits say what has changed.\n\n` +
+      `bascule (${version}) unstable; urgency=medium\n\n  * See the Git history for the changes.\n\n` +
         ` -- ${MAINTAINER}  ${date.toUTCString().replace("GMT", "+0000")}\n`,
     ),
   };
@@ -105,8 +105,13 @@ Suggests: gnutls-bin, openssh-server, resource-agents
 Section: admin
 Priority: optional
 Description: high availability for two or three Linux machines
- Authenticated heartbeats, service addresses that move, ordered groups of
- resources, and replicated block volumes, all from one configuration file.
+ bascule keeps services available when a server fails. It provides automatic
+ failover of services, virtual IP addresses and file systems, synchronously
+ replicated block devices, and protection against split brain through a
+ witness or fencing (STONITH).
+ .
+ It does the work of Heartbeat or Pacemaker, DRBD and keepalived in one
+ program, with one configuration file.
 `,
     "DEBIAN/conffiles": `/${NEEDRESTART}\n`,
     "DEBIAN/md5sums": files.filter(([path]) => path !== NEEDRESTART)

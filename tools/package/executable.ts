@@ -1,4 +1,4 @@
-/** The executable of a package, for the processor of this machine or for the other one. */
+/** Builds the executable of a package, for this machine's architecture or by cross-compiling. */
 import { Buffer } from "node:buffer";
 import { bundle } from "../compile/bundle.ts";
 import { compileLauncher, DENO_ENVIRONMENT, joinParts } from "../compile/executable_file.ts";

@@ -1,5 +1,5 @@
 /**
- * `deno task package [--arch amd64|arm64] [--output DIR]`: the Debian package.
+ * `deno task package [--arch amd64|arm64] [--output DIR]`: builds the Debian package.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** The other programs that make a package. */
+/** Runs the external programs that are needed to build a package. */
 
 /**
  * What a program prints.
@@ -15,7 +15,7 @@ export async function outputOf(
     result = await new Deno.Command(program, { args, stdin: "null", ...options }).output();
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Error(`there is no ${program} on this machine; apt install ${from}`);
+    throw new Error(`${program} is not installed. On Debian, run "apt install ${from}"`);
   }
   const decoder = new TextDecoder();
   if (result.success) return decoder.decode(result.stdout);

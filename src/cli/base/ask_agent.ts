@@ -1,5 +1,5 @@
 /**
- * How commands reach the agent of this machine.
+ * Sends the requests of commands to the agent on the local node.
  *
  * @module
  */

@@ -9,7 +9,7 @@
  * @module
  */
 import { or } from "@optique/core/constructs";
-import type { Message } from "@optique/core/message";
+import { type Message, text } from "@optique/core/message";
 import { map } from "@optique/core/modifiers";
 import type { Parser } from "@optique/core/parser";
 import { command } from "@optique/core/primitives";
@@ -25,8 +25,8 @@ export type Command = Parser<"sync", { readonly action: Action }, unknown>;
 export interface Help {
   /** One sentence, shown in the list of commands. */
   readonly brief: Message;
-  /** Details, shown only in the command's own help and in the reference. */
-  readonly description: Message;
+  /** Details for the command's own help and for the reference. Line breaks are not kept. */
+  readonly description: string;
 }
 
 /** Creates a command from its name, its help, the parser of its options, and its function. */
@@ -39,7 +39,9 @@ export function defineCommand<Options extends object>(
   const action = map(options, (own) => ({
     action: ((globals) => run({ ...own, ...globals })) satisfies Action,
   }));
-  return command(name, action, "brief" in help ? help : { brief: help });
+  if (!("brief" in help)) return command(name, action, { brief: help });
+  const description = [text(help.description.replace(/\s+/g, " "))];
+  return command(name, action, { brief: help.brief, description });
 }
 
 /** Commands under a common first word, such as `config key`. */

@@ -1,4 +1,4 @@
-/** How a command ends. */
+/** Exit codes, and the error that ends a command. */
 
 /** Exit codes. Scripts rely on them. */
 export const EXIT = { done: 0, failed: 1, usage: 2 } as const;
@@ -8,7 +8,7 @@ export class CommandError extends Error {
   override readonly name = "CommandError";
 
   /**
-   * @param message one or more lines; the first says what, where and the mend
+   * @param message one or more lines; the first states the problem
    * @param exitCode see {@link EXIT}
    */
   constructor(message: string, readonly exitCode: number = EXIT.failed, options?: ErrorOptions) {

@@ -1,5 +1,5 @@
 /**
- * Names from the configuration as arguments, which a shell can complete: groups, nodes, volumes.
+ * Arguments that name a group, a node, a volume or a rule, with shell completion.
  *
  * @module
  */

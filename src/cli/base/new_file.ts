@@ -1,4 +1,4 @@
-/** Files that are written once. */
+/** Creates files without overwriting existing ones, and describes file errors. */
 
 /** Makes a file, durably; throws if one is there, and leaves none if the disk is full. */
 export function writeNewFile(path: string, bytes: Uint8Array, mode: number): void {

@@ -1,5 +1,5 @@
 /**
- * The options that every command takes, and what follows from them.
+ * The global options, and the configuration and local node that they select.
  *
  * @module
  */
@@ -30,19 +30,20 @@ export const globalOptions = map(
   object("Global options", {
     config: withDefault(
       option("-c", "--config", path({ metavar: "FILE" }), {
-        description: message`The configuration.`,
+        description: message`The configuration file.`,
       }),
       DEFAULT_CONFIG_FILE,
     ),
     node: optional(option("--node", nodeName, {
       description:
-        message`Which node of the configuration this machine is; default: its host name.`,
+        message`The name of the local node in the configuration file. Default: the host name.`,
     })),
     stateDir: optional(option("--state-dir", path({ metavar: "DIR" }), {
-      description: message`Where state is kept; goes before paths.state in the configuration.`,
+      description: message`The state directory. Overrides paths.state in the configuration file.`,
     })),
     runtimeDir: optional(option("--runtime-dir", path({ metavar: "DIR" }), {
-      description: message`Where sockets are made; goes before paths.runtime in the configuration.`,
+      description:
+        message`The directory for sockets. Overrides paths.runtime in the configuration file.`,
     })),
   }),
   ({ config, node, stateDir, runtimeDir }): GlobalOptions => ({
@@ -79,7 +80,7 @@ export function localNode(config: Config, options: GlobalOptions): NodeConfig {
   const names = config.nodes.map((node) => node.name).join(", ");
   const who = options.node === undefined ? `this host, ${Deno.hostname()},` : options.node;
   throw new CommandError(
-    `${config.file}: ${who} is not a node of the cluster; name one of ${names} with --node`,
+    `${config.file}: ${who} is not a node of the cluster. Use --node to specify one of ${names}`,
     EXIT.usage,
   );
 }

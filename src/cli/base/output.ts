@@ -1,6 +1,6 @@
 /**
- * Lines and tables for people and scripts. Writing is synchronous, so that nothing is lost when the
- * process exits right after.
+ * Writes lines and tables. Writing is synchronous, so that no output is lost when the process exits
+ * immediately afterwards.
  *
  * @module
  */
@@ -58,7 +58,7 @@ export function writeText(sink: Sink, text: string): void {
       if (error instanceof Deno.errors.BrokenPipe || isCode(error, "EIO")) return;
       if (!(error instanceof Deno.errors.WouldBlock) || waited >= PATIENCE) {
         const why = error instanceof Error ? error.message : String(error);
-        throw new CommandError(`bascule: the output cannot be written: ${why}`);
+        throw new CommandError(`bascule: cannot write the output: ${why}`);
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE);
       waited += PAUSE;

@@ -1,4 +1,4 @@
-/** Which node a machine is, where its host name may not tell yet. */
+/** Identifies the local node by its IP addresses, for when the host name does not identify it. */
 import type { NodeConfig } from "../../config/types.ts";
 import { missingAddresses } from "../../resource/host/findings.ts";
 

@@ -1,4 +1,4 @@
-/** Commands as text, to be pasted or to go over ssh. */
+/** Quotes a command for a shell, so that it can be pasted or run through ssh. */
 
 /** The line of which a POSIX shell makes exactly these words. */
 export function shellLine(...words: readonly string[]): string {

@@ -1,4 +1,4 @@
-/** Commands on other machines, by the user's own ssh, keys and known hosts. */
+/** Runs commands on other machines, with the user's own ssh client, keys and known hosts. */
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
@@ -21,10 +21,10 @@ export interface SshOptions {
 /** Options of the commands that log in elsewhere. */
 export const sshOptions = {
   sshConfig: optional(option("--ssh-config", path({ metavar: "FILE", mustExist: true }), {
-    description: message`Users, ports and keys for ssh, in place of ~/.ssh/config.`,
+    description: message`The ssh configuration file to use instead of ~/.ssh/config.`,
   })),
   sudo: option("--sudo", {
-    description: message`Where ssh logs in as another user, become root by sudo.`,
+    description: message`Use sudo on the remote node, if ssh does not log in as root.`,
   }),
 };
 
@@ -47,11 +47,11 @@ export function startOn(
       .spawn();
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new CommandError("there is no ssh on this machine; apt install openssh-client");
+    throw new CommandError('ssh is not installed. On Debian, run "apt install openssh-client"');
   }
 }
 
 /** Why ssh or its command has failed: banners and warnings come first. */
 export function lastWords(said: string): string {
-  return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection has ended";
+  return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection was closed";
 }

@@ -1,6 +1,6 @@
 /**
- * `bascule check`: everything that is wrong with a configuration, each with its line and the mend,
- * and the parts that could not be checked on this machine by name.
+ * `bascule check`: reports every error in a configuration with its line and a suggested fix, and
+ * lists the checks that could not be made on this machine.
  *
  * @module
  */
@@ -25,11 +25,17 @@ import { printError, printLine } from "../base/output.ts";
 /** The command `check`. */
 export const checkCommand = defineCommand(
   "check",
-  message`Check the configuration, the key file, and what exports need for TLS.`,
+  {
+    brief: message`Check the configuration file, the key file and the TLS files.`,
+    description:
+      `On a node of the cluster, this command also warns about missing prerequisites, such as
+      addresses, disks and programs. The exit code is 2 if there are errors, and 0 if there are only
+      warnings.`,
+  },
   object({
     host: optional(option("--host", {
       description:
-        message`What this machine lacks is an error: for a node, before its agent starts.`,
+        message`Treat missing prerequisites as errors. Use this on a node before you start its agent.`,
     })),
   }),
   runCheck,
@@ -61,10 +67,10 @@ export async function runCheck(
   const lacks = await hostFindings(config, findLocalNode(config, options));
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
   if (options.host && lacks.length > 0) {
-    printError(`${options.config}: good, but this machine lacks ${count(lacks.length, "thing")}`);
+    printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);
     return EXIT.usage;
   }
-  printLine(`${options.config}: good; ${summary(config)}`);
+  printLine(`${options.config}: valid; ${summary(config)}`);
   return EXIT.done;
 }
 
@@ -76,12 +82,14 @@ function reportKeyFile(path: string, needed: boolean): boolean {
       return true;
     case "absent":
       printError(
-        `${needed ? "" : "warning: "}key file ${path} does not exist here; make one with ` +
-          `bascule config key ${path}`,
+        `${needed ? "" : "warning: "}key file ${path} does not exist. Copy it from another node. ` +
+          `For a new cluster, create it with "bascule config key ${path}"`,
       );
       return !needed;
     case "unchecked":
-      printError(`warning: key file ${path} was not checked, ${check.why}; check as root`);
+      printError(
+        `warning: key file ${path} was not checked (${check.why}). Run this command as root`,
+      );
       return true;
     case "bad":
       for (const problem of check.problems) printError(formatProblem(path, problem));

@@ -1,4 +1,4 @@
-/** What the machine on which `bascule check` runs lacks of a configuration. */
+/** Finds the prerequisites of a configuration that are missing on the local machine. */
 import { whyNoLine } from "../../agent/links/serial_link.ts";
 import { takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
@@ -9,16 +9,17 @@ import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
 import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
 
-/** Each with what would fail here, and the mend. `node`: the one that this machine is; undefined: none. */
+/** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
   config: Config,
   node: NodeConfig | undefined,
 ): Promise<string[]> {
-  const anywhere = [...fencePrograms(config), ...alertProgram(config)];
+  const host = node?.name ?? Deno.hostname();
+  const anywhere = [...fencePrograms(config, host), ...alertProgram(config, host)];
   if (node === undefined) {
     const text =
-      `this host, ${Deno.hostname()}, is no node of the file, so disks, addresses and services ` +
-      "were not looked for; if it is one, name it with --node";
+      `this host, ${Deno.hostname()}, is not a node in the configuration file, so disks, ` +
+      "addresses and services were not checked. If it is a node, specify its name with --node";
     return [...anywhere, text];
   }
   const own = config.volumes.filter(({ replicas }) =>
@@ -51,9 +52,8 @@ function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
     }
   }
   return missingAddresses([...wanted.keys()]).map((host) =>
-    `${
-      wanted.get(host)
-    }: no interface of this machine has ${host}; bring it up, or correct the address`
+    `${wanted.get(host)}: no interface on ${name} has the address ${host}. ` +
+    "Bring the interface up, or correct the address"
   );
 }
 
@@ -67,7 +67,7 @@ function disks({ volumes }: Config, node: string): string[] {
       // Files are made by "volume create".
       const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
       return isMissing(needed)
-        ? [`volumes.${name}.replicas.${node}: there is no ${needed} on this machine`]
+        ? [`volumes.${name}.replicas.${node}: ${needed} does not exist on ${node}`]
         : [];
     });
   });
@@ -89,7 +89,7 @@ async function services({ groups }: Config, node: string): Promise<string[]> {
     if (!candidates.includes(node)) continue;
     for (const [index, resource] of resources.entries()) {
       for (const text of await findingsOf(resource, resources.slice(0, index), node)) {
-        found.push(`groups.${name}: ${resource.id}: on this machine, ${text}`);
+        found.push(`groups.${name}: ${resource.id}: on ${node}, ${text}`);
       }
     }
   }
@@ -120,28 +120,28 @@ function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string)
   }
   const { device } = watchdog;
   return isMissing(device)
-    ? [`cluster.watchdog: there is no ${device} on this machine; ${NO_DEVICE}`]
+    ? [`cluster.watchdog: ${device} does not exist on ${node}; ${NO_DEVICE}`]
     : [];
 }
 
 /** Fence programs that are not here, where the agent would have to run them. */
-function fencePrograms({ nodes, cluster }: Config): string[] {
+function fencePrograms({ nodes, cluster }: Config, host: string): string[] {
   if (cluster.quorum !== "fencing") return [];
   const programs = nodes.flatMap(({ name, fence }) =>
     fence.map(({ command }) => ({ name, program: command[0]! }))
   );
   return programs.filter(({ program }) => !isProgram(program)).map(({ name, program }) =>
-    `nodes.${name}.fence: ${program} is no program on this machine, so ${name} could not be fenced from ` +
-    "here; install it, and try it before it is needed"
+    `nodes.${name}.fence: ${program} is missing or not executable on ${host}, so ${host} ` +
+    `cannot use it to fence ${name}. Install the program and test it`
   );
 }
 
-/** Whether nobody would be told of anything from here. */
-function alertProgram({ cluster: { alert } }: Config): string[] {
+/** Reports an alert program that cannot be run on `host`. */
+function alertProgram({ cluster: { alert } }: Config, host: string): string[] {
   const program = alert?.command[0];
   return program === undefined || isProgram(program) ? [] : [
-    `cluster.alert: ${program} is no program on this machine, so nobody would be alerted from here; ` +
-    "install it",
+    `cluster.alert: ${program} is missing or not executable on ${host}, so ${host} cannot ` +
+    "send alerts. Install the program",
   ];
 }
 

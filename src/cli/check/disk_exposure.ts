@@ -1,4 +1,4 @@
-/** What on this machine can use a replica's backing disk directly, and how to prevent that. */
+/** Finds fstab entries and other settings that can use a replica's backing disk directly. */
 import { basename } from "node:path";
 import { sysfsDirectory } from "../../agent/disk/block_device.ts";
 import { holdersOf, inUseText, withPartitions } from "../../agent/disk/holders.ts";

@@ -1,5 +1,6 @@
 /**
- * `bascule config key`: makes the file with the key that the nodes of a cluster share, or adds one to it.
+ * `bascule config key`: creates the key file that the nodes of a cluster share, or adds a key to
+ * it.
  *
  * @module
  */
@@ -22,15 +23,15 @@ export const DEFAULT_KEY_FILE = "/etc/bascule/key";
 /** The command `config key`. */
 export const configKeyCommand = defineCommand(
   "key",
-  message`Make a key file with a new random key; one that exists is left as it is.`,
+  message`Create a key file with a new random key. An existing file is never overwritten.`,
   object({
     file: optional(argument(path({ metavar: "FILE" }), {
       description:
-        message`The key file; default: key_file of the configuration, or ${DEFAULT_KEY_FILE}.`,
+        message`The key file. Default: cluster.key_file from the configuration file, or ${DEFAULT_KEY_FILE}.`,
     })),
     add: optional(option("--add", {
       description:
-        message`Put a new key above those that the file has: nodes use it when all have it.`,
+        message`Add a new key at the top of an existing key file. Each node uses the new key with the nodes that also have it.`,
     })),
   }),
   runConfigKey,
@@ -47,7 +48,7 @@ export function runConfigKey(
   } catch (error) {
     throw new CommandError(`key file ${file} ${whyNotMade(file, error)}`);
   }
-  printLine(`${file}: made, mode 0600; copy it to every node and keep it secret`);
+  printLine(`${file}: created with mode 0600. Copy it to every node and keep it secret`);
   return Promise.resolve(EXIT.done);
 }
 
@@ -60,7 +61,9 @@ function configuredKeyFile(options: GlobalOptions): string {
 function addTo(file: string): number {
   try {
     const id = addKey(file);
-    printLine(`${file}: key ${id} added; copy the file to every node, no agent needs a restart`);
+    printLine(
+      `${file}: key ${id} added. Copy the key file to every node. No agent needs a restart`,
+    );
     return EXIT.done;
   } catch (error) {
     throw new CommandError(error instanceof Error ? error.message : String(error));
@@ -69,13 +72,15 @@ function addTo(file: string): number {
 
 function whyNotMade(file: string, error: unknown): string {
   if (error instanceof Deno.errors.AlreadyExists) {
-    return "exists already and is left as it is; name another file";
+    return "already exists and was not changed. Specify a different file";
   }
   if (error instanceof Deno.errors.NotFound) {
-    return `cannot be made, ${dirname(file)} does not exist; mkdir -p ${dirname(file)}`;
+    return `cannot be created because ${dirname(file)} does not exist. Run "mkdir -p ${
+      dirname(file)
+    }"`;
   }
   if (error instanceof Deno.errors.PermissionDenied) {
-    return "cannot be made, permission denied; become root or name another file";
+    return "cannot be created: permission denied. Run this command as root, or specify a different file";
   }
-  return `cannot be made, ${error instanceof Error ? error.message : String(error)}`;
+  return `cannot be created: ${error instanceof Error ? error.message : String(error)}`;
 }

@@ -1,6 +1,6 @@
 /**
- * `bascule config push`: bring the configuration on the disks into force, without stopping anything
- * that need not stop.
+ * `bascule config push`: applies the configuration file that is on the nodes' disks, and stops only
+ * the resources that the change affects.
  *
  * @module
  */
@@ -24,27 +24,36 @@ import { openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { sshOptions } from "../base/ssh.ts";
 
-const IN_VAIN = "nothing is pushed, as a service would be stopped in vain";
-const COPIED = "the files that were copied stay, and an agent that is started runs them";
+const IN_VAIN =
+  "the configuration was not applied, because a service would be stopped and could not start again";
+const COPIED =
+  "The copied files remain on the nodes. An agent that starts or restarts will use them";
 
 /** The command `config push`. */
 export const configPushCommand = defineCommand(
   "push",
-  message`Bring the configuration that was copied to every node into force: running agents take over what they can, and voters change one at a time.`,
+  {
+    brief: message`Apply a changed configuration file to the running cluster.`,
+    description:
+      `The configuration file must already be on every node, unless you use --copy. The command
+      lists the differences, applies those that do not require a restart, and tells you which agents
+      to restart for the others. Voters are added and removed one at a time.`,
+  },
   object({
     copy: option("--copy", {
       description:
-        message`First copy file, key, and the scripts and certificates that it names, over ssh: to all nodes or to none.`,
+        message`First copy the configuration file, the key file, and the scripts and certificates that the configuration refers to, over ssh. Either all nodes are updated or none.`,
     }),
     dryRun: option("--dry-run", {
       description:
-        message`Show what differs and what would happen, but replace and push nothing. With --copy, also check every node.`,
+        message`Show the differences and their effects, but do not change anything. With --copy, also check every node.`,
     }),
     without: multiple(option("--without", nodeName, {
-      description: message`With --copy: leave out a node that is down.`,
+      description: message`With --copy: skip a node that is down. May be repeated.`,
     })),
     except: multiple(option("--except", path({ metavar: "FILE" }), {
-      description: message`With --copy: leave out a file of which each node has its own.`,
+      description:
+        message`With --copy: skip a file that differs from node to node. May be repeated.`,
     })),
     ...sshOptions,
   }),
@@ -57,8 +66,8 @@ export async function runConfigPush(
 ): Promise<number> {
   const { copy, dryRun, sudo, sshConfig, without, except } = options;
   if (!copy && (sudo || sshConfig || without.length + except.length > 0)) {
-    const text = "--without, --except, --ssh-config and --sudo are about a copy";
-    throw new CommandError(`config push: ${text}; add --copy`, EXIT.usage);
+    const text = "--without, --except, --ssh-config and --sudo require --copy";
+    throw new CommandError(`config push: ${text}`, EXIT.usage);
   }
   const config = openConfig(options);
   const { hash } = config;
@@ -66,7 +75,9 @@ export async function runConfigPush(
   if (copy && !hasSocket(directory)) {
     await copyToNodes(config, options);
     if (dryRun) return EXIT.done;
-    printLine("no agent runs here, so nothing is pushed: an agent that is started runs its file");
+    printLine(
+      "The local agent is not running, so the files were only copied. Each agent reads them when it starts",
+    );
     return EXIT.done;
   }
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
@@ -75,7 +86,9 @@ export async function runConfigPush(
   const status = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   if (before.groups !== undefined && before.refused.length === 0) {
     printLine(
-      before.restart.length === 0 ? "with the push:" : "when the agents have been restarted:",
+      before.restart.length === 0
+        ? "Effect of the push:"
+        : "Effect after the agents are restarted:",
     );
     for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
     for (const line of checkNewMounts(config, before, status)) printLine(line);
@@ -87,8 +100,10 @@ export async function runConfigPush(
     if (lack !== undefined) throw new CommandError(`${IN_VAIN}: ${lack}\n${COPIED}`);
   }
   if (dryRun) {
-    if (before.refused.length > 0) throw new CommandError("this file cannot be pushed; see above");
-    printLine("dry run: nothing is pushed");
+    if (before.refused.length > 0) {
+      throw new CommandError("this configuration cannot be pushed; see the changes listed above");
+    }
+    printLine("Dry run: the configuration was not applied");
     return EXIT.done;
   }
   await askAgent(directory, "POST", "/v1/command", { type: "push", hash }).catch((error) => {
@@ -110,10 +125,11 @@ export async function runConfigPush(
 function checkPushable({ file, running, refused }: ConfigStatus, config: Config): void {
   if ((file ?? running) !== config.hash) {
     throw new CommandError(
-      `${config.file}: nothing is copied, the agent here reads another file; write that one`,
+      `${config.file}: nothing was copied, because the local agent uses a different ` +
+        "configuration file. Make your changes in the file that the agent was started with",
     );
   }
-  if (refused.length > 0) throw new CommandError(`nothing is copied: ${refused.join("\n")}`);
+  if (refused.length > 0) throw new CommandError(`nothing was copied: ${refused.join("\n")}`);
 }
 
 /** The running groups whose owners stop resources as soon as the push is made. */
@@ -129,11 +145,16 @@ function changedAtOnce({ groups = [], restart }: ConfigStatus, status: StatusDoc
 /** What follows a push that agents take up by a restart in place, and what keeps one from that. */
 export function selfRestartLines({ groups }: StatusDocument, hash: string): string[] {
   return [
-    `configuration ${hash.slice(0, 12)} is in force; the agents restart in place by themselves, ` +
-    'one after the other, and their groups go on; see "bascule status"',
+    `Configuration ${
+      hash.slice(0, 12)
+    } is applied. The agents now restart in place automatically, ` +
+    'one at a time, and their groups keep running. Run "bascule status" to follow the progress',
     ...groups.filter(({ owner, state }) => owner !== null && state === "stopped")
-      .map(({ name, owner }) => `${owner} waits with that until "bascule start ${name}"`),
-    'an agent with NBD clients of other programs does not: say "bascule restart --disconnect" there',
+      .map(({ name, owner }) =>
+        `The agent on ${owner} will not restart until you run "bascule start ${name}"`
+      ),
+    "An agent with external NBD clients does not restart automatically. " +
+    'Run "bascule restart --disconnect" on such a node',
   ];
 }
 
@@ -141,12 +162,12 @@ export function selfRestartLines({ groups }: StatusDocument, hash: string): stri
 export function differenceLines(config: ConfigStatus): string[] {
   const { live, restart, refused } = config;
   if (live.length + restart.length + refused.length === 0) {
-    return ["the file holds what runs here"];
+    return ["The configuration file matches the running configuration"];
   }
   return [
-    "the file differs from what runs here:",
+    "The configuration file differs from the running configuration:",
     ...live.map((line) => `  ${line}`),
-    ...restart.map((line) => `  ${line} (needs a restart of the agent)`),
+    ...restart.map((line) => `  ${line} (requires an agent restart)`),
     ...refused.map((line) => `  ${line} (cannot be pushed)`),
   ];
 }
@@ -156,20 +177,22 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
   const { group, isNew, starts } = change;
   if (isNew) {
     const when = maintenance
-      ? "after maintenance"
-      : "as soon as all nodes that are up run this file";
+      ? "when maintenance mode ends"
+      : "as soon as all online nodes use this configuration";
     return `${group} is new: ${starts.join(", ")} will start ${when}`;
   }
   const { owner, state } = groups.find(({ name }) => name === group) ?? {};
   if (!owner || state === "stopped" || state === "failed") {
-    return `${group} does not run: its next start has the new resources`;
+    return `${group} is not running and will use the new resources when it next starts`;
   }
   if ([...change.stops, ...change.restarts, ...starts].some((id) => id.startsWith("volume:"))) {
-    return `${group}: ${owner} stops all of it, since the change reaches a volume`;
+    return `${group}: ${owner} stops the whole group, because the change affects a volume`;
   }
   const steps = (["keeps", "stops", "restarts", "starts"] as const)
     .filter((verb) => change[verb].length > 0).map((verb) => `${verb} ${change[verb].join(", ")}`);
-  return `${group}: ${maintenance ? "after maintenance " : ""}${owner} ${steps.join("; ")}`;
+  return `${group}: ${maintenance ? "when maintenance mode ends, " : ""}${owner} ${
+    steps.join("; ")
+  }`;
 }
 
 /** Differences with which a running group cannot be adopted. */
@@ -177,9 +200,9 @@ const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is (removed|taken out
 
 function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): string {
   if (quorum.mode !== "majority" || lines.some((line) => HANDOVER.test(line))) {
-    return 'say "systemctl restart bascule" there, one node after the other (its groups are handed over)';
+    return 'Run "systemctl restart bascule" on each of these nodes, one at a time (its groups move to another node)';
   }
-  return 'say "bascule restart" there, one node after the other (in place: its groups go on)';
+  return 'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)';
 }
 
 /** Who runs what was pushed, and who has to be restarted; `restart`: for which differences, here. */
@@ -193,14 +216,12 @@ export function outcomeLines(
   const heard = nodes.filter((node) => node.state !== "offline" && node.config !== null);
   const late = heard.filter((node) => node.config !== hash).map(({ name }) => name)
     .filter((name) => !(config?.leaving ?? []).includes(name));
-  const lines = [`configuration ${hash.slice(0, 12)} is in force; voters: ${voters.join(", ")}`];
-  if (config?.waitsFor) lines.push(`it waits for ${config.waitsFor}`);
+  const lines = [`Configuration ${hash.slice(0, 12)} is applied. Voters: ${voters.join(", ")}`];
+  if (config?.waitsFor) lines.push(`The push is still waiting for ${config.waitsFor}`);
   if (late.length > 0) {
     lines.push(
-      `${late.join(", ")} still ${
-        late.length === 1 ? "runs" : "run"
-      } another: what changes there ` +
-        `needs a restart of the agent; ${howToRestart(status, restart)}`,
+      `An agent restart is required for the changes to take effect on: ${late.join(", ")}. ` +
+        howToRestart(status, restart),
     );
   }
   const order = restartOrder(

@@ -1,9 +1,11 @@
 /**
- * `bascule config rotate-key`: a new key on all nodes, and the former ones on none, while everything runs.
+ * `bascule config rotate-key`: replaces the cluster key on all nodes while the cluster keeps
+ * running.
  *
- * The new key joins the former ones in every file; only when every running agent is heard to hold it do those go.
- * So any two files have a key in common wherever this is cut short, and it can be said again. The key travels by
- * ssh: whoever knows the former one must not learn it.
+ * The new key is first added to every key file. The old keys are removed only after every agent
+ * reports that it has the new key. Any two key files therefore share a key wherever the rotation is
+ * interrupted, and the command can be run again. The key is sent over ssh, so that an attacker who
+ * knows the old key cannot learn the new one.
  *
  * @module
  */
@@ -29,14 +31,14 @@ import { type SshOptions, sshOptions } from "../base/ssh.ts";
 /** How long agents may take to read their file, beside the time of their heartbeats, in milliseconds. */
 const PATIENCE = 30_000;
 const LOOK_INTERVAL = 100;
-const UNTOUCHED = "no key has changed";
+const UNTOUCHED = "No key was changed";
 const AGAIN =
-  "the cluster goes on, and the former key still opens; say the same again when that is mended";
+  'The cluster keeps running, and the old key is still accepted. Fix the problem, then run "bascule config rotate-key" again';
 
 /** The command `config rotate-key`. */
 export const configRotateKeyCommand = defineCommand(
   "rotate-key",
-  message`Give all nodes a new key over ssh and retire the former ones, without a pause or a restart.`,
+  message`Replace the cluster key on all nodes over ssh, without downtime or a restart.`,
   object({ ...sshOptions }),
   runRotateKey,
 );
@@ -67,17 +69,18 @@ async function runRotateKey(options: GlobalOptions & SshOptions): Promise<number
       status,
       patience,
       (held) => held.includes(id),
-      `has not taken key ${id}; see bascule events there, and restart it if its program was upgraded`,
+      `has not loaded key ${id}. Check "bascule events" on that node, and restart its agent if ` +
+        "bascule was upgraded",
     );
-    printLine(`key ${id} is in use on ${before.nodes.map(({ name }) => name).join(", ")}`);
+    printLine(`Key ${id} is in use on ${before.nodes.map(({ name }) => name).join(", ")}`);
     await putOnAll(remotes, path, alone, AGAIN);
     await untilAll(
       status,
       patience,
       (held) => held.every((each) => each === id),
-      "keeps a former key; see with bascule status there that it hears every node",
+      'still accepts an old key. Run "bascule status" on that node to check that it can reach every node',
     );
-    printLine(`no agent takes another key any more; renew your backup of ${path}`);
+    printLine(`The old keys are no longer accepted. Update your backup of ${path}`);
     return EXIT.done;
   } finally {
     await Promise.all(remotes.map((remote) => remote.close()));
@@ -91,14 +94,14 @@ export function whyNoRotation(
   named: readonly string[],
 ): string | null {
   if (keys === undefined) {
-    return `the agent of ${node} is too old to tell its keys; restart it with this program`;
+    return `the agent on ${node} is too old to report its keys. Restart it to load the installed version of bascule`;
   }
   if (nodes.map(({ name }) => name).sort().join() !== named.toSorted().join()) {
-    return "the file names other nodes than the configuration that runs; bascule config push first";
+    return 'the configuration file lists different nodes from the running configuration. Run "bascule config push" first';
   }
   const away = nodes.find(({ state }) => state === "offline");
   if (away === undefined) return null;
-  return `${away.name} is offline and would be locked out; start its agent, or take it out of the configuration`;
+  return `${away.name} is offline and would be locked out. Start its agent, or remove it from the configuration`;
 }
 
 function textsFor(path: string, { keys = {} }: StatusDocument): ReturnType<typeof keyFileTexts> {
@@ -141,7 +144,7 @@ export async function untilAll(
     const complaints = await status().then(
       ({ nodes, keys = {} }) =>
         nodes.filter(({ name }) => !Object.hasOwn(keys, name) || !passes(keys[name]!))
-          .map(({ name }) => `${name}: its agent ${complaint}`),
+          .map(({ name }) => `${name}: the agent ${complaint}`),
       // The agent here may be restarted meanwhile.
       (error) => [reasonOf(error)],
     );

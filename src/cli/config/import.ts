@@ -1,5 +1,5 @@
 /**
- * `bascule import`: the configuration of an older system as a `bascule.toml`.
+ * `bascule import`: converts the configuration of another cluster system to a `bascule.toml`.
  *
  * @module
  */
@@ -24,13 +24,24 @@ const SECTOR = 512;
 /** The command `import`. */
 export const importCommand = defineCommand(
   "import",
-  message`Write a bascule.toml from what Heartbeat, DRBD, keepalived, corosync or Pacemaker have: ha.cf, haresources, drbd.conf, keepalived.conf (of both nodes), corosync.conf, and the output of cibadmin --query. Give all files at once.`,
+  {
+    brief: message`Convert a Heartbeat, DRBD, keepalived or Pacemaker configuration.`,
+    description:
+      `The command reads ha.cf, haresources, drbd.conf, keepalived.conf (one from each node),
+      corosync.conf and the output of "cibadmin --query", and writes a bascule.toml. Specify all files
+      in one command. The comments at the top of the result list the remaining manual steps.`,
+  },
   object({
-    files: multiple(argument(path({ metavar: "FILE" }), { description: message`What to read.` }), {
-      min: 1,
-    }),
+    files: multiple(
+      argument(path({ metavar: "FILE" }), {
+        description: message`The configuration files to convert.`,
+      }),
+      {
+        min: 1,
+      },
+    ),
     output: optional(option("-o", "--output", path({ metavar: "FILE" }), {
-      description: message`Where to write it, a new file; default: standard output.`,
+      description: message`The file to create. It must not exist yet. Default: standard output.`,
     })),
   }),
   runImport,
@@ -55,11 +66,11 @@ export function runImport(
     Deno.writeTextFileSync(output, text, { createNew: true });
   } catch (error) {
     const why = error instanceof Deno.errors.AlreadyExists
-      ? "exists already and is left as it is; name another file"
-      : `cannot be written, ${reasonOf(error)}`;
+      ? "already exists and was not changed. Specify a different file"
+      : `cannot be written: ${reasonOf(error)}`;
     throw new CommandError(`${output}: ${why}`);
   }
-  printLine(`${output}: written; its first lines say what is left to do`);
+  printLine(`${output}: written. The comments at the top list the remaining manual steps`);
   return Promise.resolve(EXIT.done);
 }
 
@@ -74,7 +85,7 @@ function readAll(paths: readonly string[]): SourceFile[] {
     for (const pattern of includesOf(file)) {
       const matches = expand(dirname(name), pattern);
       if (matches.length === 0) {
-        printError(`warning: ${name} includes ${pattern}, and there is none`);
+        printError(`warning: ${name} includes ${pattern}, but no such file exists`);
       }
       for (const match of matches) visit(match, file);
     }
@@ -92,13 +103,15 @@ function readAll(paths: readonly string[]): SourceFile[] {
 function readText(name: string): string {
   try {
     const { size, isDirectory } = Deno.statSync(name);
-    if (isDirectory) throw new Error("it is a directory; name the files in it");
-    if (size > MAX_BYTES) throw new Error(`it has ${size} bytes; is this a configuration?`);
+    if (isDirectory) throw new Error("it is a directory. Specify the files in it");
+    if (size > MAX_BYTES) {
+      throw new Error(`it is too large for a configuration file (${size} bytes)`);
+    }
     // Old files are often in Latin-1, in comments at least.
     return new TextDecoder().decode(Deno.readFileSync(name)).replaceAll("\r\n", "\n");
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound ? "no such file" : reasonOf(error);
-    throw new CommandError(`${name}: cannot be read, ${why}`, EXIT.usage);
+    throw new CommandError(`${name}: cannot be read: ${why}`, EXIT.usage);
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * What `config push` says about a mount that an existing group gains. A start never formats, so the
- * whole group fails on every node if the mount's volume has no file system.
+ * The warnings of `config push` about a mount that is added to an existing group. Starting a group
+ * never formats a volume, so the whole group fails on every node if the mount's volume has no file
+ * system.
  */
 import { Buffer } from "node:buffer";
 import { readAt, signaturesOf } from "../../agent/disk/disk_content.ts";
@@ -34,7 +35,7 @@ export function checkNewMounts(
       const format = `"bascule volume format ${volume.name}" on ${owner ?? "a data node"}`;
       if (content === "zeroes" && state === "running" && restart.length === 0) {
         throw new CommandError(
-          `nothing is pushed: volume ${volume.name} has no file system, so ${mount.id} would fail ` +
+          `the configuration was not applied: volume ${volume.name} has no file system, so ${mount.id} would fail ` +
             `and stop ${group} on every node. Run ${format}, then push again`,
         );
       }
@@ -56,7 +57,7 @@ function newVolumeLines(group: string, mount: string, { name, replicas }: Volume
     `     Set device = "auto" under [volumes.${name}], unless it names a device.`,
     `  2. Copy the file to every node, and run "bascule config push".`,
     `  3. Run "bascule volume create ${name}" on ${nodes}, unless you have already done so.`,
-    `  4. Run "systemctl restart bascule" on one node after the other, the owner of ${group} last.`,
+    `  4. Run "systemctl restart bascule" on one node at a time, and last on the active node of ${group}.`,
     `  5. Run "bascule volume format ${name}" on the node that now runs ${group}.`,
     `  6. Create the mount point, add ${mount} again, copy the file to every node, and run "bascule config push".`,
   ];

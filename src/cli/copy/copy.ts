@@ -1,9 +1,11 @@
 /**
- * `config push --copy`: the configuration and what it names go to all nodes, or to none.
+ * `config push --copy`: copies the configuration file, and the files that it refers to, to all
+ * nodes or to none.
  *
- * Every node checks and stages; when all have, every node replaces; when all have, they keep it. A node
- * that loses the sender before that goes back by itself. No agent takes part: these files hold commands
- * that run as root, and the cluster's key shall not be enough to write them.
+ * There are three steps, and each begins only when every node has finished the previous one: check
+ * and stage the files, replace the old files, and commit. A node that loses its connection before
+ * the commit restores its old files. The agents take no part, because these files contain commands
+ * that run as root, and the cluster key alone must not be enough to write them.
  *
  * @module
  */
@@ -47,7 +49,7 @@ export async function copyToNodes(
   const parcelsFor = pack(config, options.except);
   const lock = lockFolderOf(config.file);
   const remotes: RemoteNode[] = [];
-  const untouched = () => "no node has got anything";
+  const untouched = () => "No files were changed on any node";
   try {
     await onAll(
       nodes,
@@ -56,7 +58,7 @@ export async function copyToNodes(
           await RemoteNode.reach(
             node,
             options,
-            `, or, if the node is down, say --without ${node.name}`,
+            `. If ${node.name} is down, add --without ${node.name}`,
           ),
         ),
       untouched,
@@ -67,10 +69,12 @@ export async function copyToNodes(
     const differing = await onAll(remotes, stage, untouched);
     if (!options.dryRun) await replaceOnAll(remotes);
     for (const [index, paths] of differing.entries()) {
-      const news = `${options.dryRun ? "would get" : "got"} ${paths.join(", ")}`;
-      printLine(`${remotes[index]!.name}: ${paths.length === 0 ? "has the same files" : news}`);
+      const news = `${options.dryRun ? "would receive" : "received"} ${paths.join(", ")}`;
+      printLine(`${remotes[index]!.name}: ${paths.length === 0 ? "already up to date" : news}`);
     }
-    for (const name of options.without) printLine(`${name}: left out; copy again when it is back`);
+    for (const name of options.without) {
+      printLine(`${name}: skipped. Run "bascule config push --copy" again when ${name} is back`);
+    }
     if (options.dryRun) return [];
     await Promise.all(remotes.map(reportLacks));
     return await lacksOfOwners(remotes, changed);
@@ -81,18 +85,18 @@ export async function copyToNodes(
 }
 
 async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
-  const again = "say the same again when that is mended";
+  const again = "Fix the problem, then run the same command again";
   await onAll(remotes, (remote) => remote.ask({ type: "replace" }), async () => {
     const isBack = await Promise.all(remotes.map((remote) => remote.close()));
     const unsure = remotes.filter((_, index) => !isBack[index]).map(({ name }) => name).join(", ");
-    return `every node has its former files again${
-      unsure && `, but perhaps not ${unsure}; ${again}`
-    }`;
+    return unsure === ""
+      ? "The previous files were restored on every node"
+      : `The previous files were restored, except possibly on ${unsure}. ${again}`;
   });
   await onAll(
     remotes,
     (remote) => remote.ask({ type: "keep" }),
-    () => `all others have the new files, and nothing is pushed; ${again}`,
+    () => `All other nodes have the new files, but the configuration was not applied. ${again}`,
   );
 }
 
@@ -146,15 +150,15 @@ function pack(config: Config, except: readonly string[]): (node: string) => Parc
     named.filter(({ kind }) => kind !== "configuration").map(({ path }) => path),
   );
   const packed = named.filter(({ path }) => !excepted.includes(path)).flatMap((file) => {
-    const [doubt] = distrusted({ "what is to be copied": file.path });
+    const [doubt] = distrusted({ "a file that is to be copied": file.path });
     if (doubt?.severity === "error") throw new CommandError(doubt.text, EXIT.usage);
     const parcel = parcelOf(file);
     if (typeof parcel !== "string") return [{ parcel, nodes: file.nodes }];
-    const text = `${file.path} is not copied: ${parcel}`;
+    const text = `${file.path} was not copied: ${parcel}`;
     if (file.kind === "configuration") {
-      throw new CommandError(`${text}; name one with --config`, EXIT.usage);
+      throw new CommandError(`${text}. Specify the configuration file with --config`, EXIT.usage);
     }
-    printError(`warning: ${text}; see to it on each node`);
+    printError(`warning: ${text}. Install it on each node yourself`);
     return [];
   });
   return (node) => packed.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);
@@ -164,7 +168,7 @@ function checkAmong(option: string, given: readonly string[], known: readonly st
   const wrong = given.find((each) => !known.includes(each));
   if (wrong === undefined) return;
   throw new CommandError(
-    `${option}: ${wrong} cannot be left out; name one of ${known.join(", ")}`,
+    `${option}: ${wrong} cannot be skipped. Specify one of ${known.join(", ")}`,
     EXIT.usage,
   );
 }

@@ -1,4 +1,4 @@
-/** Which files are copied, and what they hold. */
+/** Determines which files `config push --copy` copies, and reads them. */
 import { dirname, resolve } from "node:path";
 import { readAt } from "../../agent/disk/disk_content.ts";
 import type { Config } from "../../config/types.ts";
@@ -26,11 +26,11 @@ export function namedFiles(config: Config): NamedFile[] {
 export function parcelOf({ path, kind }: NamedFile): Parcel | string {
   try {
     const { isFile, size, mode } = Deno.statSync(path);
-    if (!isFile) return "it is no regular file";
+    if (!isFile) return "it is not a regular file";
     if (readAt(path, 0, 1024).includes(0)) {
-      return "it is no text, and may be for this processor only";
+      return "it is a binary file, which may be specific to this architecture";
     }
-    if (size > MAX_BYTES) return `it has more than ${MAX_BYTES >> 20} MiB`;
+    if (size > MAX_BYTES) return `it is larger than ${MAX_BYTES >> 20} MiB`;
     const owner = kind === "script" ? answerOf("stat", "-Lc", "%U:%G", path) : undefined;
     return {
       path,
@@ -41,9 +41,11 @@ export function parcelOf({ path, kind }: NamedFile): Parcel | string {
       ...(owner !== undefined && { owner }),
     };
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return "it is not on this machine";
+    if (error instanceof Deno.errors.NotFound) return "it does not exist on this machine";
     throw new CommandError(
-      `${path}: cannot be read, ${reasonOf(error)}; become root, or name it with --except`,
+      `${path}: cannot be read: ${
+        reasonOf(error)
+      }. Run this command as root, or skip the file with --except`,
     );
   }
 }

@@ -1,4 +1,6 @@
-/** What the two ends of a copy say to each other: a line of JSON for each order, and for each reply. */
+/**
+ * The protocol between the sender and a receiver of a copy: one line of JSON per order or reply.
+ */
 
 /** With the version of this exchange. What comes before it is the greeting of a login shell. */
 const MARK = "bascule-copy-1 ";

@@ -1,4 +1,7 @@
-/** `[paths]` is each node's own: with another one's an agent would not find how it has voted. */
+/**
+ * Preserves each node's own `[paths]`. With another node's paths, an agent would not find its
+ * recorded votes.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { tomlString } from "../init/answers.ts";

@@ -1,4 +1,7 @@
-/** `bascule config receive`: the other end of a copy, which ssh starts. It is in no help. */
+/**
+ * `bascule config receive`: the receiving end of a copy. It is started by ssh and hidden in the
+ * help.
+ */
 import { command, constant } from "@optique/core/primitives";
 import { checkKeyFile, loadKeys, parseKeys } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
@@ -94,7 +97,9 @@ class Receiver {
 
   #stageKey(parcel: Parcel): void {
     if (checkKeyFile(parcel.path).state === "absent") {
-      throw new CommandError(`${parcel.path} is not there; bascule config push --copy brings it`);
+      throw new CommandError(
+        `${parcel.path} does not exist. Run "bascule config push --copy" to copy it`,
+      );
     }
     loadKeys(parcel.path);
     this.#lock ??= lockFolderOf(parcel.path);
@@ -127,8 +132,8 @@ function checkIdentity(node: string, addresses: readonly string[]): void {
   const short = (name: string) => name.toLowerCase().split(".")[0];
   if (short(node) === short(Deno.hostname()) || hasOneOf(addresses)) return;
   throw new CommandError(
-    `ssh leads to ${Deno.hostname()}, which has neither the name nor an address of this node; ` +
-      `correct its links, or give "Host ${node}" a HostName in ~/.ssh/config`,
+    `ssh connected to ${Deno.hostname()}, which has neither the name nor an address of ${node}. ` +
+      `Correct the links of ${node}, or set a HostName for "Host ${node}" in ~/.ssh/config`,
   );
 }
 
@@ -142,25 +147,31 @@ function textForHere(sent: Parcel): string {
   try {
     former = Deno.readTextFileSync(sent.path);
   } catch (error) {
-    throw new CommandError(`${sent.path}: ${reasonOf(error)}; log in as root, or give --sudo`);
+    throw new CommandError(`${sent.path}: ${reasonOf(error)}. Log in as root, or add --sudo`);
   }
   const text = withOwnPaths(textIn(sent), former);
   if (text !== undefined) return text;
-  throw new CommandError(`${sent.path} is no TOML, so its [paths] cannot be kept; mend it there`);
+  throw new CommandError(
+    `${sent.path} is not valid TOML, so its [paths] cannot be preserved. Fix the file on that node`,
+  );
 }
 
 function checkedConfig(text: string, path: string, hash: string): Config {
   const { config, problems } = parseConfig(text, path);
   if (config?.hash !== hash) {
     const error = problems.find(({ severity }) => severity === "error");
-    const why = error === undefined ? `${path} has another hash there` : formatProblem(path, error);
-    throw new CommandError(`${why}; if bascule is of another version there, upgrade first`);
+    const why = error === undefined
+      ? `${path} has a different hash on that node`
+      : formatProblem(path, error);
+    throw new CommandError(
+      `${why}. If that node has a different version of bascule, upgrade first`,
+    );
   }
   const { name, keyFile } = loadConfig(path).config?.cluster ?? config.cluster;
   // With the same key file it is the key that tells a renamed cluster from another one.
   if (name === config.cluster.name || keyFile === config.cluster.keyFile) return config;
   throw new CommandError(
-    `${path} is that of cluster ${name}; if the machine has left it, move the file away`,
+    `${path} belongs to cluster ${name}. If the machine has left that cluster, move the file away`,
   );
 }
 
@@ -174,8 +185,8 @@ function checkKeys(parcel: Parcel): void {
     return;
   }
   throw new CommandError(
-    `${parcel.path} holds other keys, perhaps those of another cluster; change a key with ` +
-      "bascule config key --add, or move that file away if no agent uses it",
+    `${parcel.path} contains different keys, possibly from another cluster. To change the key, ` +
+      'use "bascule config key --add". If no agent uses that key file, move it away',
   );
 }
 

@@ -1,4 +1,4 @@
-/** A node at the other end of ssh, for as long as a copy takes. */
+/** The ssh connection to one node for the duration of a copy. */
 import type { NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { addressesOf } from "../base/own_addresses.ts";
@@ -27,7 +27,7 @@ export class RemoteNode {
   }
 
   /** Logs in by the node's name, else by its addresses, one after the other. */
-  static async reach(node: NodeConfig, options: SshOptions, otherMend = ""): Promise<RemoteNode> {
+  static async reach(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const reasons: string[] = [];
     for (const host of [node.name, ...addresses]) {
@@ -42,8 +42,10 @@ export class RemoteNode {
       }
     }
     throw new CommandError(
-      `ssh does not get in; give it a key with ssh-copy-id ${addresses[0] ?? node.name}` +
-        otherMend + reasons.join(""),
+      `cannot log in with ssh. To install your ssh key, run "ssh-copy-id ${
+        addresses[0] ?? node.name
+      }"` +
+        otherFix + reasons.join(""),
     );
   }
 
@@ -55,7 +57,7 @@ export class RemoteNode {
     if (reply === undefined) throw await this.#whySilent();
     if ("refused" in reply) throw new CommandError(reply.refused);
     if (reply.lines === undefined) {
-      throw new CommandError("its bascule is too old for that; upgrade it");
+      throw new CommandError("the installed bascule is too old for this command. Upgrade it");
     }
     return reply.lines;
   }
@@ -73,12 +75,16 @@ export class RemoteNode {
     await this.close();
     const { code, signal } = await this.#child.status;
     if (signal !== null || code === EXIT.done) {
-      return new CommandError("it does not answer; see whether its disk hangs, and try again");
+      return new CommandError(
+        "the node does not respond. Check whether its disk hangs, then try again",
+      );
     }
-    if (code === NO_SUCH_COMMAND) return new CommandError("ssh finds no bascule there; install it");
+    if (code === NO_SUCH_COMMAND) {
+      return new CommandError("bascule was not found on that node. Install it");
+    }
     if (code === EXIT.usage) {
       return new CommandError(
-        "its bascule is too old to receive files; upgrade it, or copy them with scp -p",
+        'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
       );
     }
     const why = lastWords(await this.#said);

@@ -1,4 +1,4 @@
-/** Files of one machine that are replaced together, and can be put back until that is final. */
+/** Replaces several files on one machine together, and can restore them until the commit. */
 import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
 import { CommandError } from "../base/exit.ts";
@@ -17,7 +17,7 @@ export function lockFolderOf(file: string): Deno.FsFile {
   const folder = Deno.openSync(dirname(file));
   if (folder.tryLockSync(true)) return folder;
   folder.close();
-  throw new CommandError(`${file}: another copy is under way; try again when it has ended`);
+  throw new CommandError(`${file}: another copy is in progress. Try again when it has finished`);
 }
 
 /** All that takes room is done by `stage`; after it names only change, and no file is ever there in part. */
@@ -43,7 +43,7 @@ export class Replacement {
       const bytes = Buffer.from(parcel.base64, "base64");
       const former = statIfThere(path);
       if (former?.isFile === false) {
-        throw new CommandError(`${path} is no regular file; move it away`);
+        throw new CommandError(`${path} is not a regular file. Move it away`);
       }
       // What may hold secrets is opened to nobody to whom it was closed.
       const mode = former && kind !== "script" ? former.mode! & parcel.mode : parcel.mode;
@@ -57,7 +57,7 @@ export class Replacement {
       if (this.#entries.some((entry) => entry.place === place)) {
         if (bytes.equals(Deno.readFileSync(staged))) return staged;
         throw new CommandError(
-          `${path} and another file of the copy are both ${place}; remove the link`,
+          `${path} and another copied file both resolve to ${place}. Remove the symbolic link`,
         );
       }
       removeDrafts(place);
@@ -126,7 +126,7 @@ function removeDrafts(place: string): void {
 function giveTo(owner: string, staged: string, path: string): void {
   if (new Deno.Command("chown", { args: ["--", owner, staged] }).outputSync().success) return;
   throw new CommandError(
-    `${path} cannot belong to ${owner}; add that user and group, or give it to root`,
+    `${path} cannot be given the owner ${owner}. Create that user and group, or make root the owner of the original`,
   );
 }
 
@@ -145,7 +145,7 @@ function changing<T>(path: string, change: () => T): T {
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const isDenied = error instanceof Deno.errors.PermissionDenied && Deno.uid() !== 0;
-    const mend = isDenied ? "log in as root, or give --sudo" : "mend that there";
-    throw new CommandError(`${path} cannot be written, ${reasonOf(error)}; ${mend}`);
+    const fix = isDenied ? "Log in as root, or add --sudo" : "Fix the problem on that node";
+    throw new CommandError(`${path} cannot be written: ${reasonOf(error)}. ${fix}`);
   }
 }

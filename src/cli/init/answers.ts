@@ -1,4 +1,7 @@
-/** What `init` was told, and the configuration that it stands for. Its judge is that of `check`. */
+/**
+ * The answers given to `init`, and the configuration that they produce. They are validated in the
+ * same way as by `check`.
+ */
 import { dirname, join } from "node:path";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
@@ -59,16 +62,18 @@ export function gapsIn(answers: Answers): string[] {
   const rules = Number(fence !== undefined) + Number(survivor === true);
   return [
     (servers.length < 2 || servers.length > 3) &&
-    "--server: name two or three, each as in --server node1=192.0.2.1,198.51.100.1",
+    "--server: specify two or three servers, for example --server node1=192.0.2.1,198.51.100.1",
     isPair && rules !== 1 &&
-    "two servers cannot tell a dead peer from a cut cable; give one of --witness-node NAME=ADDRESS " +
-      "(the safest), --fence PROGRAM and --survivor",
-    !isPair && rules > 0 && "--fence and --survivor are for two servers alone; leave them out",
-    disks.length > 2 && "--disk: a volume has two copies; name one disk for both, or one for each",
+    "a two-node cluster cannot distinguish a failed node from a network partition. Specify one of " +
+      "--witness-node NAME=ADDRESS (the safest), --fence PROGRAM or --survivor",
+    !isPair && rules > 0 &&
+    "--fence and --survivor apply only to a two-node cluster without a witness",
+    disks.length > 2 &&
+    "--disk: a volume has two replicas. Specify one path for both servers, or one for each",
     disks.length > 0 && size === undefined &&
-    "--size: only an empty device of this machine tells it; give it, as in --size 20GiB",
+    "--size: the size can be detected only from an empty local device. Specify it, for example --size 20GiB",
     disks.length === 0 && (size ?? mount) !== undefined &&
-    "--size and --mount are those of a volume; name its --disk",
+    "--size and --mount describe a volume, so they require --disk",
   ].filter((gap) => gap !== false);
 }
 
@@ -99,15 +104,20 @@ function machinesOf({ servers, witnessNode }: Answers) {
 function machineMistakes(answers: Answers): OfOption[] {
   return machinesOf(answers).flatMap(({ name, hosts, option }, index, all): OfOption[] => {
     if (hosts.length === 0 || parseIp(name) !== undefined) {
-      return [["a node has a name and addresses; write NAME=ADDRESS,ADDRESS", option]];
+      return [[
+        "a node needs a name and at least one address. Use the form NAME=ADDRESS,ADDRESS",
+        option,
+      ]];
     }
     if (all.findIndex((other) => other.name === name) < index) {
-      return [[`${tomlString(name)} is named twice; give each machine its own name`, option]];
+      return [[`${tomlString(name)} is used twice. Give each node a different name`, option]];
     }
     return hosts.filter((host) => parseIp(host) === undefined).map((
       host,
     ) => [
-      `${tomlString(host)} is no IP address; write one as 192.0.2.1, without prefix or port`,
+      `${
+        tomlString(host)
+      } is not an IP address. Use the form 192.0.2.1, without a prefix length or port`,
       option,
     ]);
   });
@@ -125,11 +135,12 @@ function linesOf(answers: Answers): OfOption[] {
       : from("--fence", `fence = { command = ${tomlArray([fence, name])} }`)),
   ]);
   return [
-    ["# The same on every node. After a change: bascule check, then bascule config push --copy."],
+    ["# This file must be the same on every node."],
+    ['# After a change, run "bascule check" and then "bascule config push --copy".'],
     ...from("--cluster", "", "[cluster]", `name = ${tomlString(cluster)}`),
     [`key_file = ${tomlString(join(dirname(answers.file), "key"))}`, "--config"],
     ['keepalive = "200ms"'],
-    ["# A node that is unheard for so long is dead, and what it ran moves."],
+    ["# A node that sends no heartbeat for this long is considered down, and its groups fail over."],
     ['deadtime = "1s"'],
     [`quorum = "${fence !== undefined ? "fencing" : survivor ? "survivor" : "majority"}"`],
     ...(paths.length === 0 ? [] : [...from("", "", "[paths]"), ...paths]),
@@ -176,7 +187,7 @@ function groupLines(answers: Answers): OfOption[] {
   return [
     ...from("--cluster", "", `[groups.${tomlKey(cluster)}]`),
     [`prefer = ${tomlArray(prefer)}`, "--server"],
-    ["# Started in this order, stopped in reverse."],
+    ["# Resources start in this order and stop in reverse order."],
     ["resources = ["],
     ...resources,
     ["]"],

@@ -1,6 +1,7 @@
 /**
- * `bascule init`: file and key of a new cluster, from questions or from options. It replaces no file,
- * writes to no disk and starts nothing: that is in the commands which it prints.
+ * `bascule init`: creates the configuration file and the key file of a new cluster, from questions
+ * or from options. It does not overwrite files, write to backing disks or start anything. It prints
+ * the commands for those steps instead.
  *
  * @module
  */
@@ -36,31 +37,39 @@ const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description:
 
 const answerOptions = object({
   cluster: optional(
-    text("--cluster", "NAME", message`Of the cluster and its group; default: ${DEFAULT_NAME}.`),
+    text(
+      "--cluster",
+      "NAME",
+      message`The name of the cluster and of its group. Default: ${DEFAULT_NAME}.`,
+    ),
   ),
   servers: multiple(
     text(
       "--server",
       "NAME=IP,IP",
-      message`Host name, and address on each network; two or three times.`,
+      message`A server's host name and its address on each network. Specify two or three servers.`,
     ),
   ),
   witnessNode: optional(
-    text("--witness-node", "NAME=IP,IP", message`The machine that only votes.`),
+    text(
+      "--witness-node",
+      "NAME=IP,IP",
+      message`The host name and addresses of the witness, a node that only votes.`,
+    ),
   ),
   fence: optional(
     text(
       "--fence",
       "PROGRAM",
-      message`For two alone: it switches off the node that its argument names.`,
+      message`For a two-node cluster: the fencing (STONITH) program. It must power off the node named in its argument.`,
     ),
   ),
   survivor: option("--survivor", {
     description:
-      message`For two alone: after a cut both serve, and the writes of one side are lost.`,
+      message`For a two-node cluster without fencing: accept split brain. In a network partition, both nodes run the services, and the writes of one node are lost.`,
   }),
   port: optional(option("--port", integer({ metavar: "PORT", min: 1, max: 65534 }), {
-    description: message`Of heartbeats, and the next one of replication; default: ${
+    description: message`The heartbeat port. Replication uses the next port number. Default: ${
       String(DEFAULT_PORT)
     }.`,
   })),
@@ -68,37 +77,54 @@ const answerOptions = object({
     text(
       "--disk",
       "PATH",
-      message`Device or file of a volume on the first two servers; twice if they differ.`,
+      message`The backing device or file of a volume on the first two servers. Specify it twice if the paths differ.`,
     ),
   ),
   size: optional(
-    text("--size", "SIZE", message`Of the volume; default: what an empty device holds.`),
+    text(
+      "--size",
+      "SIZE",
+      message`The size of the volume. Default: the largest size that fits, if the local device is empty.`,
+    ),
   ),
-  mount: optional(text("--mount", "DIR", message`Where the volume is mounted.`)),
+  mount: optional(text("--mount", "DIR", message`The mount point of the volume.`)),
   services: multiple(
     text(
       "--service",
       "NAME",
-      message`A unit of systemd, or a resource such as lsb:apache2; several in the order of their start.`,
+      message`A systemd unit, or a resource such as lsb:apache2. Repeat the option for several services, in start order.`,
     ),
   ),
-  addresses: multiple(text("--address", "IP/PREFIX", message`An address that clients use.`)),
+  addresses: multiple(
+    text(
+      "--address",
+      "IP/PREFIX",
+      message`A virtual IP address (VIP) for clients. May be repeated.`,
+    ),
+  ),
 });
 
 /** The command `init`. */
 export const initCommand = defineCommand(
   "init",
-  message`Set a cluster up: ask for its nodes, write file and key, look at this machine, and say what to type on each. With answers as options nothing is asked.`,
+  {
+    brief: message`Create the configuration file and the key file for a new cluster.`,
+    description:
+      `The command asks questions on the terminal, unless you give the answers as options. It
+      then writes both files, checks the local machine, and prints the commands to run on each node.
+      It does not overwrite files, write to backing disks or start anything.`,
+  },
   object({
     given: answerOptions,
     witness: option("--witness", {
-      description: message`Make this machine the witness of a cluster that has its file already.`,
+      description:
+        message`Set up this machine as the witness of a cluster that is already configured.`,
     }),
     from: optional(
       text(
         "--from",
         "HOST",
-        message`With --witness: the server from which ssh fetches file and key.`,
+        message`With --witness: the server from which to fetch the configuration file and the key file over ssh.`,
       ),
     ),
     ...sshOptions,
@@ -118,12 +144,14 @@ async function runInit(options: InitOptions): Promise<number> {
   const hasAnswers = Object.values(given).flat().some(Boolean);
   if (options.witness) {
     if (hasAnswers) {
-      refuse(["--witness takes all from the servers' file; for a new one say --witness-node"]);
+      refuse([
+        "--witness uses the servers' existing configuration file. For a new cluster, use --witness-node",
+      ]);
     }
     return await becomeWitness(options);
   }
   if (options.from || options.sshConfig || options.sudo) {
-    refuse(["--from, --ssh-config and --sudo fetch the files of a witness; add --witness"]);
+    refuse(["--from, --ssh-config and --sudo require --witness"]);
   }
   checkRoom(file);
   const unasked = { ...given, file, paths };

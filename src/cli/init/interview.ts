@@ -1,4 +1,4 @@
-/** The questions of `init`. A wrong answer is asked for again, and the earlier ones stand. */
+/** The questions of `init`. After an invalid answer, only that question is asked again. */
 import { CommandError } from "../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
@@ -31,8 +31,8 @@ const QUESTIONS: readonly Question[] = [{
   meaning: (cluster) => ({ cluster }),
 }, {
   text:
-    "\nA node is its host name and its address on each network, best two, in the same order on all:\n" +
-    "node1=192.0.2.1,198.51.100.1\nThis server",
+    "\nEnter each node as its host name and its address on each network. Two networks are recommended.\n" +
+    "List them in the same order for every node. Example: node1=192.0.2.1,198.51.100.1\nThis server",
   proposal() {
     const own = ownAddresses().slice(0, 2);
     return own.length === 0 ? undefined : `${Deno.hostname()}=${own.join(",")}`;
@@ -53,37 +53,38 @@ const QUESTIONS: readonly Question[] = [{
   meaning: oneMoreServer,
 }, {
   text:
-    "\nTwo alone cannot tell a dead peer from a cut cable. Name a program that switches off the node\n" +
-    "in its argument. With the word survivor both serve after a cut, and one side's writes are lost.\n" +
-    "Path of the program, or survivor",
+    "\nA two-node cluster cannot distinguish a failed node from a network partition. Enter the path of\n" +
+    'a fencing program that powers off the node named in its argument. Or enter "survivor" to accept\n' +
+    "split brain: in a partition, both nodes run the services, and the writes of one node are lost.\n" +
+    "Path of the fencing program, or survivor",
   isOpen: isPair,
   meaning: (typed) => typed === "survivor" ? { survivor: true } : { fence: typed },
 }, {
-  text: "\nDevice or file for a replicated volume; nothing is written to it yet",
+  text: "\nDevice or file for a replicated volume (nothing is written to it yet)",
   optional: true,
   meaning: (disk) => ({ disks: [disk] }),
 }, {
-  text: "That of the other server",
+  text: "Device or file on the other server",
   isOpen: hasVolume,
   proposal: ({ disks }) => disks[0],
   meaning: (disk, { disks }) => ({ disks: [...disks, disk] }),
 }, {
-  text: "Size of the volume, as in 20GiB",
+  text: "Size of the volume, for example 20GiB",
   isOpen: hasVolume,
   proposal: sizeThatFits,
   meaning: (size) => ({ size }),
 }, {
-  text: "Where it is mounted",
+  text: "Mount point of the volume",
   isOpen: hasVolume,
   optional: true,
   meaning: (mount) => ({ mount }),
 }, {
-  text: "\nServices in the order of their start, as in nginx or lsb:apache2",
+  text: "\nServices in start order, for example nginx or lsb:apache2",
   optional: true,
   // Arguments of Heartbeat's scripts may have commas.
   meaning: (typed) => ({ services: typed.split(/,?\s+/) }),
 }, {
-  text: "The address that clients use, as in 192.0.2.3/24",
+  text: "Virtual IP address for clients, for example 192.0.2.3/24",
   optional: true,
   meaning: (typed) => ({ addresses: wordsOf(typed) }),
 }];
@@ -116,6 +117,8 @@ function readAnswer(question: string): string {
   writeText(Deno.stderr, question);
   const line = new Uint8Array(LINE_BYTES);
   const length = Deno.stdin.readSync(line);
-  if (length === null) throw new CommandError("\ninit: the input has ended; nothing is written");
+  if (length === null) {
+    throw new CommandError("\ninit: unexpected end of input. No files were written");
+  }
   return new TextDecoder().decode(line.subarray(0, length)).trim();
 }

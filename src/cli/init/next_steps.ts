@@ -1,4 +1,4 @@
-/** What is left to type after `init`, machine by machine; a shell takes the indented lines as they are. */
+/** The commands to run on each node after `init`. The indented lines can be pasted into a shell. */
 import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
 import { statIfThere } from "../base/new_file.ts";
@@ -15,11 +15,14 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
   const steps = (node: NodeConfig) =>
     node.witness ? [bascule(config, "init", "--witness")] : serverSteps(config, node, here);
   return [
-    ...section("Here, when bascule is installed on all nodes", copySteps(config, others)),
+    ...section(
+      "On this machine, after bascule is installed on all nodes",
+      copySteps(config, others),
+    ),
     ...config.nodes.flatMap((node) =>
       section(`On ${node.name}${node === here ? ", this machine" : ""}`, steps(node))
     ),
-    ...section("On one server, when all agents run", [
+    ...section("On one server, after all agents have started", [
       ...formatSteps(config, here),
       bascule(config, "status"),
     ]),
@@ -28,7 +31,7 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
 
 /** For the machine that `init --witness` ran on. */
 export function witnessSteps(config: Config, here: NodeConfig): string[] {
-  return section("To let it vote", [...naming(config, here), start(config)]);
+  return section("To start the witness", [...naming(config, here), start(config)]);
 }
 
 function section(title: string, commands: readonly string[]): string[] {
@@ -41,9 +44,9 @@ function bascule({ file }: Config, ...words: string[]): string {
 
 function copySteps(config: Config, others: readonly NodeConfig[]): string[] {
   return [
-    "# Without ssh, bring file and key to the same place on each in another way.",
+    "# Without ssh, copy the configuration file and the key file to the same paths on each node.",
     ...others.map((node) =>
-      `ssh-copy-id ${addressesOf(node)[0]}  # unless a key lets you in already`
+      `ssh-copy-id ${addressesOf(node)[0]}  # skip this if you can already log in with an ssh key`
     ),
     bascule(config, "config", "push", "--copy"),
   ];
@@ -71,7 +74,10 @@ function volumeSteps(config: Config, node: NodeConfig, here: NodeConfig | undefi
     const create = (...more: string[]) => bascule(config, "volume", "create", ...more, volume.name);
     const content = node === here && contentHere(volume, here);
     if (!content) return [create()];
-    return [`# The disk holds ${content}: the volume begins with that.`, create("--keep-data")];
+    return [
+      `# The disk contains ${content}, which becomes the initial content of the volume.`,
+      create("--keep-data"),
+    ];
   });
 }
 
@@ -91,7 +97,7 @@ function contentHere({ replicas }: VolumeConfig, here: NodeConfig | undefined) {
 function naming({ nodes }: Config, here: NodeConfig): string[] {
   if (nodeOfHost(nodes, Deno.hostname()) === here) return [];
   return [
-    `hostnamectl set-hostname ${here.name}  # or give bascule --node ${here.name}, in its unit too`,
+    `hostnamectl set-hostname ${here.name}  # or add --node ${here.name} to every bascule command and to the unit`,
   ];
 }
 

@@ -1,4 +1,4 @@
-/** What `init` sees of a disk. It only reads. */
+/** Inspects a local disk for `init`, without writing to it. */
 import { contentOf } from "../../agent/disk/disk_content.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";

@@ -1,4 +1,4 @@
-/** What `init` does with the machine that it runs on: finds its node, writes its files, looks around. */
+/** The local steps of `init`: identify the node, write its files, and check its prerequisites. */
 import { dirname } from "node:path";
 import { checkSize, DiskError } from "../../agent/disk/disk.ts";
 import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
@@ -21,7 +21,7 @@ export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | u
 export function checkRoom(file: string): void {
   if (statIfThere(file) !== undefined) {
     throw new CommandError(
-      `${file}: exists already and is left as it is; edit it, move it away, or name another with --config`,
+      `${file}: already exists and was not changed. Edit it, move it away, or specify a different file with --config`,
     );
   }
   let dir = dirname(file);
@@ -68,14 +68,16 @@ export function writeFiles(
     throw notWritten(hasKey || isKeyNew ? file : keyFile, error);
   }
   printLine(`${file}: written`);
-  printLine(`${keyFile}: ${hasKey ? "was there, and is used" : "written; keep it secret"}`);
+  printLine(
+    `${keyFile}: ${hasKey ? "already exists and will be used" : "written. Keep it secret"}`,
+  );
 }
 
 /** Warns of what this machine lacks: addresses, free ports, disks, programs. */
 export async function reportLacks(config: Config, here: NodeConfig | undefined): Promise<void> {
   const lacks = [...await hostFindings(config, here), ...unfitDisks(config, here)];
   for (const text of lacks) printError(`warning: ${text}`);
-  if (lacks.length === 0) printLine(`this machine has all that ${here?.name} needs`);
+  if (lacks.length === 0) printLine(`This machine meets all prerequisites for ${here?.name}`);
 }
 
 function unfitDisks({ volumes }: Config, here: NodeConfig | undefined): string[] {
@@ -85,7 +87,7 @@ function unfitDisks({ volumes }: Config, here: NodeConfig | undefined): string[]
     const disk = lookAtDisk(own.disk);
     if (disk === undefined) {
       return [
-        `${own.disk} is no device or file that this user can read; correct it, or become root`,
+        `${own.disk} is not a device or file that this user can read. Correct the path, or run this command as root`,
       ];
     }
     try {
@@ -100,8 +102,7 @@ function unfitDisks({ volumes }: Config, here: NodeConfig | undefined): string[]
 
 function notWritten(path: string, error: unknown): CommandError {
   return new CommandError(
-    `${path}: cannot be written, ${
-      reasonOf(error)
-    }; become root, or name another file with --config`,
+    `${path}: cannot be written: ${reasonOf(error)}. ` +
+      "Run this command as root, or specify a different file with --config",
   );
 }

@@ -1,4 +1,4 @@
-/** `bascule init --witness`: this machine becomes the witness that the cluster's file names. */
+/** `bascule init --witness`: sets up this machine as the witness of an existing configuration. */
 import { parseKeys } from "../../config/secrets/key_file.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
@@ -29,12 +29,12 @@ export async function becomeWitness(options: Options): Promise<number> {
   const { keyFile, name } = config.cluster;
   if (statIfThere(keyFile) === undefined) {
     throw new CommandError(
-      `${keyFile}: no such file; copy it from a server, with scp -p`,
+      `${keyFile}: the key file does not exist. Copy it from a server with "scp -p"`,
       EXIT.usage,
     );
   }
   checkKey(keyFile);
-  printLine(`this machine is ${here.name}, witness of cluster ${name}`);
+  printLine(`This machine is ${here.name}, the witness of cluster ${name}`);
   await reportLacks(config, here);
   for (const line of witnessSteps(config, here)) printLine(line);
   return EXIT.done;
@@ -45,11 +45,12 @@ async function fetchFiles(options: Options): Promise<void> {
   checkRoom(file);
   const host = options.from ??
     (Deno.stdin.isTerminal()
-      ? askLine("A server of the cluster, for ssh to fetch file and key: ")
+      ? askLine("Server from which to fetch the configuration file and the key file over ssh: ")
       : "");
   if (host === "") {
     throw new CommandError(
-      `${file}: no such file; copy file and key from a server, or let ssh fetch them with --from HOST`,
+      `${file}: no such file. Copy the configuration file and the key file from a server, ` +
+        "or add --from HOST to fetch them over ssh",
       EXIT.usage,
     );
   }
@@ -70,7 +71,7 @@ async function fetchFiles(options: Options): Promise<void> {
     checkKey(keyFile);
     if (Deno.readTextFileSync(keyFile) !== key) {
       throw new CommandError(
-        `${keyFile}: is not the key of ${host}, and is left as it is; move it away`,
+        `${keyFile}: differs from the key file on ${host} and was not changed. Move it away, then try again`,
       );
     }
   }
@@ -83,17 +84,17 @@ async function readOn(host: string, path: string, options: SshOptions): Promise<
   const { code, stdout, stderr } = await child.output();
   const decoder = new TextDecoder();
   if (code === 0) return decoder.decode(stdout).replace(new RegExp(`^.*?${BEGIN}\n`, "s"), "");
-  const mend = code === SSH_FAILED
-    ? `it has to be up, and to let a key in: ${shellLine("ssh-copy-id", host)}`
-    : "say bascule init there first, and log in as root or give --sudo";
-  throw new CommandError(`${host}: ${lastWords(decoder.decode(stderr))}; ${mend}`);
+  const fix = code === SSH_FAILED
+    ? `Check that ${host} is up. To install your ssh key, run "${shellLine("ssh-copy-id", host)}"`
+    : `Run "bascule init" on ${host} first, and log in as root or add --sudo`;
+  throw new CommandError(`${host}: ${lastWords(decoder.decode(stderr))}. ${fix}`);
 }
 
 function witnessHere(config: Config, options: GlobalOptions): NodeConfig {
   const here = nodeHere(config, options);
   if (here?.witness) return here;
   const lines = here === undefined ? howToJoin(config) : [
-    `this machine is ${here.name}, a server; say this on a third machine`,
+    `this machine is ${here.name}, which is not a witness. Run this command on the witness`,
   ];
   throw new CommandError(`${config.file}: ${lines.join("\n")}`, EXIT.usage);
 }
@@ -105,12 +106,14 @@ function howToJoin({ nodes, cluster }: Config): string[] {
   const own = ownAddresses().slice(0, links.length);
   const table = nodeTable(Deno.hostname(), own, links[0]?.port ?? DEFAULT_PORT);
   return [
-    "no witness has the name or an address of this machine; add it to the file on the servers" +
+    "no witness has the name or an address of this machine. Add this table to the configuration " +
+    "file on the servers" +
     (former === undefined ? ":" : `, in place of ${former}:`),
     ...[...table, "witness = true"].map((line) => `  ${line}`),
     ...(cluster.quorum === "majority" ? [] : [
-      'Write quorum = "majority" too, remove any fence, stop both agents, and start them with that file.',
+      'Also set quorum = "majority", remove any fence settings, stop both agents, and start them with the new file.',
     ]),
-    "Then say this again with the new file, start the agent here, and on a server: bascule config push",
+    'Then run "bascule init --witness" again with the new file, start the agent on this machine, ' +
+    'and run "bascule config push" on a server.',
   ];
 }

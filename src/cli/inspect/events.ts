@@ -1,6 +1,6 @@
 /**
- * `bascule events`: what this node decided and saw, in order, also in earlier runs of its agent, and
- * also while none runs.
+ * `bascule events`: shows the local node's event log, including the entries of previous agent
+ * processes. It also works while the agent is not running.
  *
  * @module
  */
@@ -32,32 +32,37 @@ const LEVELS = ["info", "warning", "error"] as const;
 /** The command `events`. */
 export const eventsCommand = defineCommand(
   "events",
-  message`Show what this node decided and saw, in order: the journal of its agent, of earlier runs too.`,
+  {
+    brief: message`Show the local node's event log.`,
+    description:
+      `The event log records what the agent observed and decided, oldest entry first, and is
+      kept across restarts. If the agent is not running, the log is read from the state directory.
+      The exit code is 1 if no entry matches.`,
+  },
   object({
     group: optional(argument(groupName, {
-      description: message`Only what is about this group; default: everything.`,
+      description: message`Show only the events of this group. Default: all events.`,
     })),
     last: withDefault(
       option("--last", integer({ metavar: "N", min: 0 }), {
-        description: message`How many to show.`,
+        description: message`The number of events to show.`,
       }),
       20,
     ),
     level: withDefault(
       option("--level", choice(LEVELS, { metavar: "LEVEL" }), {
-        description: message`The least level to show: info, warning or error.`,
+        description: message`The lowest level to show: info, warning or error.`,
       }),
       "info" as const,
     ),
     with: multiple(option("--with", path({ metavar: "FILE" }), {
       description:
-        message`Put what another node's ${"events --json"} gave in between, by the clock; - reads
-        the standard input.`,
+        message`Merge in, by timestamp, the output of "bascule events --json" from another node. Use - for standard input. May be repeated.`,
     })),
     follow: optional(option("-f", "--follow", {
-      description: message`Go on with what happens from now, until interrupted.`,
+      description: message`Keep printing new events until interrupted.`,
     })),
-    json: optional(option("--json", { description: message`For programs: one entry a line.` })),
+    json: optional(option("--json", { description: message`Print one JSON object per line.` })),
   }),
   runEvents,
 );
@@ -88,7 +93,7 @@ export async function runEvents(options: Events): Promise<number> {
   print(entries);
   if (options.follow !== true) {
     if (entries.length > 0 || options.last === 0) return EXIT.done;
-    throw new CommandError(`the journal has nothing ${aboutWhat(options)}; see "bascule status"`);
+    throw new CommandError(`the event log has no entries ${aboutWhat(options)}`);
   }
   for (let seen = last;;) {
     await new Promise((resolve) => setTimeout(resolve, FOLLOW_INTERVAL));
@@ -99,7 +104,7 @@ export async function runEvents(options: Events): Promise<number> {
 }
 
 function aboutWhat({ group, level }: Events): string {
-  const about = group === undefined ? "" : ` about a group ${group}`;
+  const about = group === undefined ? "" : ` for group ${group}`;
   return `of level ${level} or above${about}`;
 }
 
@@ -109,7 +114,7 @@ function entriesOf(file: string): JournalEntry[] {
   if (entries.length > 0) return entries;
   const what = file === "-" ? "the standard input" : file;
   throw new CommandError(
-    `${what} holds no entry of a journal; write it with bascule events --json`,
+    `${what} contains no events. It must be the output of "bascule events --json"`,
   );
 }
 
@@ -142,7 +147,7 @@ async function lastEntries(
     const state = options.paths.state ?? openConfig(options).paths.state;
     const all = readableJournal(state);
     if (all.length === 0) throw error;
-    printError(`${error.message}; from the journal in ${state}:`);
+    printError(`${error.message}\nShowing the event log stored in ${state}:`);
     return { entries: newest(all.filter(matches), options.last), last: all.at(-1)!.id };
   }
 }

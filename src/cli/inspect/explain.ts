@@ -1,5 +1,5 @@
 /**
- * `bascule explain`: why each group runs where it runs, or does not run.
+ * `bascule explain`: shows why each group runs on its active node, or why it is not running.
  *
  * @module
  */
@@ -27,21 +27,26 @@ const LOOKED_THROUGH = PAGE;
 /** The command `explain`. */
 export const explainCommand = defineCommand(
   "explain",
-  message`Say for each group what is known, which rule applied, what speaks against each node, and what was decided last.`,
+  {
+    brief: message`Show why a group runs on its active node, or why it is not running.`,
+    description:
+      `For each group, the command shows the current decision with its rule and facts, whether
+      each candidate node could run the group, any failures, and the most recent events.`,
+  },
   object({
     group: optional(argument(groupName, {
       description: message`The group to explain. Default: all groups.`,
     })),
     last: withDefault(
       option("--last", integer({ metavar: "N", min: 0, max: LOOKED_THROUGH }), {
-        description: message`How many decisions of this node's journal to show.`,
+        description: message`The number of recent events to show for each group.`,
       }),
       10,
     ),
     rule: optional(option("--rule", ruleName, {
-      description: message`Say what a rule of the journal means, and what to do.`,
+      description: message`Explain a rule name from the event log, and the action to take.`,
     })),
-    json: optional(option("--json", { description: message`For programs: one document.` })),
+    json: optional(option("--json", { description: message`Print one JSON document.` })),
   }),
   runExplain,
 );
@@ -62,7 +67,7 @@ export async function runExplain(
   if (options.group !== undefined && groups.length === 0) {
     const names = document.groups.map(({ name }) => name).join(", ");
     throw new CommandError(
-      `there is no group ${options.group}; the configuration has ${names}`,
+      `there is no group ${options.group}. Configured groups: ${names || "none"}`,
       EXIT.usage,
     );
   }
@@ -94,32 +99,36 @@ export function explainGroup(
   const lines = [
     `${name}: ${state}${owner === null ? "" : ` on ${owner}`}` +
     `${epoch === undefined ? "" : `, epoch ${epoch}`}`,
-    `  seen from  ${node}, ${quorum.have ? "with a quorum" : "WITHOUT A QUORUM"} (${votes})` +
-    (maintenance ? ", in maintenance" : ""),
+    `  seen from  ${node}, ${quorum.have ? "with quorum" : "WITHOUT QUORUM"} (${votes})` +
+    (maintenance ? ", in maintenance mode" : ""),
   ];
   if (why !== undefined) {
     const next = why.to === undefined ? "" : ` ${why.to}`;
-    lines.push(`  decision   ${why.action}${next}, by the rule ${why.rule}`);
+    lines.push(`  decision   ${why.action}${next} (rule ${why.rule})`);
     lines.push(`  because    ${why.text}`);
     if (Object.keys(why.known).length > 0) lines.push(`  known      ${formatFacts(why.known)}`);
   }
   const rows = candidates.map(({ node: candidate, against, reaches, of }, index) => [
     index === 0 ? "  candidates" : "",
     candidate,
-    against ?? (candidate === owner ? "owns it" : "could take it"),
-    of === 0 ? "" : reaches === null ? "pings not measured" : `reaches ${reaches} of ${of} targets`,
+    against ?? (candidate === owner ? "is the active node" : "can take over"),
+    of === 0
+      ? ""
+      : reaches === null
+      ? "pings not measured"
+      : `reaches ${reaches} of ${of} ping targets`,
   ]);
   const [first, ...rest] = rows;
   if (first !== undefined) lines.push(...formatTable(first, rest));
   for (const [failed, { count, againIn }] of Object.entries(failures)) {
-    const cleanup = `bascule cleanup ${name}`;
+    const cleanup = `"bascule cleanup ${name}"`;
     const again = againIn === undefined
-      ? `only ${cleanup} lets it try again`
-      : `it may try again in ${Math.ceil(againIn / 1000)} s, or at once after ${cleanup}`;
+      ? `banned until you run ${cleanup}`
+      : `banned for another ${Math.ceil(againIn / 1000)} s, or until you run ${cleanup}`;
     const times = count === 1 ? "once" : `${count} times`;
     lines.push(`  failed     on ${failed} ${times}: ${again}`);
   }
-  if (decisions.length > 0) lines.push(`  last decisions on ${node}`);
+  if (decisions.length > 0) lines.push(`  recent events on ${node}`);
   for (const { time, rule, text, known } of decisions) {
     const facts = Object.keys(known).length === 0 ? "" : ` [${formatFacts(known)}]`;
     lines.push(`    ${time} ${rule}: ${text}${facts}`);

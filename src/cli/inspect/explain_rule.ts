@@ -1,4 +1,4 @@
-/** `bascule explain --rule`: what a rule of the journal means. Needs no agent. */
+/** `bascule explain --rule`: explains a rule of the event log. It does not need a running agent. */
 import { didYouMean } from "../../config/syntax/suggest.ts";
 import { URGENCIES } from "../../journal/page.ts";
 import { RULES } from "../../journal/rules.ts";
@@ -10,7 +10,7 @@ export function runExplainRule(rule: string, json: boolean): number {
   const explanation = RULES.get(rule);
   if (explanation === undefined) {
     throw new CommandError(
-      `no line of the journal has the rule ${rule}${didYouMean(rule, RULES.keys())}`,
+      `the event log has no rule named ${rule}${didYouMean(rule, RULES.keys())}`,
       EXIT.usage,
     );
   }

@@ -1,5 +1,6 @@
 /**
- * `bascule logs`: what the programs of a group have printed on this node, whether or not an agent runs.
+ * `bascule logs`: shows the output of a group's resources on the local node. It does not need a
+ * running agent.
  *
  * @module
  */
@@ -29,22 +30,23 @@ const FOLLOW_INTERVAL = 200;
 /** The command `logs`. */
 export const logsCommand = defineCommand(
   "logs",
-  message`Show what the programs and scripts of a group have printed on this node.`,
+  message`Show the output of a group's programs and scripts on the local node.`,
   object({
-    group: argument(groupName, { description: message`The group.` }),
+    group: argument(groupName, { description: message`The group whose output to show.` }),
     resource: optional(argument(string({ metavar: "RESOURCE" }), {
-      description: message`Only this one, as status names it, or without its kind; default: all.`,
+      description:
+        message`Show only this resource. Use the name that "bascule status" shows, with or without its kind. Default: all resources.`,
     })),
     last: withDefault(
       option("--last", integer({ metavar: "N", min: 0 }), {
-        description: message`How many lines to show.`,
+        description: message`The number of lines to show.`,
       }),
       100,
     ),
     follow: option("-f", "--follow", {
-      description: message`Go on with what is printed from now, until interrupted.`,
+      description: message`Keep printing new output until interrupted.`,
     }),
-    json: option("--json", { description: message`For programs: one entry a line.` }),
+    json: option("--json", { description: message`Print one JSON object per line.` }),
   }),
   runLogs,
 );
@@ -85,7 +87,9 @@ async function runLogs(options: LogsOptions): Promise<number> {
     for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
     if (lines.length === 0) {
       const who = options.resource ?? group;
-      printError(`${who} has printed nothing on this node; bascule status says where it runs`);
+      printError(
+        `${who} has no output on the local node. Run "bascule status" to see which node runs it`,
+      );
     }
     while (follow && isOutputRead()) {
       await pause(FOLLOW_INTERVAL);
@@ -113,8 +117,8 @@ function sourceOf(options: LogsOptions): { state: string; written: readonly Reso
 }
 
 function unknown(file: string, what: string, known: readonly string[]): CommandError {
-  const mend = known.length === 0 ? "there is none" : `name one of ${known.join(", ")}`;
-  return new CommandError(`${file}: ${what}; ${mend}`, EXIT.usage);
+  const choices = known.length === 0 ? "None is configured" : `Specify one of ${known.join(", ")}`;
+  return new CommandError(`${file}: ${what}. ${choices}`, EXIT.usage);
 }
 
 function isMeant(id: string, { resource = id }: LogsOptions): boolean {
@@ -140,10 +144,10 @@ function readable<T>(state: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    const mend = error instanceof Deno.errors.PermissionDenied
-      ? "become root"
-      : "mend that, or give --state-dir";
-    throw new CommandError(`${state}/logs cannot be read: ${reasonOf(error)}; ${mend}`);
+    const fix = error instanceof Deno.errors.PermissionDenied
+      ? "Run this command as root"
+      : "Check the directory, or specify a different one with --state-dir";
+    throw new CommandError(`${state}/logs cannot be read: ${reasonOf(error)}. ${fix}`);
   }
 }
 
@@ -152,9 +156,9 @@ function formatLogLine({ time, resource, text }: LogLine): string {
 }
 
 function keptElsewhere(resource: ResourceConfig): string[] {
-  const what = `what ${resource.id} prints is kept by`;
-  if (resource.kind === "systemd") return [`${what} systemd: journalctl -u ${resource.unit}`];
+  const what = `The output of ${resource.id} is stored by`;
+  if (resource.kind === "systemd") return [`${what} systemd. Run "journalctl -u ${resource.unit}"`];
   return resource.kind === "container"
-    ? [`${what} its engine: see podman logs or docker logs`]
+    ? [`${what} the container engine. Use "podman logs" or "docker logs"`]
     : [];
 }

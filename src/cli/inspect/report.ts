@@ -1,5 +1,6 @@
 /**
- * `bascule report`: all that somebody who is asked for help will want to know of this node, as one text.
+ * `bascule report`: collects diagnostic information about the local node in one text, for a support
+ * request or a bug report.
  *
  * @module
  */
@@ -43,7 +44,7 @@ const MOST_LINES = 1000;
 /** The command `report`. */
 export const reportCommand = defineCommand(
   "report",
-  message`Gather what is known of this node and its system, for somebody who is asked for help. Secrets are left out.`,
+  message`Print diagnostic information about the local node, with secrets removed.`,
   object({}),
   runReport,
 );
@@ -59,7 +60,7 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   for (const words of OWN) {
     await answer(`bascule ${words.join(" ")}`, [...selfCommand(), ...words, ...globals]);
   }
-  heading(`${options.config}, as it was understood`);
+  heading(`${options.config}, as parsed`);
   printLine(configuration(options));
   for (const command of SYSTEM) await answer(command.join(" "), command);
   return EXIT.done;
@@ -99,7 +100,7 @@ function withoutValues(line: string): string {
 /** What the file says, without what may be secret in it. */
 function configuration(options: GlobalOptions): string {
   const { config } = loadConfig(options.config, options.paths);
-  if (config === undefined) return "(it has errors, see above)";
+  if (config === undefined) return "(the configuration file has errors; see above)";
   return JSON.stringify(config, withoutSecrets, 2);
 }
 

@@ -1,5 +1,5 @@
 /**
- * `bascule status`: nodes, groups and volumes, once or again and again.
+ * `bascule status`: shows nodes, groups and volumes, once or continuously.
  *
  * @module
  */
@@ -23,13 +23,14 @@ const CLEAR = "\x1b[H\x1b[J";
 /** The command `status`. */
 export const statusCommand = defineCommand(
   "status",
-  message`Show nodes, groups and volumes, as the agent of this machine sees them.`,
+  message`Show the state of nodes, groups and volumes, as seen by the local agent.`,
   object({
     json: optional(option("--json", {
-      description: message`For programs: the whole document; with --watch, one a line.`,
+      description:
+        message`Print the full status as JSON. With --watch, print one document per line.`,
     })),
     watch: optional(option("--watch", {
-      description: message`Show it again every second, until interrupted.`,
+      description: message`Refresh the status every second until interrupted.`,
     })),
   }),
   runStatus,

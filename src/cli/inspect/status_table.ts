@@ -1,5 +1,5 @@
 /**
- * The status document as tables for people.
+ * Formats the status document as tables.
  *
  * @module
  */
@@ -34,7 +34,7 @@ export function statusLines(document: StatusDocument): string[] {
       ["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)],
       document.nodes.map(nodeRow),
     ),
-    ...section(["GROUP", "OWNER", "STATE", "RESOURCES HERE"], document.groups.map(groupRow)),
+    ...section(["GROUP", "OWNER", "STATE", "LOCAL RESOURCES"], document.groups.map(groupRow)),
     ...section(
       ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEER", "PEER DISK", "OUT OF SYNC"],
       document.volumes.flatMap(volumeRows),
@@ -56,9 +56,9 @@ export function formatMicroseconds(microseconds: number): string {
 function watchdogLines({ node, watchdog, maintenance }: StatusDocument): string[] {
   const { device, state, timeout } = watchdog ?? {};
   if (state === "armed") {
-    return [`watchdog ${device} resets ${node} after ${timeout} s without a sign of its agent`];
+    return [`watchdog ${device} is armed: it resets ${node} if the agent hangs for ${timeout} s`];
   }
-  const why = maintenance ? "maintenance" : `${node} runs no group`;
+  const why = maintenance ? "the cluster is in maintenance mode" : `${node} runs no group`;
   return state === "off" ? [`watchdog ${device} is off: ${why}`] : [];
 }
 
@@ -77,7 +77,7 @@ function pingCell(reach: NodeStatus["reach"] = {}): string {
   const all = Object.keys(reach).length;
   if (all === 0) return "-";
   const ok = `${all - lost.length} of ${all}`;
-  return lost.length === 0 ? ok : `${ok}; lost: ${lost.join(", ")}`;
+  return lost.length === 0 ? ok : `${ok}; unreachable: ${lost.join(", ")}`;
 }
 
 function nodeRow({ name, state, role, links, reach }: NodeStatus): string[] {
@@ -87,7 +87,7 @@ function nodeRow({ name, state, role, links, reach }: NodeStatus): string[] {
   const shown = [
     up,
     ...(down.length === 0 ? [] : [`down: ${down.join(", ")}`]),
-    ...(narrow.length === 0 ? [] : [`short packets only: ${narrow.join(", ")}`]),
+    ...(narrow.length === 0 ? [] : [`MTU mismatch: ${narrow.join(", ")}`]),
   ];
   return [name, state, role, shown.join("; "), pingCell(reach)];
 }

@@ -1,5 +1,5 @@
 /**
- * `bascule version`.
+ * `bascule version`: shows the versions of bascule and its runtime.
  *
  * @module
  */
@@ -16,7 +16,7 @@ export const VERSION: string = meta.version;
 /** The command `version`. */
 export const versionCommand = defineCommand(
   "version",
-  message`Show the versions of bascule and of what it runs on.`,
+  message`Show the versions of bascule, Deno and V8.`,
   object({}),
   runVersion,
 );

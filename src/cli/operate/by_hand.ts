@@ -1,6 +1,6 @@
 /**
- * What only a person may decide: `bascule confirm-off` and `bascule volume promote --force`. Both say
- * what they risk and ask before they do anything.
+ * Decisions that only an administrator may make: `bascule confirm-off` and `bascule volume promote
+ * --force`. Both commands describe the risk and ask for confirmation before they change anything.
  *
  * @module
  */
@@ -18,15 +18,23 @@ import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 
 /** The option `--yes` of a command that asks for confirmation. */
-export const yesOption = optional(option("--yes", { description: message`Do not ask.` }));
+export const yesOption = optional(
+  option("--yes", { description: message`Do not ask for confirmation.` }),
+);
 
 /** The command `confirm-off`. */
 export const confirmOffCommand = defineCommand(
   "confirm-off",
-  message`State that a node is switched off, where no fence command could confirm it.`,
+  {
+    brief: message`Confirm manually that a node is powered off, when fencing has failed.`,
+    description:
+      `Run this command on the surviving node of a two-node cluster, which can then take over.
+      Warning: if the other node is still running, the result is split brain, and the writes of one
+      node will be lost.`,
+  },
   object({
     target: argument(nodeName, {
-      description: message`The other node of the pair.`,
+      description: message`The node that is powered off.`,
     }),
     yes: yesOption,
   }),
@@ -36,13 +44,20 @@ export const confirmOffCommand = defineCommand(
 /** The command `volume promote`. */
 export const volumePromoteCommand = defineCommand(
   "promote",
-  message`Make this node's replica the one that counts, whatever the others hold.`,
+  {
+    brief: message`Force the local replica to become Primary, even if it is out of date.`,
+    description:
+      `Use this command only if the nodes with newer data, or the majority of the voters, are
+      permanently lost. Without --force, it only shows the risk. Warning: all writes that the local
+      replica has missed are lost.`,
+  },
   object({
     volume: argument(volumeName, {
-      description: message`A volume of the configuration; its whole group is promoted.`,
+      description: message`The volume. All other volumes of its group are promoted with it.`,
     }),
     force: optional(option("--force", {
-      description: message`What this replica lacks is given up.`,
+      description:
+        message`Promote the replica, and accept the loss of the writes that it has missed.`,
     })),
     yes: yesOption,
   }),
@@ -54,16 +69,17 @@ export async function runConfirmOff(
   options: GlobalOptions & { readonly target: string; readonly yes: boolean | undefined },
 ): Promise<number> {
   const { target } = options;
-  printLine(`You state that ${target} is off: no power, or reset by power just now.`);
+  printLine(`You are confirming that ${target} is powered off, or has just been power-cycled.`);
   printLine(
-    `If it still runs, both nodes serve: the data part, and the writes of one side are lost.`,
+    `WARNING: if ${target} is still running, both nodes will run the services (split brain).\n` +
+      `Their data will diverge, and the writes of one node will be lost.`,
   );
-  confirm(`Is ${target} off?`, options.yes === true);
+  confirm(`Is ${target} powered off?`, options.yes === true);
   await askAgent(runtimeDirectory(options), "POST", "/v1/command", {
     type: "confirmOff",
     node: target,
   });
-  printLine(`${target} counts as off until it is heard again`);
+  printLine(`${target} is considered powered off until it sends a heartbeat again`);
   return EXIT.done;
 }
 
@@ -84,14 +100,17 @@ export async function runPromote(
   for (const line of promotionRisk(status, group, node)) printLine(line);
   if (options.force !== true) {
     throw new CommandError(
-      `volume ${options.volume}: nothing was done; if these are the data to go on with, ` +
-        `add --force`,
+      `volume ${options.volume}: nothing was changed. To continue with the data on ${node}, ` +
+        "add --force",
       EXIT.usage,
     );
   }
-  confirm(`Go on with the data of ${node}, and give up the rest?`, options.yes === true);
+  confirm(
+    `Continue with the data on ${node}, and lose all writes that ${node} has missed?`,
+    options.yes === true,
+  );
   await askAgent(directory, "POST", "/v1/command", { type: "promote", group: group.name });
-  printLine(`${group.name} runs on ${node}, with the data of ${node} under a lineage of their own`);
+  printLine(`${group.name} is running on ${node}. The data on ${node} is now authoritative`);
   return EXIT.done;
 }
 
@@ -114,12 +133,13 @@ function groupOf(config: Config, volume: string): GroupConfig {
   if (group !== undefined) return group;
   const known = config.volumes.some(({ name }) => name === volume);
   const names = config.volumes.map(({ name }) => name).join(", ");
-  const none = 'none is named. To continue without a majority, run "bascule quorum force"';
+  const none =
+    'No volumes are configured. To continue without a majority, run "bascule quorum force"';
   throw new CommandError(
     known
-      ? `volume ${volume}: no group has it; add "volume:${volume}" to the resources of a group`
-      : `${config.file}: there is no volume ${volume}; ${
-        names === "" ? none : `name one of ${names}`
+      ? `volume ${volume}: the volume is not in any group. Add "volume:${volume}" to the resources of a group`
+      : `${config.file}: there is no volume ${volume}. ${
+        names === "" ? none : `Specify one of ${names}`
       }`,
     EXIT.usage,
   );
@@ -128,7 +148,7 @@ function groupOf(config: Config, volume: string): GroupConfig {
 /** What is known of what a forced promotion gives up, and what follows from it. */
 export function promotionRisk(status: StatusDocument, group: GroupConfig, node: string): string[] {
   const seen = status.groups.find(({ name }) => name === group.name);
-  const lines = [`group ${group.name}: ${ownerText(seen)}`];
+  const lines = [`group ${group.name}: ${ownerText(seen, node)}`];
   for (const { name, upToDate, disk, role } of status.volumes) {
     if (!group.resources.some((each) => each.kind === "volume" && each.volume === name)) continue;
     // A replica whose node was not heard since the start is known by its id alone.
@@ -138,49 +158,53 @@ export function promotionRisk(status: StatusDocument, group: GroupConfig, node: 
     const others = holders.filter((each) => each !== node);
     const here = upToDate.includes(node);
     lines.push(
-      `volume ${name}: the replica here is ${disk}, ${role}; ` +
+      `volume ${name}: the replica on ${node} is ${disk}, ${role}; ` +
         (upToDate.length === 0
-          ? "who holds every write is not known here"
-          : `every acknowledged write is on ${holders.join(" and ")}`),
+          ? `${node} does not know which replicas are in sync`
+          : `all acknowledged writes are on ${holders.join(" and ")}`),
     );
     if (!here) {
       lines.push(
-        `  LOST if you go on: what ${
+        `  DATA LOSS if you continue: any writes that ${
           others.join(" or ") || "another replica"
-        } acknowledged after ` +
-          `this replica left the in-sync set`,
+        } ` +
+          `acknowledged after the replica on ${node} went out of sync`,
       );
     } else if (others.length > 0) {
       lines.push(
-        `  this node's record says that its replica has everything; the record itself may be old, ` +
-          `if ${others.join(" and ")} went on without this node`,
+        `  according to the cluster state on ${node}, its replica is in sync, but that state is ` +
+          `out of date if ${others.join(" and ")} continued without ${node}`,
       );
     }
   }
   for (const { name, state, heardAgo } of status.nodes) {
     if (name === node || state === "online") continue;
     const ago = heardAgo === null || heardAgo === undefined
-      ? "not heard since the agent started here"
-      : `last heard ${Math.round(heardAgo / 1000)} s ago`;
+      ? `no heartbeat since the agent on ${node} started`
+      : `last heartbeat ${Math.round(heardAgo / 1000)} s ago`;
     lines.push(`node ${name}: ${state}, ${ago}`);
   }
   lines.push(
-    "Afterwards replicas of the old lineage are not written to: each stays as it is, StandAlone, until",
-    '"bascule volume discard" on its node gives its data up. Nodes that cannot be reached now freeze',
-    "what they still run as soon as they hear of it; until then both may serve.",
+    "After the promotion, the other replicas stay unchanged and disconnected (StandAlone). To DISCARD the",
+    `data on such a replica and resync it from ${node}, run "bascule volume discard" on that replica's node.`,
+    "An unreachable node suspends its groups as soon as it learns of the promotion. Until then, both",
+    "nodes may serve clients.",
   );
   return lines;
 }
 
-/** Who runs a group, and may do so unheard. */
-function ownerText(group: GroupStatus | undefined): string {
+/** Describes the group's active node as `node` sees it, and warns if it may still be serving. */
+function ownerText(group: GroupStatus | undefined, node: string): string {
   const { owner = null, state = "unknown", epoch = 0 } = group ?? {};
-  const look = "MAY SERVE CLIENTS right now: look at that machine first";
+  const warning = "MAY STILL BE SERVING CLIENTS. Check that machine first";
   if (state === "unknown" && owner === null) {
-    return `who owns it is not known here; a node that is not heard ${look}`;
+    return `${node} does not know which node is active. An unreachable node ${warning}`;
   }
-  return `${owner ?? "nobody"} is the owner on record, in epoch ${epoch}; ` +
-    (state === "unknown" ? `it is not heard, and ${look}` : `it is ${state}`);
+  const recorded = owner === null
+    ? "no node is recorded as active"
+    : `the last known active node is ${owner}`;
+  return `${recorded} (epoch ${epoch}). ` +
+    (state === "unknown" ? `${owner} is unreachable and ${warning}` : `The group is ${state}`);
 }
 
 /** Asks on the terminal; without one only `--yes` will do. */
@@ -188,9 +212,9 @@ export function confirm(question: string, yes: boolean): void {
   if (yes) return;
   if (!Deno.stdin.isTerminal()) {
     throw new CommandError(
-      "nothing was done: there is no terminal to ask on; add --yes",
+      "nothing was changed, because there is no terminal to ask for confirmation. Add --yes",
       EXIT.usage,
     );
   }
-  if (askLine(`${question} Type yes: `) !== "yes") throw new CommandError("nothing was done");
+  if (askLine(`${question} Type yes: `) !== "yes") throw new CommandError("nothing was changed");
 }

@@ -1,6 +1,6 @@
 /**
- * `bascule drill`: a rehearsal. A group moves to every other node that may run it, and back, while its
- * service is watched. Only orderly moves; a person may end it at any time.
+ * `bascule drill`: tests switchovers. It moves a group to each of its other candidate nodes and
+ * back, and measures the downtime. It makes only planned moves, and can be interrupted at any time.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { AgentRefused } from "../../status/client.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
-import { confirm } from "./by_hand.ts";
+import { confirm, yesOption } from "./by_hand.ts";
 import { defineCommand } from "../base/command.ts";
 import { objections, type Route, routeOf, unsettled } from "./drill_checks.ts";
 import { AgentWatch, ClientWatch, type Probe, probeOf } from "./drill_watch.ts";
@@ -36,14 +36,20 @@ const NO_GAP = 50;
 /** The command `drill`. */
 export const drillCommand = defineCommand(
   "drill",
-  message`Rehearse takeovers: move a group to every other node that may run it and back, and say how long clients saw nothing.`,
+  {
+    brief: message`Test switchovers of a group, and measure the downtime.`,
+    description:
+      `The command moves the group to each of its other candidate nodes, and then back to the
+      node where it started. Clients cannot reach the group during each move. The drill does not start
+      if a node, a link or a volume is degraded.`,
+  },
   object({
-    group: argument(groupName, { description: message`A group of the configuration.` }),
+    group: argument(groupName, { description: message`The group to move.` }),
     probe: optional(option("--probe", string({ metavar: "URL" }), {
       description:
-        message`What clients use: tcp://ADDRESS:PORT, or a URL of HTTP. It is asked every 10 ms.`,
+        message`Measure client downtime by probing this address every 10 ms: tcp://ADDRESS:PORT, or an HTTP or HTTPS URL.`,
     })),
-    yes: optional(option("--yes", { description: message`Do not ask.` })),
+    yes: yesOption,
   }),
   runDrill,
 );
@@ -61,14 +67,16 @@ export async function runDrill(
   const before = await drill.group();
   const route = await drill.prepare();
   const path = [route.home, ...route.stops].join(" → ");
-  printLine(`${options.group} moves ${path}: ${count(route.stops.length, "move")}.`);
+  printLine(`${options.group} will move ${path} (${count(route.stops.length, "move")}).`);
   printLine(
-    "At each one its clients get no answer while it stops on one node and starts on the next.",
+    "During each move, the group is unavailable while it stops on one node and starts on the next.",
   );
   if (probe === undefined) {
-    printLine("Nobody asks as a client does: --probe tcp://ADDRESS:PORT would.");
+    printLine(
+      "Client downtime will not be measured. To measure it, add --probe tcp://ADDRESS:PORT.",
+    );
   }
-  confirm("Begin?", options.yes === true);
+  confirm("Start the drill?", options.yes === true);
   return await drill.run(route, before.movedTo ?? null);
 }
 
@@ -106,7 +114,7 @@ class Drill {
     if (group !== undefined) return group;
     const names = groups.map(({ name }) => name).join(", ");
     throw new CommandError(
-      `there is no group ${this.#name}; the configuration has ${names}`,
+      `there is no group ${this.#name}. Configured groups: ${names || "none"}`,
       EXIT.usage,
     );
   }
@@ -117,13 +125,13 @@ class Drill {
     const found = objections(await this.#status(), group);
     if (this.#probe !== undefined && !await this.#probe()) {
       found.push(
-        "the probe is not answered: is it the address of the group, and reached from here?",
+        "the probe gets no response. Check that it uses the group's address, and that this machine can reach it",
       );
     }
     if (found.length === 0) return routeOf(group);
     const lines = found.map((line) => `  ${line}`);
     throw new CommandError(
-      [`${this.#name} is not fit for a drill, and nothing was moved:`, ...lines].join("\n"),
+      [`Cannot start the drill, so ${this.#name} was not moved:`, ...lines].join("\n"),
     );
   }
 
@@ -145,14 +153,14 @@ class Drill {
       if (problem !== null) printError(problem);
       if (this.#asksOthers) {
         printError(
-          `the probe was answered all the while that ${this.#name} moved: it asks somebody else; ` +
-            "give it an address of the group",
+          `The probe never failed while ${this.#name} was moving, so it is reaching a different ` +
+            "service. Use an address that belongs to the group",
         );
       }
       const isHome = await this.#tidy(home, movedBefore);
       const isWhole = this.#moves.length === stops.length && problem === null && isHome &&
         !this.#asksOthers;
-      if (isWhole) printLine(`${this.#name} runs on ${home} again; everything was as it should be`);
+      if (isWhole) printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
       return isWhole ? EXIT.done : EXIT.failed;
     } finally {
       for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
@@ -213,20 +221,20 @@ class Drill {
         const { owner = null, movedTo } = document.groups.find(({ name }) => name === this.#name) ??
           {};
         if (isMarked && movedTo !== node && owner !== null && owner !== node) {
-          return `${this.#name} went to ${owner} meanwhile: see bascule explain ${this.#name}`;
+          return `${this.#name} moved to ${owner} unexpectedly. Run "bascule explain ${this.#name}"`;
         }
         isMarked ||= movedTo === node;
       } catch (error) {
         left = [textOf(error)];
       }
       if (left.length === 0 && this.#probe !== undefined && !await this.#probe()) {
-        left = ["the probe is not answered"];
+        left = ["the probe gets no response"];
       }
       // Who interrupts is told where the group is, whatever is still to come there.
       if (left.length === 0 || this.#interrupted) return null;
       if (performance.now() > deadline) {
         const waited = `${PATIENCE / 1000} s after the move`;
-        return `not as it should be on ${node}, ${waited}: ${left.join("; ")}`;
+        return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
       }
       await new Promise((resolve) => setTimeout(resolve, PAUSE));
     }
@@ -248,9 +256,9 @@ class Drill {
     const header = [
       "FROM",
       "TO",
-      "DID NOT RUN",
-      "CLIENT SAW NOTHING",
-      "SLOWEST RESOURCE ON THIS NODE",
+      "GROUP DOWNTIME",
+      "CLIENT DOWNTIME",
+      "SLOWEST LOCAL RESOURCE",
     ];
     const rows = this.#moves.map(({ from, to, stood, unanswered, slowest }) => [
       from,
@@ -265,11 +273,14 @@ class Drill {
   /** Takes away what the moves left in the record, and says where the group is. Whether it is at home. */
   async #tidy(home: string, movedBefore: string | null): Promise<boolean> {
     const back = `bascule move ${this.#name} ${home}`;
+    const unmove = `bascule unmove ${this.#name}`;
     try {
       const { owner, state, movedTo = null, failures = {} } = await this.#atRest();
       const isHome = owner === home && state === "running";
       if (movedTo !== null && movedTo !== this.#asked) {
-        printError(`another operator moved ${this.#name} to ${movedTo} meanwhile: that counts`);
+        printError(
+          `Another administrator moved ${this.#name} to ${movedTo} during the drill. That move stays in effect`,
+        );
         return false;
       }
       // An operator's move to where it is counts as it did before.
@@ -278,17 +289,19 @@ class Drill {
         printError(
           `${this.#name} is ${state}${
             owner === null ? "" : ` on ${owner}`
-          }; bring it back with: ${back}` +
-            (movedBefore === home ? "" : ` && bascule unmove ${this.#name}`),
+          }. To move it back, run ` +
+            `"${movedBefore === home ? back : `${back} && ${unmove}`}"`,
         );
       }
       for (const node of Object.keys(failures)) {
-        printError(`it failed on ${node}: mend that, then bascule cleanup ${this.#name}`);
+        printError(
+          `${this.#name} failed on ${node}. Fix the cause, then run "bascule cleanup ${this.#name}"`,
+        );
       }
       return isHome;
     } catch (error) {
       printError(
-        `${textOf(error)}; see bascule status, then: ${back} && bascule unmove ${this.#name}`,
+        `${textOf(error)}. Check "bascule status", then run "${back} && ${unmove}"`,
       );
       return false;
     }
@@ -296,11 +309,13 @@ class Drill {
 
   #interrupt(): void {
     if (this.#interrupted) {
-      printError(`left at once: see bascule status, then bascule unmove ${this.#name}`);
+      printError(`Drill aborted. Check "bascule status", then run "bascule unmove ${this.#name}"`);
       Deno.exit(EXIT.failed);
     }
     this.#interrupted = true;
-    printError("interrupted: the move that is under way ends first; once more to leave at once");
+    printError(
+      "Interrupted. Waiting for the current move to finish. Interrupt again to exit immediately",
+    );
   }
 
   async #status(): Promise<StatusDocument> {

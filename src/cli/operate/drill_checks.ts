@@ -1,5 +1,6 @@
 /**
- * What a drill looks at before it begins and after each move. Pure functions of the status document.
+ * The checks of a drill before it starts and after each move. They are pure functions of the status
+ * document.
  *
  * @module
  */
@@ -19,30 +20,36 @@ export function routeOf({ owner, candidates = [] }: GroupStatus): Route {
   return { home, stops: others.length === 0 ? [] : [...others, home] };
 }
 
-/** Why the cluster should not be put to the test now, each with the mend. */
+/** The reasons not to start a drill now, each with its fix. */
 export function objections(document: StatusDocument, group: GroupStatus): string[] {
   const { quorum, nodes, config, maintenance } = document;
   const found: string[] = [];
-  if (maintenance === true) found.push("the cluster is in maintenance: bascule maintenance off");
-  if (!quorum.have) found.push(`there is no quorum, ${quorum.votes} of ${quorum.expected} votes`);
+  if (maintenance === true) {
+    found.push('the cluster is in maintenance mode. Run "bascule maintenance off"');
+  }
+  if (!quorum.have) found.push(`there is no quorum (${quorum.votes} of ${quorum.expected} votes)`);
   for (const { name, state, links } of nodes) {
     const down = links.filter(({ up }) => !up).map(({ address }) => address);
-    if (state === "standby") found.push(`${name} is in standby: bascule unstandby ${name}`);
-    else if (state !== "online") {
-      found.push(`${name} is ${state}: start its agent, or mend its links`);
+    if (state === "standby") {
+      found.push(`${name} is in standby mode. Run "bascule unstandby ${name}"`);
+    } else if (state !== "online") {
+      found.push(`${name} is ${state}. Start its agent, or repair its links`);
     } else if (down.length > 0) {
-      found.push(`${name} is not heard on ${down.join(", ")}: mend that link`);
+      found.push(`${name} is unreachable on ${down.join(", ")}. Repair that link`);
     }
   }
-  if (config?.waitsFor) found.push(`a pushed configuration waits for ${config.waitsFor}`);
+  if (config?.waitsFor) found.push(`a configuration push is still waiting for ${config.waitsFor}`);
   const others = nodes.filter(({ sameConfig }) => sameConfig === false).map(({ name }) => name);
   if (others.length > 0) {
     found.push(
-      `${others.join(", ")} runs another configuration: bascule config push, or restart its agent`,
+      `configuration mismatch on ${others.join(", ")}. Run "bascule config push", or restart ` +
+        "the agent on each of these nodes",
     );
   }
   found.push(...groupObjections(group));
-  for (const volume of volumesOf(document, group)) found.push(...volumeObjections(volume));
+  for (const volume of volumesOf(document, group)) {
+    found.push(...volumeObjections(volume, document.node));
+  }
   return found;
 }
 
@@ -50,14 +57,14 @@ function groupObjections(
   { name, owner, state, candidates = [], failures = {} }: GroupStatus,
 ): string[] {
   if (owner === null || state !== "running") {
-    return [`${name} is ${state}: see bascule explain ${name}`];
+    return [`${name} is ${state}. Run "bascule explain ${name}"`];
   }
   const failed = Object.keys(failures);
   const found = failed.map((node) =>
-    `${name} failed on ${node}: mend it, then bascule cleanup ${name}`
+    `${name} failed on ${node}. Fix the cause, then run "bascule cleanup ${name}"`
   );
   const others = candidates.filter(({ node }) => node !== owner);
-  if (others.length === 0) found.push(`no other node may run ${name}`);
+  if (others.length === 0) found.push(`no other node is a candidate for ${name}`);
   const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
   for (const { node, against, reaches, of } of others) {
     if (against !== null && !failed.includes(node)) {
@@ -75,22 +82,25 @@ function volumesOf({ volumes }: StatusDocument, { resources }: GroupStatus): Vol
 
 function volumeObjections(
   { name, role, disk, connection, peers, upToDate }: VolumeStatus,
+  node: string,
 ): string[] {
   // A witness has no replica of its own and names all others as peers.
   const own = role === "Unknown" ? 0 : 1;
   if (own > 0 && connection !== "Connected") return [`volume ${name} is ${connection}`];
-  if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} here`];
+  if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} on ${node}`];
   const missing = peers.length + own - upToDate.length;
   if (missing <= 0) return [];
   return [
-    `volume ${name} is up to date on ${upToDate.join(", ") || "no node"} only: wait for the resync`,
+    `volume ${name} is degraded (in sync: ${
+      upToDate.join(", ") || "no node"
+    }). Wait for the resync to finish`,
   ];
 }
 
 /** What is not yet as it should be after a move to `node`; empty: everything is. */
 export function unsettled(document: StatusDocument, name: string, node: string): string[] {
   const group = document.groups.find((each) => each.name === name);
-  if (group === undefined) return [`the configuration has no group ${name} any more`];
+  if (group === undefined) return [`group ${name} is no longer in the configuration`];
   if (group.owner !== node || group.state !== "running") {
     return [`${name} is ${group.state}${group.owner === null ? "" : ` on ${group.owner}`}`];
   }
@@ -98,6 +108,6 @@ export function unsettled(document: StatusDocument, name: string, node: string):
   const here = document.node === node ? group.resources : [];
   return [
     ...here.filter(({ state }) => state !== "running").map(({ id, state }) => `${id} is ${state}`),
-    ...volumesOf(document, group).flatMap(volumeObjections),
+    ...volumesOf(document, group).flatMap((volume) => volumeObjections(volume, document.node)),
   ];
 }

@@ -1,5 +1,6 @@
 /**
- * Watches a group while it moves: as a client does, and by the agents' own account.
+ * Measures the downtime of a group during a move, both as a client sees it and as the agent reports
+ * it.
  *
  * @module
  */
@@ -30,7 +31,7 @@ export function probeOf(text: string): Probe {
     return () => askTcp({ hostname, port });
   }
   throw new CommandError(
-    `${JSON.stringify(text)} cannot be probed; write tcp://ADDRESS:PORT, or a URL of HTTP`,
+    `${JSON.stringify(text)} is not a valid probe. Use tcp://ADDRESS:PORT, or an HTTP or HTTPS URL`,
     EXIT.usage,
   );
 }

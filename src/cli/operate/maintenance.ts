@@ -1,5 +1,5 @@
 /**
- * `bascule maintenance`: work on the cluster without the cluster answering.
+ * `bascule maintenance`: suspends and resumes the cluster's automatic actions.
  *
  * @module
  */
@@ -15,25 +15,33 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
 const BEGUN = [
-  "maintenance is on: nothing is started, stopped or moved until bascule maintenance off",
-  'Fencing continues: with quorum = "fencing", a node that stops responding may be switched off.',
+  'maintenance is on: no group will be started, stopped or moved until you run "bascule maintenance off"',
+  'Fencing continues: with quorum = "fencing", a node that stops responding may be powered off.',
 ];
 const ENDED = [
-  "maintenance is off: the cluster decides again",
+  "maintenance is off: automatic failover and recovery are enabled again",
   'Each node first stops stray copies of groups that it does not run, and reports them in "bascule events".',
 ];
 
 /** The command `maintenance`. */
 export const maintenanceCommand = defineCommand(
   "maintenance",
-  message`Switch the cluster's decisions off and on: in maintenance nothing is started, stopped or moved, nothing fails over, and all is still watched and shown. A lost lease still freezes its group, and fencing continues. An agent that is stopped in maintenance takes its groups down with it, and they stay down until maintenance ends. Maintenance cannot be ended while the owner of a group is unreachable, except with --force.`,
+  {
+    brief: message`Turn maintenance mode on or off.`,
+    description:
+      `In maintenance mode, the cluster does not start, stop or move groups, and nothing fails
+      over. Monitoring and fencing continue, and a group is still suspended if its node loses the lease.
+      If you stop an agent in maintenance mode, its groups stop too, and stay down until maintenance mode
+      ends. Maintenance mode cannot be ended while the active node of a group is unreachable, except
+      with --force.`,
+  },
   object({
     what: argument(choice(["on", "off", "status"], { metavar: "on|off|status" }), {
-      description: message`What to do; status says which of the two it is.`,
+      description: message`Turn maintenance mode on or off, or show whether it is on.`,
     }),
     force: option("--force", {
       description:
-        message`With off: end maintenance although the owner of a group is unreachable. If the group is still running on that node, it will run twice.`,
+        message`With off: end maintenance mode even if the active node of a group is unreachable. If the group is still running on that node, it will run twice.`,
     }),
   }),
   runMaintenance,

@@ -1,6 +1,6 @@
 /**
- * What an operator tells the cluster: `bascule standby`, `unstandby`, `move`, `unmove`, `stop`, `start` and
- * `cleanup`. Each returns when the cluster has done it, or says why not.
+ * The administrative commands `standby`, `unstandby`, `move`, `unmove`, `stop`, `start` and
+ * `cleanup`. Each waits until the cluster has carried out the request, or reports why it could not.
  *
  * @module
  */
@@ -21,13 +21,13 @@ const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
 }));
 const groupArgument = argument(groupName, {
-  description: message`A group of the configuration.`,
+  description: message`The name of the group.`,
 });
 
 /** The command `standby`. */
 export const standbyCommand = defineCommand(
   "standby",
-  message`Move all groups off a node and keep them off.`,
+  message`Put a node in standby mode: move its groups away and keep them away.`,
   object({ target: nodeArgument }),
   (options) => runStandby(options, true),
 );
@@ -35,7 +35,7 @@ export const standbyCommand = defineCommand(
 /** The command `unstandby`. */
 export const unstandbyCommand = defineCommand(
   "unstandby",
-  message`Let a node run groups again.`,
+  message`Take a node out of standby mode, so that it can run groups again.`,
   object({ target: nodeArgument }),
   (options) => runStandby(options, false),
 );
@@ -43,7 +43,7 @@ export const unstandbyCommand = defineCommand(
 /** The command `move`. */
 export const moveCommand = defineCommand(
   "move",
-  message`Move a group to another node.`,
+  message`Move a group to another node (a planned switchover).`,
   object({
     group: groupArgument,
     to: optional(argument(nodeName, {
@@ -56,7 +56,7 @@ export const moveCommand = defineCommand(
 /** The command `unmove`. */
 export const unmoveCommand = defineCommand(
   "unmove",
-  message`Let a group that was moved go back by itself, as failback and prefer say.`,
+  message`Cancel the effect of a move, so that the prefer and failback settings apply again.`,
   object({ group: groupArgument }),
   runUnmove,
 );
@@ -64,7 +64,12 @@ export const unmoveCommand = defineCommand(
 /** The command `stop`. */
 export const stopCommand = defineCommand(
   "stop",
-  message`Stop a group and keep it stopped on all nodes; its volumes stay served, for a restore or an fsck.`,
+  {
+    brief: message`Stop a group and keep it stopped on all nodes.`,
+    description:
+      `The group stays stopped until you run "bascule start". Its volumes remain available on
+      one node, for example for a restore or a file system check.`,
+  },
   object({ group: groupArgument }),
   runStop,
 );
@@ -72,7 +77,7 @@ export const stopCommand = defineCommand(
 /** The command `start`. */
 export const startCommand = defineCommand(
   "start",
-  message`Start a group that was stopped.`,
+  message`Start a group that was stopped with "bascule stop".`,
   object({ group: groupArgument }),
   runStart,
 );
@@ -80,7 +85,12 @@ export const startCommand = defineCommand(
 /** The command `cleanup`. */
 export const cleanupCommand = defineCommand(
   "cleanup",
-  message`Forget that a group failed, after the cause is fixed. Nodes that do not run the group stop any stray copies of its resources.`,
+  {
+    brief: message`Clear the failures of a group, so that banned nodes can run it again.`,
+    description:
+      `Run this command after you have fixed the cause. In addition, nodes that do not run the
+      group stop any stray copies of its resources.`,
+  },
   object({ group: groupArgument }),
   runCleanup,
 );
@@ -93,7 +103,9 @@ export async function runStandby(
   const node = options.target ?? await ownName(options);
   const before = on ? await groups(options) : [];
   await tell(options, { type: "standby", node, on });
-  printLine(on ? `${node} is in standby` : `${node} may run groups again`);
+  printLine(
+    on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
+  );
   const emptied = before.filter(({ owner }) => owner === node).map(({ name }) => name);
   if (emptied.length === 0) return EXIT.done;
   for (const { name, owner, state, reason } of await groups(options)) {
@@ -101,10 +113,10 @@ export async function runStandby(
     const why = reason === undefined ? "" : `: ${reason}`;
     // In maintenance they stay: who switches the machine off now would take them down.
     if (owner === node && ["starting", "running", "frozen"].includes(state)) {
-      throw new CommandError(`${name} still runs on ${node}${why}`);
+      throw new CommandError(`${name} is still running on ${node}${why}`);
     }
     // It may have been the last that could run them.
-    if (owner === null) printLine(`${name} runs nowhere now${why}`);
+    if (owner === null) printLine(`${name} is not running on any node${why}`);
   }
   return EXIT.done;
 }
@@ -125,7 +137,7 @@ export async function runUnmove(
   options: GlobalOptions & { readonly group: string },
 ): Promise<number> {
   await tell(options, { type: "unmove", group: options.group });
-  printLine(`${options.group} may go back by itself, as failback and prefer say`);
+  printLine(`${options.group} now follows its prefer and failback settings again`);
   return EXIT.done;
 }
 
@@ -134,17 +146,19 @@ export async function runCleanup(
   options: GlobalOptions & { readonly group: string },
 ): Promise<number> {
   await tell(options, { type: "cleanup", group: options.group });
-  printLine(`failures of ${options.group} are forgotten`);
+  printLine(`The failures of ${options.group} have been cleared`);
   return EXIT.done;
 }
 
 async function runStop(options: GlobalOptions & { readonly group: string }): Promise<number> {
   const { group } = options;
   await tell(options, { type: "stop", group });
-  printLine(`${group} is stopped, until bascule start ${group}`);
+  printLine(`${group} is stopped. To start it again, run "bascule start ${group}"`);
   const { owner, why } = (await groups(options)).find(({ name }) => name === group) ?? {};
-  if (owner) printLine(`${owner} serves its volumes`);
-  else if (why?.rule === "no-candidate") printLine(`its volumes are not served. ${why.text}`);
+  if (owner) printLine(`The volumes of ${group} remain available on ${owner}`);
+  else if (why?.rule === "no-candidate") {
+    printLine(`The volumes of ${group} are not available. ${why.text}`);
+  }
   return EXIT.done;
 }
 
@@ -152,7 +166,7 @@ async function runStart(options: GlobalOptions & { readonly group: string }): Pr
   const { group } = options;
   await tell(options, { type: "start", group });
   const owner = (await groups(options)).find(({ name }) => name === group)?.owner;
-  printLine(owner ? `${group} runs on ${owner}` : `${group} runs`);
+  printLine(owner ? `${group} is running on ${owner}` : `${group} is running`);
   return EXIT.done;
 }
 

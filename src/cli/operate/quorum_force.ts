@@ -13,7 +13,7 @@ import { printLine } from "../base/output.ts";
 /** The command `quorum force`. */
 export const quorumForceCommand = defineCommand(
   "force",
-  message`Continue with this node as the only voter, after the majority is permanently lost.`,
+  message`Continue with the local node as the only voter, after the majority is permanently lost.`,
   object({ yes: yesOption }),
   runQuorumForce,
 );

@@ -1,5 +1,6 @@
 /**
- * `bascule restart`: of this machine's agent, whose groups go on; or of a group, where it runs.
+ * `bascule restart`: restarts the local agent while its groups keep running, or restarts a group on
+ * its active node.
  *
  * @module
  */
@@ -27,17 +28,24 @@ const TROUBLE = ["not-adopted", "restart", "failed", "deposed", "guard-ended"];
 /** The command `restart`. */
 export const restartCommand = defineCommand(
   "restart",
-  message`Restart this node's agent in place, with the program that is installed now: its groups go on. Or restart a group where it runs.`,
+  {
+    brief: message`Restart the local agent in place, or restart a group.`,
+    description:
+      `Without GROUP, the agent restarts with the currently installed version of bascule, and
+      its groups keep running. With GROUP, the group's resources stop and start on the same node. Run
+      that form on the group's active node.`,
+  },
   object({
     group: optional(argument(groupName, {
-      description: message`Stop and start this group, but for its volumes. Default: the agent.`,
+      description:
+        message`The group to restart. Its volumes are not restarted. Default: restart the agent.`,
     })),
     resource: optional(argument(string({ metavar: "RESOURCE" }), {
-      description: message`Only this one, and those that stand behind it.`,
+      description: message`Restart only this resource and the resources listed after it.`,
     })),
     disconnect: option("--disconnect", {
       description:
-        message`Also while NBD clients are connected: they have to connect anew by themselves.`,
+        message`Restart the agent even if NBD clients are connected. The clients must reconnect by themselves.`,
     }),
   }),
   runRestart,
@@ -69,18 +77,18 @@ export async function runRestart(
   const began = performance.now();
   await untilBack(directory, before, own);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
-  printLine(`the agent of ${before.node} was restarted in ${seconds} s`);
+  printLine(`The agent on ${before.node} was restarted in ${seconds} s`);
   const { events } = await eventsAfter(directory, last);
   for (const name of own) {
     const its = events.filter(({ group }) => group === name);
     const trouble = its.find(({ rule }) => TROUBLE.includes(rule));
     if (trouble !== undefined || !its.some(({ rule }) => rule === "adopted")) {
-      const why = trouble?.text ?? "it was started anew";
+      const why = trouble?.text ?? "the group was stopped and started again";
       throw new CommandError(
-        `${name} has not gone on as it was: ${why}; see "bascule explain ${name}"`,
+        `${name} did not keep running through the restart: ${why}. Run "bascule explain ${name}"`,
       );
     }
-    printLine(`${name} has gone on`);
+    printLine(`${name} kept running`);
   }
   return EXIT.done;
 }
@@ -89,7 +97,8 @@ function explainAge(error: Error): never {
   const { cause } = error;
   if (!(cause instanceof AgentRefused && cause.message.startsWith("command.type"))) throw error;
   throw new CommandError(
-    'the agent that runs is too old to restart in place; "systemctl restart bascule" hands its groups over',
+    'the running agent is too old to restart in place. Run "systemctl restart bascule" instead, ' +
+      "which moves its groups to another node",
   );
 }
 
@@ -113,8 +122,7 @@ async function untilBack(
     if (run && (now.quorum.have || !before.quorum.have)) return;
   }
   throw new CommandError(
-    `the agent of ${before.node} is not back with its groups after ${
-      PATIENCE / 1000
-    } s; see its log, and "bascule status" on another node`,
+    `the agent on ${before.node} and its groups have not recovered after ${PATIENCE / 1000} s. ` +
+      `Check the agent's log on ${before.node}, and run "bascule status" on another node`,
   );
 }

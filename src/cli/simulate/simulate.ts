@@ -1,8 +1,8 @@
 /**
- * `bascule simulate`: whole clusters in simulated time, with everything going wrong, and a check that
- * no promise was broken. One seed is one world and can be replayed exactly; what went wrong in it can
- * be saved, and shrunk to what is needed to break the promise. With `-c FILE` and things to let happen
- * it shows what the user's own cluster would do.
+ * `bascule simulate`: runs whole clusters in simulated time, injects faults, and checks that no
+ * guarantee is violated. A seed determines one world (a cluster and its faults), which can be
+ * replayed exactly, saved, and shrunk to the faults that cause a violation. With `-c FILE` and
+ * what-if options, the command shows how the user's own cluster would behave.
  *
  * @module
  */
@@ -56,45 +56,55 @@ const HOUR = 60 * MINUTE;
 /** The command `simulate`. */
 export const simulateCommand = defineCommand(
   "simulate",
-  message`Run whole clusters in simulated time, let everything go wrong, and check every promise.`,
+  {
+    brief: message`Simulate clusters under faults, and check bascule's guarantees.`,
+    description:
+      `By default, the command simulates many worlds. A world is a random cluster with a random
+      sequence of faults, and is determined by its seed. With what-if options such as --crash, the
+      command instead shows how the cluster in your configuration file would react. No real node is
+      affected. The exit code is 1 if a guarantee is violated.`,
+  },
   object({
     seeds: optional(option("--seeds", integer({ min: 1 }), {
-      description: message`So many worlds; default: 200.`,
+      description: message`The number of worlds to simulate. Default: 200.`,
     })),
     from: optional(option("--from", integer({ min: 0 }), {
-      description: message`The first seed; default: a random one.`,
+      description: message`The first seed. Default: a random seed.`,
     })),
     with: multiple(option("--with", choice(FAULTS, { metavar: "FAULT" }), {
-      description: message`Only worlds in which this may go wrong; may be repeated.`,
+      description: message`Simulate only worlds in which this fault can occur. May be repeated.`,
     })),
     theme: optional(option("--theme", choice(THEMES, { metavar: "THEME" }), {
-      description: message`Short worlds about one subject, which end with faults that last.`,
+      description:
+        message`Simulate short worlds that focus on one subject and end with permanent faults.`,
     })),
     jobs: optional(option("--jobs", integer({ min: 1, max: 256 }), {
-      description: message`Processes at a time; default: as many as there are cores.`,
+      description: message`The number of parallel processes. Default: the number of CPU cores.`,
     })),
     minutes: optional(option("--minutes", float({ min: 0.1 }), {
-      description: message`Simulated minutes of trouble in each world; default: 10.`,
+      description: message`The simulated minutes of fault injection in each world. Default: 10.`,
     })),
     seed: optional(option("--seed", integer({ min: 0 }), {
-      description: message`Replay this one world.`,
+      description: message`Replay the single world that has this seed.`,
     })),
     faults: optional(option("--faults", path({ metavar: "FILE" }), {
-      description: message`Replay a world that was saved with what went wrong in it.`,
+      description: message`Replay a world that was saved with --save.`,
     })),
     trace: withDefault(
-      flag("--trace", { description: message`Show the timeline of the one world.` }),
+      flag("--trace", {
+        description: message`Show the full timeline of a single world or of a what-if simulation.`,
+      }),
       false as boolean,
     ),
     shrink: withDefault(
       flag("--shrink", {
         description:
-          message`Leave out what is not needed to break the promise that the one world breaks.`,
+          message`Reduce a single world to the faults that are needed to cause its violation.`,
       }),
       false as boolean,
     ),
     save: optional(option("--save", path({ metavar: "FILE" }), {
-      description: message`Write the one world and what goes wrong in it to a file.`,
+      description: message`Save a single world and its faults to a file.`,
     })),
     stride: optional(option("--stride", integer({ min: 1 }), { hidden: true })),
     happenings: happeningOptions,
@@ -141,16 +151,18 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
   };
   const played = isWhatIf(happenings);
   if (faults !== undefined && played) {
-    refuse("--faults replays what went wrong in its file; let nothing else happen");
+    refuse("--faults replays the faults in its file, and cannot be combined with what-if options");
   }
   if (seed !== undefined && faults !== undefined) {
-    refuse("--seed draws a world and --faults reads one; leave one of them out");
+    refuse("--seed and --faults each select a world. Use only one of them");
   }
   if (options.theme !== undefined && options.minutes !== undefined) {
-    refuse("--theme determines the length of its worlds; leave out --minutes");
+    refuse("--theme determines the length of its worlds, and cannot be combined with --minutes");
   }
   if (!played && config !== DEFAULT_CONFIG_FILE) {
-    refuse(`-c ${config}: say what happens to that cluster, as in --crash NODE@5s; see --help`);
+    refuse(
+      `-c ${config}: specify an event to simulate, for example --crash NODE@5s. See "bascule simulate --help"`,
+    );
   }
   const mode = played
     ? "what if"
@@ -165,8 +177,8 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
     if ((uses as readonly string[]).includes(mode)) continue;
     refuse(
       mode === "many"
-        ? `--${name} is about one world; name it with --seed N or --faults FILE`
-        : `--${name} has no effect on ${played ? "your own configuration" : mode}; leave it out`,
+        ? `--${name} applies to a single world. Select one with --seed N or --faults FILE`
+        : `--${name} has no effect with ${played ? "what-if options" : mode}. Remove it`,
     );
   }
 }
@@ -175,7 +187,7 @@ async function runSeeds(batch: Batch): Promise<number> {
   const { seeds, from, duration, theme } = batch;
   const minutes = duration / MINUTE;
   const kind = theme === undefined ? `${minutes} minutes each` : `theme ${theme}`;
-  printLine(`${seeds} worlds from seed ${from} on, ${kind}`);
+  printLine(`${seeds} worlds starting at seed ${from}, ${kind}`);
   const began = performance.now();
   const total = { seeds: 0, simulated: 0, violations: 0, faults: 0, starts: 0, answered: 0 };
   await runBatch(batch, (outcome: Outcome) => {
@@ -196,10 +208,8 @@ async function runSeeds(batch: Batch): Promise<number> {
   const each = (number: number) => Math.round(number / total.seeds);
   const speed = total.seeds / (performance.now() - began) * MINUTE;
   printLine(
-    `${speed.toFixed(0)} seeds a minute; on average ${each(faults)} faults, ${
-      each(starts)
-    } starts ` +
-      `of groups and ${each(answered)} answered requests in each`,
+    `${speed.toFixed(0)} seeds per minute; average per world: ${each(faults)} faults, ` +
+      `${each(starts)} group starts, ${each(answered)} requests answered`,
   );
   printLine(
     `${total.seeds} seeds, ${(simulated / HOUR).toFixed(1)} simulated hours, ` +

@@ -1,4 +1,4 @@
-/** Many worlds at a time, spread over processes of this program. */
+/** Simulates many worlds in parallel, in subprocesses of this program. */
 import { selfCommand } from "../../agent/self.ts";
 import type { FaultName } from "../../sim/ground/options.ts";
 import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
@@ -52,7 +52,7 @@ function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): nu
     if (faults.every((name) => weights[name] > 0)) found.push(seed);
     else if (seed - (found.at(-1) ?? from) > RARE) {
       throw new CommandError(
-        `no world has ${faults.join(" and ")} together; leave one of them out`,
+        `no world has ${faults.join(" and ")} together. Remove one of them`,
         EXIT.usage,
       );
     }
@@ -128,7 +128,7 @@ async function runProcess(
   const seed = worlds[next]!;
   if (!end.signal.aborted) {
     throw new CommandError(
-      `simulate: ${program} ended with code ${code} in the world of seed ${seed}; see above`,
+      `simulate: ${program} exited with code ${code} while simulating seed ${seed}; see the error above`,
     );
   }
   count(endless(seed, patience));
@@ -137,7 +137,7 @@ async function runProcess(
 
 /** The outcome of a world that was given up. */
 function endless(seed: number, patience: number): Outcome {
-  const violation = `it did not end within ${patience / 1000} s of real time`;
+  const violation = `the simulation did not finish within ${patience / 1000} s of real time`;
   const nothing = { simulated: 0, events: 0, answered: 0, starts: 0, faultCount: 0, recovery: 0 };
   return { seed, ...nothing, faults: [], rules: [], violation };
 }

@@ -1,4 +1,4 @@
-/** One world: replayed from its seed or a file, with its timeline, shrunk, saved. */
+/** Replays a single world from its seed or from a file, and traces, shrinks or saves it. */
 import { describeFault } from "../../sim/faults/faults.ts";
 import { describeOptions } from "../../sim/ground/options.ts";
 import { shrink } from "../../sim/shrink.ts";
@@ -25,7 +25,10 @@ export function readWorld(file: string): SavedWorld {
   } catch (error) {
     if (error instanceof WorldFileError) throw new CommandError(error.message, EXIT.usage);
     const why = error instanceof Deno.errors.NotFound ? "no such file" : `${error}`;
-    throw new CommandError(`${file}: ${why}; make one with --seed N --save FILE`, EXIT.usage);
+    throw new CommandError(
+      `${file}: ${why}. To save a world, use --seed N --save FILE`,
+      EXIT.usage,
+    );
   }
 }
 
@@ -40,14 +43,15 @@ export function runWorld(
   const { violation, simulated, answered, recovery, starts } = outcome;
   printLine(
     `1 seed, ${(simulated / HOUR).toFixed(1)} simulated hours, ` +
-      `${outcome.faults.length} faults, ${starts} starts of groups, ${answered} requests answered, ` +
-      `all well ${(recovery / 1000).toFixed(1)} s after the end of trouble, ` +
+      `${outcome.faults.length} faults, ${starts} group starts, ${answered} requests answered, ` +
+      `recovered ${(recovery / 1000).toFixed(1)} s after the faults ended, ` +
       `${violation === null ? 0 : 1} violations`,
   );
   if (violation !== null) printLine(violation);
   let { faults } = outcome;
-  if (shrinks && violation === null) printLine("there is nothing to shrink: no promise was broken");
-  else if (shrinks) faults = shrinkWorld({ options, faults }, violation!);
+  if (shrinks && violation === null) {
+    printLine("There is nothing to shrink, because no guarantee was violated");
+  } else if (shrinks) faults = shrinkWorld({ options, faults }, violation!);
   const found = violation === null ? {} : { found: violation.split("\n", 1)[0]! };
   if (save !== undefined) saveWorld({ ...found, options, faults }, save);
   return violation === null ? EXIT.done : EXIT.failed;
@@ -58,11 +62,12 @@ function shrinkWorld({ options, faults }: SavedWorld, violation: string): SavedW
     progress: (left) => printLine(`  ${left} of ${count(faults.length, "fault")} left`),
   });
   printLine(
-    `${count(shrunk.faults.length, "fault")} of ${faults.length} break the same promise, ` +
-      `found in ${count(shrunk.runs, "run")}: ${shrunk.violation}`,
+    `Reduced to ${shrunk.faults.length} of ${
+      count(faults.length, "fault")
+    } with the same violation ` + `in ${count(shrunk.runs, "run")}: ${shrunk.violation}`,
   );
   for (const fault of shrunk.faults) printLine(`  ${fault.at.toFixed(1)}  ${describeFault(fault)}`);
-  printLine("as a file for --faults:");
+  printLine("The reduced world, in the file format of --faults:");
   for (const line of worldLines({ options, faults: shrunk.faults })) printLine(line);
   return shrunk.faults;
 }
@@ -71,7 +76,9 @@ function saveWorld(world: SavedWorld, file: string): void {
   try {
     Deno.writeTextFileSync(file, worldLines(world).join("\n") + "\n");
   } catch (error) {
-    throw new CommandError(`${file}: cannot be written, ${error}; name another with --save`);
+    throw new CommandError(
+      `${file}: cannot be written: ${error}. Specify a different file with --save`,
+    );
   }
   printLine(`replay: bascule simulate --faults ${file} --trace`);
 }

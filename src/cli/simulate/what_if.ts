@@ -1,4 +1,7 @@
-/** `bascule simulate -c FILE --crash NODE@TIME …`: what would happen if. */
+/**
+ * `bascule simulate -c FILE --crash NODE@TIME …`: simulates chosen events on the user's
+ * configuration.
+ */
 import { object } from "@optique/core/constructs";
 import { message, text } from "@optique/core/message";
 import { multiple, optional } from "@optique/core/modifiers";
@@ -23,19 +26,21 @@ export type Happenings = Readonly<Record<Happening, readonly string[]>> & {
 };
 
 const BRIEF: Readonly<Record<Happening, string>> = {
-  crash: "The agent is killed; +TIME starts it again after that.",
-  power: "The machine loses power.",
-  stop: "The agent is ended in order.",
-  restart: "The agent is started.",
-  cut: "Nothing passes any more; NODE>NODE: in one direction; /r: of replication; * is any node.",
-  heal: "It passes again; all: everything does.",
-  pause: "The agent is not scheduled.",
-  freeze: "The machine stands still with its clock, as a paused virtual machine does.",
-  "fail-disk": "The disk of a volume fails.",
-  standby: "An operator puts a node in standby.",
-  unstandby: "An operator ends that.",
-  move: "An operator moves a group.",
-  cleanup: "An operator cleans a group up.",
+  crash: "Kill the agent. Append +TIME to start it again after that delay.",
+  power: "Cut the node's power. Append +TIME to start the node again after that delay.",
+  stop: "Stop the agent cleanly. Append +TIME to start it again after that delay.",
+  restart: "Start the agent.",
+  cut: "Block the traffic between two nodes. NODE>NODE blocks one direction, /0 only link 0, " +
+    "and /r only replication. * matches any node.",
+  heal: "Restore the traffic between two nodes. all@TIME restores all traffic.",
+  pause: "Suspend the agent process for the second TIME.",
+  freeze:
+    "Suspend the whole node and its clock for the second TIME, like a paused virtual machine.",
+  "fail-disk": "Make the backing disk of a volume fail.",
+  standby: "Put a node in standby mode.",
+  unstandby: "Take a node out of standby mode.",
+  move: "Move a group to another node.",
+  cleanup: "Clear the failures of a group.",
 };
 
 function happening(kind: Happening) {
@@ -45,24 +50,28 @@ function happening(kind: Happening) {
 }
 
 /** Parser of the options that let something happen. */
-export const happeningOptions = object("What if, on your own configuration; TIME such as 5s", {
-  crash: happening("crash"),
-  power: happening("power"),
-  stop: happening("stop"),
-  restart: happening("restart"),
-  cut: happening("cut"),
-  heal: happening("heal"),
-  pause: happening("pause"),
-  freeze: happening("freeze"),
-  "fail-disk": happening("fail-disk"),
-  standby: happening("standby"),
-  unstandby: happening("unstandby"),
-  move: happening("move"),
-  cleanup: happening("cleanup"),
-  until: optional(option("--until", string({ metavar: "TIME" }), {
-    description: message`Look on for so long; default: 30 deadtimes after the last thing happened.`,
-  })),
-});
+export const happeningOptions = object(
+  "What-if options for your own configuration (TIME is a duration such as 5s)",
+  {
+    crash: happening("crash"),
+    power: happening("power"),
+    stop: happening("stop"),
+    restart: happening("restart"),
+    cut: happening("cut"),
+    heal: happening("heal"),
+    pause: happening("pause"),
+    freeze: happening("freeze"),
+    "fail-disk": happening("fail-disk"),
+    standby: happening("standby"),
+    unstandby: happening("unstandby"),
+    move: happening("move"),
+    cleanup: happening("cleanup"),
+    until: optional(option("--until", string({ metavar: "TIME" }), {
+      description:
+        message`End the simulation at this time. Default: 30 times deadtime after the last event.`,
+    })),
+  },
+);
 
 /** Whether the command line lets anything happen. */
 export function isWhatIf(happenings: Happenings): boolean {
@@ -82,13 +91,15 @@ export function runWhatIf(
     : duration(`--until ${happenings.until}`, happenings.until);
   if (until < last) {
     throw new CommandError(
-      `--until ${happenings.until}: something happens later, at ${seconds(last)}; look on longer`,
+      `--until ${happenings.until}: the last event is at ${seconds(last)}. Specify a later time`,
       EXIT.usage,
     );
   }
   printLine(
-    `${config.file}, simulated: times since all ran well. Services start and stop at once, volumes ` +
-      `have at most ${MOST_BLOCKS * 4} KiB: a resync takes longer in truth.`,
+    `Simulation of ${config.file}. Times count from when the cluster is healthy. Services start and ` +
+      `stop instantly, and volumes hold at most ${
+        MOST_BLOCKS * 4
+      } KiB, so a real resync takes longer.`,
   );
   const width = Math.max(...config.nodes.map(({ name }) => name.length), "clients".length);
   const { trace } = options;
@@ -105,10 +116,10 @@ export function runWhatIf(
   for (const line of formatTable([`after ${seconds(until)}`, "", ""], rows)) printLine(line);
   if (end.violation === null) return EXIT.done;
   if (config.cluster.quorum === "survivor") {
-    printLine(`This is what quorum = "survivor" does not promise: ${end.violation}`);
+    printLine(`quorum = "survivor" does not protect against this: ${end.violation}`);
     return EXIT.done;
   }
-  printLine(`A promise was broken: ${end.violation}`);
+  printLine(`A guarantee was violated: ${end.violation}`);
   return EXIT.failed;
 }
 
@@ -147,8 +158,8 @@ function outageOf(group: string, outages: readonly Outage[], until: number): str
   const total = own.reduce((sum, { from, to }) => sum + Math.min(to, until) - from, 0);
   const each = own.map(({ from, to, before, after }) =>
     to === Infinity
-      ? `from ${seconds(from)} on (${before} → nobody)`
-      : `${seconds(to - from)} from ${seconds(from)} on (${before} → ${after})`
+      ? `from ${seconds(from)} to the end (${before} → no node)`
+      : `${seconds(to - from)} starting at ${seconds(from)} (${before} → ${after})`
   );
-  return `${seconds(total)} in all: ${each.join(", ")}`;
+  return `${seconds(total)} in total: ${each.join(", ")}`;
 }

@@ -57,7 +57,7 @@ export const WATCHDOG: readonly Trial[] = [{
     await arm(lab);
     assert.match(
       await lab.a.must("bascule status"),
-      /watchdog \/dev\/watchdog0 resets node1/,
+      /watchdog \/dev\/watchdog0 is armed: it resets node1/,
     );
     assert.match(await lab.b.must("bascule status"), /watchdog \/dev\/watchdog0 is off/);
     const before = await lab.a.must(BOOT);

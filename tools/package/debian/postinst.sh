@@ -1,6 +1,6 @@
 #!/bin/sh
-# Starts no agent, as a new node has no configuration, and moves no group: one that runs is restarted
-# in place, or left alone where it refuses that.
+# Does not start an agent, because a new node has no configuration, and never moves a group. A running
+# agent is restarted in place. If it refuses, it keeps running the previous version.
 set -e
 [ "$1" = configure ] || exit 0
 
@@ -12,25 +12,27 @@ fi
 
 for file in /usr/local/bin/bascule /etc/systemd/system/bascule.service; do
   if [ -f "$DPKG_ROOT$file" ]; then
-    echo "bascule: $file is used in place of the package's; remove it, then:"
+    echo "bascule: $file takes precedence over the packaged file. Remove it, then run:"
     echo "  systemctl reenable bascule"
   fi
 done
 for file in "$DPKG_ROOT"/etc/systemd/system/bascule.service.d/*.conf; do
   if grep -qs '^Exec.*/usr/local/bin/bascule' "$file"; then
-    echo "bascule: ${file#"$DPKG_ROOT"} names /usr/local/bin/bascule; write /usr/bin/bascule there"
+    echo "bascule: ${file#"$DPKG_ROOT"} refers to /usr/local/bin/bascule. Change it to /usr/bin/bascule."
   fi
 done
 
 if [ $runs = yes ] && bascule restart; then
   :
 elif [ $runs = yes ]; then
-  echo "bascule: the agent and its services run on, with the former program. One node after the other,"
-  echo "the standby first, while \"bascule status\" shows all disks UpToDate (groups are handed over):"
+  echo "bascule: the agent could not be restarted in place and is still running the previous version."
+  echo "To finish the upgrade, run the following command on one node at a time, the passive node first."
+  echo "It moves the node's groups to another node, so wait until \"bascule status\" shows all disks"
+  echo "as UpToDate before each restart."
   echo "  systemctl restart bascule"
 elif [ -n "$2" ] || [ -e "$DPKG_ROOT/etc/bascule/bascule.toml" ]; then
-  echo "bascule: no agent was started or stopped; one that runs has the former program until its restart."
-  echo "Where none runs: systemctl enable --now bascule"
+  echo "bascule: no agent was started or stopped. A running agent uses the previous version until it"
+  echo "is restarted. To start the agent, run \"systemctl enable --now bascule\"."
 else
-  echo "bascule: to set a cluster up, say on one of its servers: bascule init"
+  echo "bascule: to set up a cluster, run \"bascule init\" on one of its servers."
 fi
