@@ -1,6 +1,7 @@
 /**
- * `bascule demo`: a two-node cluster with a witness on this machine, a real takeover, a resync, and a
- * count of what was lost. Its service and its client are this program too, in hidden roles.
+ * `bascule demo`: runs two data nodes and a witness on this machine, shows a real failover and a
+ * resync, and counts the lost writes. The demo's service and client are this same program, started
+ * with hidden options.
  *
  * @module
  */
@@ -24,6 +25,7 @@ import { printLine } from "./base/output.ts";
 /** Options of `demo`. */
 export interface DemoOptions {
   readonly loopback: boolean;
+  readonly verbose: boolean;
   readonly mount?: boolean | undefined;
   readonly role?: "service" | "client" | undefined;
   readonly target: readonly string[];
@@ -33,15 +35,26 @@ export interface DemoOptions {
 /** The command `demo`. */
 export const demoCommand = defineCommand(
   "demo",
-  message`Show a failover on this machine: two nodes, a witness, a client; nothing lost.`,
+  {
+    brief: message`Demonstrate a failover on this machine, and verify that no write is lost.`,
+    description:
+      `The demo runs two data nodes, a witness and a client in a temporary directory. It kills
+      the active node under load, resyncs it, and switches back. It uses private network namespaces if
+      they are available, and the loopback interface otherwise.`,
+  },
   object({
     loopback: optional(flag("--loopback", {
-      description: message`Stay on loopback, without namespaces and without the virtual address.`,
+      description:
+        message`Use the loopback interface, without network namespaces or a virtual IP address.`,
     })),
     mount: optional(flag("--mount", {
       description:
-        message`Only the last part: a file system that follows its group. Needs root and nbd.`,
+        message`Run only the last part, in which a mounted file system moves with its group. Requires root and the nbd kernel module.`,
     })),
+    verbose: option("--verbose", {
+      description:
+        message`Also show the agents' event logs. If the demo fails, their logs are always shown.`,
+    }),
     role: optional(option("--role", choice(["service", "client"]), { hidden: true })),
     target: multiple(option("--target", string({ metavar: "HOST" }), { hidden: true })),
     records: optional(option("--records", integer({ min: 1 }), { hidden: true })),
@@ -60,29 +73,34 @@ export async function runDemo(options: DemoOptions): Promise<number> {
     await runLoadClient(options.target, SERVICE_PORT, options.records ?? 1);
     return EXIT.done;
   }
-  if (insidePrivateNamespaces()) return await story(runStory("namespaces"));
-  const code = options.mount ? EXIT.done : await showTakeover(options.loopback);
+  if (insidePrivateNamespaces()) return await story(runStory("namespaces", options.verbose));
+  const code = options.mount ? EXIT.done : await showFailover(options);
   if (code !== EXIT.done) return code;
   const why = whyNoMount();
-  if (why === null) return await story(runMountStory());
-  if (options.mount) throw new CommandError(`demo: no mount can be shown here: ${why}`);
-  printLine(`  not shown here: a file system on the volume; ${why}`);
+  if (why === null) return await story(runMountStory(options.verbose));
+  if (options.mount) throw new CommandError(`demo: cannot mount a file system: ${why}`);
+  printLine(`\nSkipped: mounting a file system on the volume, because ${why}.`);
   return EXIT.done;
 }
 
-async function showTakeover(onLoopback: boolean): Promise<number> {
-  if (onLoopback) return await story(runStory("loopback"));
-  const outcome = await enterPrivateNamespaces([...selfCommand(), "demo"]);
+async function showFailover({ loopback, verbose }: DemoOptions): Promise<number> {
+  if (loopback) return await story(runStory("loopback", verbose));
+  const outcome = await enterPrivateNamespaces([
+    ...selfCommand(),
+    "demo",
+    ...(verbose ? ["--verbose"] : []),
+  ]);
   if ("code" in outcome) return outcome.code;
   printLine(
-    `No network namespaces here (${outcome.refused}); the demonstration stays on loopback.`,
+    `The demo uses loopback, because network namespaces are unavailable (${outcome.refused}).`,
   );
-  return await story(runStory("loopback"));
+  return await story(runStory("loopback", verbose));
 }
 
-async function story(wentWell: Promise<boolean>): Promise<number> {
+async function story(played: Promise<void>): Promise<number> {
   try {
-    return await wentWell ? EXIT.done : EXIT.failed;
+    await played;
+    return EXIT.done;
   } catch (error) {
     throw new CommandError(`demo: ${error instanceof Error ? error.message : String(error)}`);
   }

@@ -1,11 +1,14 @@
 /**
- * The agents' processes of the demonstration.
+ * Starts, kills and stops the agent processes of the demo.
  *
  * @module
  */
 import { selfCommand } from "../agent/self.ts";
 import type { Files } from "./configuration.ts";
 import { type NodeName, NODES, type Stage } from "./stage.ts";
+
+/** The number of lines of each agent's log that are shown after a failure. */
+const LOG_LINES = 40;
 
 interface Running {
   readonly child: Deno.ChildProcess;
@@ -31,12 +34,12 @@ export class Agents {
     for (const node of NODES) {
       await Deno.mkdir(this.#files.state(node), { recursive: true });
       await Deno.mkdir(this.#files.runtime(node), { recursive: true });
-      if (node !== "witness") await this.say(node, ["volume", "create", volume]);
+      if (node !== "witness") await this.run(node, ["volume", "create", volume]);
     }
   }
 
   /** Runs a command of bascule on a node. */
-  async say(node: NodeName, command: readonly string[]): Promise<void> {
+  async run(node: NodeName, command: readonly string[]): Promise<void> {
     const [program = "", ...args] = this.#command(node, command);
     const { code, stderr } = await new Deno.Command(program, { args, stdin: "null" }).output();
     if (code !== 0) {
@@ -79,17 +82,23 @@ export class Agents {
   check(): void {
     for (const [node, { ended, expected }] of this.#running) {
       if (ended !== null && !expected) {
-        throw new Error(`the agent of ${node} ended with code ${ended}\n${this.lastWords()}`);
+        throw new Error(`the agent on ${node} exited unexpectedly with code ${ended}`);
       }
     }
   }
 
-  /** The end of every agent's log. */
-  lastWords(): string {
-    return [...this.#running.keys()].map((node) => {
-      const lines = Deno.readTextFileSync(this.#files.log(node)).trimEnd().split("\n");
-      return `--- log of ${node}\n${lines.slice(-12).join("\n")}`;
-    }).join("\n");
+  /** Runs a part of the demo, and throws with the end of every agent's log if that part fails. */
+  async withLogsOnFailure(part: () => Promise<void>): Promise<void> {
+    try {
+      await part();
+    } catch (error) {
+      const logs = [...this.#running.keys()].map((node) => {
+        const lines = Deno.readTextFileSync(this.#files.log(node)).trimEnd().split("\n");
+        return `--- log of ${node}\n${lines.slice(-LOG_LINES).join("\n")}`;
+      });
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new Error([reason, ...logs].join("\n"), { cause: error });
+    }
   }
 
   /** Stops all agents in order: no mount and no device is left. */

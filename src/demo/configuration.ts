@@ -1,5 +1,5 @@
 /**
- * The configuration that the demonstration writes for its three nodes.
+ * The configuration file and the other files of the demo's three nodes.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * The demonstration's client: writes numbered records to the service's address without pause, tries
- * each one again until it is acknowledged, remembers what was acknowledged, and reads it all back.
+ * The demo's client. It writes numbered records to the service continuously, retries each write
+ * until it is acknowledged, and later reads back every acknowledged record.
  *
- * It is a process of its own, in the client's network namespace. Orders come as lines on standard
- * input (`load`, `pause`, `mark`, `verify`), reports leave as JSON lines on standard output.
+ * It runs as a separate process in the client's network namespace. It reads commands (`load`,
+ * `pause`, `mark`, `verify`) from standard input, and writes reports to standard output as JSON
+ * lines.
  *
  * @module
  */

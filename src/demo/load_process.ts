@@ -1,5 +1,5 @@
 /**
- * The client's process, seen from the demonstration.
+ * Controls the client process on behalf of the demo.
  *
  * @module
  */
@@ -54,7 +54,7 @@ export class LoadProcess {
       for (let report = this.#reports.shift(); report; report = this.#reports.shift()) {
         if (report.type === type) return report as ReportOf<T>;
       }
-      if (this.#over) throw new Error("the demonstration's client ended unexpectedly");
+      if (this.#over) throw new Error("the demo's client exited unexpectedly");
       const timer = setTimeout(() => this.#wake(), 100);
       await new Promise<void>((resolve) => this.#wake = resolve);
       clearTimeout(timer);

@@ -1,6 +1,6 @@
 /**
- * The last part of the demonstration: a file system on the volume, which follows its group. It plays on loopback,
- * since the kernel gives out NBD devices only in the machine's own network namespace.
+ * The last part of the demo: a file system on the volume moves with its group. This part runs on
+ * loopback, because the kernel provides NBD devices only in the initial network namespace.
  *
  * @module
  */
@@ -22,37 +22,39 @@ const FIRST_NAMESPACE = "pid:[4026531836]";
 
 /** Why no mount can be shown on this machine; null: it can. */
 export function whyNoMount(): string | null {
-  if (Deno.uid() !== 0) return "it needs root";
-  if (whyNoNbdModule() !== null) return "this kernel has no module nbd";
+  if (Deno.uid() !== 0) return "it requires root";
+  if (whyNoNbdModule() !== null) return "this kernel has no nbd module";
   const isContainer = Deno.readLinkSync("/proc/self/ns/pid") !== FIRST_NAMESPACE;
-  return isContainer ? "a container gets no NBD devices" : null;
+  return isContainer ? "NBD devices are not available in a container" : null;
 }
 
-/** Formats, mounts, writes a file and moves the group; true if the other server has that file. */
-export async function runMountStory(): Promise<boolean> {
+/** Formats, mounts, writes a file and moves the group; throws unless the other node has that file. */
+export async function runMountStory(verbose: boolean): Promise<void> {
   const files = new Files(await Deno.realPath(await Deno.makeTempDir({ prefix: "bascule-demo-" })));
   const stage = loopbackStage();
   const agents = new Agents(stage, files);
+  const timeline = new Timeline();
+  const followers = verbose ? NODES.map((node) => timeline.follow(node, files.runtime(node))) : [];
   try {
     createKeyFile(files.key);
     await Deno.mkdir(files.mountPoint);
     await Deno.writeTextFile(files.configuration, mountConfiguration(stage, files));
-    return await play(agents, files);
+    await agents.withLogsOnFailure(() => play(agents, files, timeline));
   } finally {
+    await Promise.all(followers.map((follower) => follower.stop()));
     await agents.stop();
     await Deno.remove(files.directory, { recursive: true });
   }
 }
 
-async function play(agents: Agents, files: Files): Promise<boolean> {
-  const timeline = new Timeline();
+async function play(agents: Agents, files: Files, timeline: Timeline): Promise<void> {
   const until = async (node: NodeName, is: (status: StatusDocument) => boolean) => {
     for (const end = performance.now() + PATIENCE; performance.now() < end; await pause(200)) {
       agents.check();
       const status = await request(files.runtime(node), "GET", "/v1/status").catch(() => null);
       if (status !== null && is(status as StatusDocument)) return;
     }
-    throw new Error(`waited ${PATIENCE / 1000} s in vain for ${node}\n${agents.lastWords()}`);
+    throw new Error(`timed out after ${PATIENCE / 1000} s waiting for ${node}`);
   };
   const mountedBy = async (node: NodeName) => {
     await until(
@@ -61,22 +63,26 @@ async function play(agents: Agents, files: Files): Promise<boolean> {
         group?.owner === node && group.state === "running" && volume?.upToDate.length === 2,
     );
     const { source, type, path } = (await mountTable()).find((it) => it.path === files.mountPoint)!;
-    timeline.event(`${node} has mounted ${source}, ${type}, on ${path}`);
+    timeline.event(`${node} has mounted ${source} (${type}) on ${path}`);
   };
-  timeline.chapter("A file system on the volume, mounted by the active server");
+  timeline.chapter("A file system on the volume moves with its group");
   await agents.prepare(VOLUME);
   for (const node of NODES) agents.start(node);
   for (const node of NODES) await until(node, () => true);
-  await agents.say("node1", ["volume", "format", VOLUME, "--yes"]);
-  timeline.event(`bascule volume format ${VOLUME}`);
+  await agents.run("node1", ["volume", "format", VOLUME, "--yes"]);
+  timeline.event(`the volume is formatted: "bascule volume format ${VOLUME}"`);
   await mountedBy("node1");
 
-  const [file, text] = [`${files.mountPoint}/bonjour`, crypto.randomUUID()];
+  const [file, text] = [`${files.mountPoint}/hello`, crypto.randomUUID()];
   await Deno.writeTextFile(file, text);
-  timeline.event(`a file is written; bascule move ${GROUP} node2`);
-  await agents.say("node1", ["move", GROUP, "node2"]);
+  timeline.event(
+    `a file is written on node1, then the group is moved: "bascule move ${GROUP} node2"`,
+  );
+  await agents.run("node1", ["move", GROUP, "node2"]);
   await mountedBy("node2");
   const isThere = await Deno.readTextFile(file).catch(() => null) === text;
-  timeline.event(`node2 ${isThere ? "has" : "LACKS"} the file, from its own disk`);
-  return isThere;
+  if (!isThere) {
+    throw new Error("the file that was written on node1 is missing or different on node2");
+  }
+  timeline.event("node2 has the file, and reads it from its own disk");
 }

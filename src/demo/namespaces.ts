@@ -1,8 +1,9 @@
 /**
- * Hosts on one machine: network namespaces joined by two bridges, as two networks join servers.
+ * Emulates several hosts on one machine, as network namespaces that are connected by two bridges.
  *
- * Needs only Debian's base (util-linux, iproute2). Everything is made inside a private mount, process
- * and network namespace, so it vanishes with the process that made it, on every exit path.
+ * This needs only util-linux and iproute2. Everything is created inside private mount, process and
+ * network namespaces, so it disappears with the process that created it, however that process
+ * exits.
  *
  * @module
  */
@@ -34,7 +35,7 @@ export async function enterPrivateNamespaces(
   try {
     const probe = await run(["unshare", ...flags, "sh", "-c", `${PREPARE} && ip netns add probe`]);
     if (probe.code !== 0) {
-      return { refused: probe.error || "unshare failed without a word" };
+      return { refused: probe.error || "unshare failed without an error message" };
     }
   } catch (error) {
     return { refused: `unshare: ${error instanceof Error ? error.message : error}` };

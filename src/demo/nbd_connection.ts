@@ -1,4 +1,4 @@
-/** An NBD client over a unix socket or TCP, with promises. */
+/** A promise-based NBD client for a Unix socket or TCP. */
 import {
   NBD_CMD,
   NBD_CMD_FLAG,

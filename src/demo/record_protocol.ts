@@ -1,6 +1,6 @@
 /**
- * The little protocol between the demonstration's client and its service: fixed-size records, written
- * and read by index. A record is answered only after the volume has answered the flushed write.
+ * The protocol between the demo's client and its service. Records have a fixed size, and are written
+ * and read by index. A write is acknowledged only after the volume has flushed it.
  *
  * Request: op (u32: 1 write, 2 read), index (u32), then for a write the record's bytes.
  * Answer: status (u32: 0 done), then for a read the record's bytes. All integers big-endian.

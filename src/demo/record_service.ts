@@ -1,6 +1,6 @@
 /**
- * The service that the demonstration keeps available: it stores records in the replicated volume and
- * answers a write only after the volume acknowledged it with FUA.
+ * The service that the demo keeps available. It stores records on the replicated volume, and
+ * acknowledges a write only after the volume has completed it with FUA.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Where the demonstration plays: namespaces where the kernel allows them, else plain loopback.
+ * The network of the demo: network namespaces if the kernel allows them, otherwise loopback.
  *
  * @module
  */
@@ -46,7 +46,7 @@ export async function namespaceStage(): Promise<Stage> {
   hosts.push({ name: "client", addresses: ["10.77.0.100/24", null] });
   const namespaces = await Namespaces.create(hosts, 2);
   return {
-    description: "network namespaces: two servers, a witness and a client on two networks",
+    description: "Each node and the client has its own network namespace.",
     links: (node) => [`udp://10.77.0.${NUMBER[node]}:6940`, `udp://10.77.1.${NUMBER[node]}:6940`],
     replicaAddress: (node) => `10.77.1.${NUMBER[node]}:6941`,
     virtualAddress: "10.77.0.10/24",
@@ -73,7 +73,7 @@ export function serviceHost(node: string): string {
 /** Loopback: no virtual address and no cable to pull; the rest is the same. */
 export function loopbackStage(): Stage {
   return {
-    description: "loopback only: no virtual address here, and no cable to pull",
+    description: "All nodes share the loopback interface, so there is no virtual IP address.",
     links: (node) => [
       `udp://127.77.0.${NUMBER[node]}:6940`,
       `udp://127.77.1.${NUMBER[node]}:6940`,

@@ -1,6 +1,7 @@
 /**
- * The demonstration: a cluster on this machine that loses a server under load, loses no record, gets
- * its server back, and moves the service home.
+ * The main part of the demo. A cluster on this machine loses its active node under load and fails
+ * over without losing a record. The node then returns, is resynchronized, and takes the service
+ * back.
  *
  * @module
  */
@@ -14,24 +15,22 @@ import type { LoadReport } from "./load_client.ts";
 import { LoadProcess } from "./load_process.ts";
 import { RECORD_SIZE } from "./record_protocol.ts";
 import { loopbackStage, namespaceStage, type NodeName, NODES, type Stage } from "./stage.ts";
-import { JournalFollower, Timeline } from "./timeline.ts";
+import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 
 /** Size of the volume, MiB. */
 const SIZE_MIB = 256;
 /** Everything below is waited for at most so long, milliseconds. */
 const PATIENCE = 20_000;
-/** Rules of the journal that would bury the story. */
-const DETAILS: ReadonlySet<string> = new Set(["link-bound", "link-up", "link-down", "peer-alive"]);
-/** How long the client writes before each blow, milliseconds. */
+/** How long the client writes before and after the crash, milliseconds. */
 const LOAD_TIME = 3000;
 
-/** Runs the demonstration; true if nothing was lost. */
-export async function runStory(where: "namespaces" | "loopback"): Promise<boolean> {
+/** Runs the demo; throws if a record was lost. `verbose`: also print the agents' event logs. */
+export async function runStory(where: "namespaces" | "loopback", verbose: boolean): Promise<void> {
   const stage = where === "namespaces" ? await namespaceStage() : loopbackStage();
   const directory = await Deno.makeTempDir({ prefix: "bascule-demo-" });
-  const story = new Story(stage, new Files(directory));
+  const story = new Story(stage, new Files(directory), verbose);
   try {
-    return await story.play();
+    await story.play();
   } finally {
     await story.end();
     await stage.remove();
@@ -46,61 +45,79 @@ class Story {
   readonly #files: Files;
   readonly #timeline = new Timeline();
   readonly #agents: Agents;
-  readonly #followers = new Map<NodeName, JournalFollower>();
+  readonly #followers: readonly JournalFollower[];
   #load: LoadProcess | null = null;
 
-  constructor(stage: Stage, files: Files) {
+  constructor(stage: Stage, files: Files, verbose: boolean) {
     this.#stage = stage;
     this.#files = files;
     this.#agents = new Agents(stage, files);
+    this.#followers = verbose
+      ? NODES.map((node) => this.#timeline.follow(node, files.runtime(node)))
+      : [];
   }
 
-  async play(): Promise<boolean> {
+  play(): Promise<void> {
+    return this.#agents.withLogsOnFailure(() => this.#chapters());
+  }
+
+  async #chapters(): Promise<void> {
     const timeline = this.#timeline;
-    timeline.chapter("1. Two servers, a witness, a client");
-    timeline.line(`           ${this.#stage.description}`);
+    timeline.chapter("1. Start two data nodes, a witness and a client");
+    timeline.line(`   ${this.#stage.description}`);
     await this.#setUp();
     const first = await this.#waitForOwner();
+    timeline.event(this.#runningOn(first));
     timeline.event(
-      `${first} runs the group; the client writes records of ${RECORD_SIZE / 1024} KiB`,
+      `the client starts writing ${RECORD_SIZE / 1024} KiB records to the replicated volume`,
     );
     const load = this.#load = LoadProcess.start(this.#stage, this.#records());
     load.send("load");
     await this.#waitInSync(first, null);
     await sleep(LOAD_TIME);
 
-    timeline.chapter(`2. ${first} dies: every process killed with -9, every cable pulled`);
+    timeline.chapter(`2. Failover: ${first} crashes under load`);
     load.send("mark");
     await load.next("mark");
-    const blow = timeline.now();
+    const crashedAt = timeline.now();
     await this.#agents.powerCut(first);
-    timeline.event(`${first} is dead`, blow);
-    const crash = await load.next("answered");
-    timeline.event(`client answered again, ${ms(crash.afterMs)} after its last answer`);
+    const cables = this.#stage.virtualAddress === null ? "" : ", and its network links are cut";
+    timeline.event(`every process on ${first} is killed with SIGKILL${cables}`, crashedAt);
+    const { afterMs } = await load.next("answered");
+    const answeredAt = timeline.now();
     const second = await this.#waitForOwner();
+    const answered = `the client's writes succeed again after ${afterMs.toFixed(0)} ms`;
+    const steps = [...await this.#failoverSteps(first, second, crashedAt), {
+      text: answered,
+      at: answeredAt,
+    }];
+    for (const { text, at } of steps.sort((a, b) => a.at - b.at)) timeline.event(text, at);
     await sleep(LOAD_TIME);
     load.send("mark");
     const crashOutage = (await load.next("mark")).longestGapMs;
 
-    timeline.chapter(`3. Is every acknowledged record on ${second}?`);
+    timeline.chapter(`3. Verify that ${second} has every acknowledged write`);
     const afterCrash = await this.#verify(load, second);
 
-    timeline.chapter(`4. ${first} comes back: only what it missed is copied`);
+    timeline.chapter(`4. Resync: ${first} returns and receives only the blocks that changed`);
     load.send("load");
     await this.#stage.powerOn(first);
-    this.#startAgent(first);
+    this.#agents.start(first);
+    timeline.event(`${first} starts again while the client keeps writing`);
     await this.#waitInSync(second, first);
 
-    timeline.chapter(`5. The service moves home, gracefully`);
+    timeline.chapter(`5. Switchover: move the service back to ${first}`);
     await sleep(LOAD_TIME / 3);
     load.send("mark");
     await load.next("mark");
+    timeline.event(`bascule move ${GROUP} ${first}`);
     await request(this.#files.runtime(second), "POST", "/v1/command", {
       type: "move",
       group: GROUP,
       to: first,
     });
     await this.#waitForOwner(first);
+    timeline.event(this.#runningOn(first));
     await sleep(LOAD_TIME / 3);
     load.send("mark");
     const moveOutage = (await load.next("mark")).longestGapMs;
@@ -108,12 +125,12 @@ class Story {
     const afterMove = await this.#verify(load, first);
 
     const outages = { crash: crashOutage, move: moveOutage };
-    return this.#summarize(load.acknowledged, outages, [afterCrash, afterMove]);
+    this.#summarize(load.acknowledged, outages, [afterCrash, afterMove]);
   }
 
   /** Ends every process that the story started. */
   async end(): Promise<void> {
-    await Promise.all([...this.#followers.values()].map((follower) => follower.stop()));
+    await Promise.all(this.#followers.map((follower) => follower.stop()));
     await this.#load?.end();
     await this.#agents.end();
   }
@@ -127,20 +144,27 @@ class Story {
     createKeyFile(this.#files.key);
     await Deno.writeTextFile(this.#files.configuration, text);
     await this.#agents.prepare(VOLUME);
-    for (const node of NODES) this.#startAgent(node);
+    for (const node of NODES) this.#agents.start(node);
   }
 
-  #startAgent(node: NodeName): void {
-    this.#agents.start(node);
-    if (this.#followers.has(node)) return;
-    const follower = new JournalFollower(
-      this.#files.runtime(node),
-      (entry) => {
-        if (DETAILS.has(entry.rule)) return;
-        this.#timeline.event(`${node.padEnd(9)} ${entry.text}`, this.#timeline.at(entry));
-      },
-    );
-    this.#followers.set(node, follower);
+  #runningOn(node: NodeName): string {
+    const address = this.#stage.virtualAddress?.split("/")[0];
+    const suffix = address === undefined ? "" : `, with the virtual IP address ${address}`;
+    return `group ${GROUP} is running on ${node}${suffix}`;
+  }
+
+  /** The main steps of the failover, with their times from the new active node's event log. */
+  async #failoverSteps(from: NodeName, to: NodeName, since: number) {
+    const texts = new Map([
+      ["peer-dead", `${to} declares ${from} down, because its heartbeats have stopped`],
+      ["promoted", `${to} takes over with the witness's vote, and its replica becomes Primary`],
+      ["running", this.#runningOn(to)],
+    ]);
+    const entries = await entriesAfter(this.#files.runtime(to), 0);
+    return [...texts].flatMap(([rule, text]) => {
+      const entry = entries.find((each) => each.rule === rule && this.#timeline.at(each) >= since);
+      return entry === undefined ? [] : [{ text, at: this.#timeline.at(entry) }];
+    });
   }
 
   async #status(node: NodeName): Promise<StatusDocument | null> {
@@ -153,7 +177,7 @@ class Story {
 
   /** Waits until a node runs the group, or `wanted` does. */
   async #waitForOwner(wanted?: NodeName): Promise<NodeName> {
-    return await this.#until(`a node that runs group ${GROUP}`, async () => {
+    return await this.#until(`group ${GROUP} to start`, async () => {
       for (const node of NODES) {
         if (wanted !== undefined && node !== wanted) continue;
         const group = (await this.#status(node))?.groups.find((group) => group.name === GROUP);
@@ -165,7 +189,7 @@ class Story {
 
   /** Waits until both replicas are up to date, showing the progress of a resync. */
   async #waitInSync(primary: NodeName, target: NodeName | null): Promise<void> {
-    await this.#until("both replicas up to date", async () => {
+    await this.#until("the replicas to be in sync", async () => {
       const volume = (await this.#status(primary))?.volumes.find((each) => each.name === VOLUME);
       const peer = volume?.peers[0];
       if (volume === undefined || peer === undefined) return null;
@@ -178,7 +202,7 @@ class Story {
       }
       return volume.upToDate.length === 2 ? true : null;
     });
-    this.#timeline.event("both replicas are up to date");
+    this.#timeline.event("both replicas are in sync");
   }
 
   async #verify(load: LoadProcess, from: NodeName): Promise<Verified> {
@@ -187,35 +211,37 @@ class Story {
     load.send("verify");
     const result = await load.next("verified");
     this.#timeline.event(
-      `${result.records} records read back from ${from} and compared by SHA-256, ${result.lost} lost`,
+      `${result.records} records read back from ${from} and compared by SHA-256: ${result.lost} lost`,
     );
     return result;
   }
 
-  /** Tells what the client noticed, and what was read back; true if nothing was lost. */
+  /** Prints the client's downtime and the result of the verification; throws if a record was lost. */
   #summarize(
     acknowledged: number,
     outages: { readonly crash: number; readonly move: number },
     verified: readonly Verified[],
-  ): boolean {
+  ): void {
     const timeline = this.#timeline;
     const sum = (key: "records" | "bytes" | "lost") =>
       verified.reduce((total, each) => total + each[key], 0);
     timeline.chapter("Summary");
-    timeline.line(`  client outage, crash of the active server   ${ms(outages.crash)}`);
-    timeline.line(`  client outage, graceful move                ${ms(outages.move)}`);
-    timeline.line(`  acknowledged writes                         ${acknowledged}`);
+    timeline.line(`  client downtime, failover     ${ms(outages.crash)}`);
+    timeline.line(`  client downtime, switchover   ${ms(outages.move)}`);
+    timeline.line(`  acknowledged writes           ${figure(acknowledged)}`);
     timeline.line(
-      `  records read back and compared by SHA-256   ${sum("records")} ` +
-        `(${sum("bytes") / (1 << 20)} MiB)`,
+      `  records verified              ${figure(sum("records"))} (${
+        Math.round(sum("bytes") / (1 << 20))
+      } MiB, in two passes)`,
     );
-    timeline.line(`  lost                                        ${sum("lost")}`);
+    timeline.line(`  records lost                  ${figure(sum("lost"))}`);
     if (this.#stage.virtualAddress === null) {
       timeline.line(
-        "  not shown here: the virtual address and pulled cables; they need namespaces",
+        "\nSkipped: the virtual IP address and cut links, because they require network namespaces.",
       );
     }
-    return sum("lost") === 0 && sum("records") > 0;
+    if (sum("lost") > 0) throw new Error("acknowledged records were lost");
+    if (sum("records") === 0) throw new Error("the client could not write any record");
   }
 
   async #until<T>(what: string, probe: () => Promise<T | null>): Promise<T> {
@@ -226,12 +252,16 @@ class Story {
       this.#agents.check();
       await sleep(20);
     }
-    throw new Error(`waited ${PATIENCE / 1000} s in vain for ${what}\n${this.#agents.lastWords()}`);
+    throw new Error(`timed out after ${PATIENCE / 1000} s waiting for ${what}`);
   }
 }
 
 function ms(value: number): string {
-  return `${value.toFixed(0).padStart(5)} ms`;
+  return `${figure(value)} ms`;
+}
+
+function figure(value: number): string {
+  return value.toFixed(0).padStart(5);
 }
 
 function sleep(milliseconds: number): Promise<void> {

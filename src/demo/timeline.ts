@@ -1,9 +1,12 @@
 /**
- * The demonstration's output: a timeline, a progress bar, and what the agents say of themselves.
+ * The output of the demo: a timeline, a progress bar and, on request, the agents' event logs.
  *
  * @module
  */
 import { request } from "../status/client.ts";
+
+/** Rules of the event log that are too frequent to show even with `--verbose`. */
+const DETAILS: ReadonlySet<string> = new Set(["link-bound", "link-up", "link-down", "peer-alive"]);
 
 const encoder = new TextEncoder();
 
@@ -12,7 +15,7 @@ export class Timeline {
   readonly #start = Date.now();
   readonly #terminal = Deno.stdout.isTerminal();
   #bar = "";
-  #tenths = -1;
+  #quarters = -1;
 
   /** Milliseconds since the start. */
   now(): number {
@@ -34,12 +37,19 @@ export class Timeline {
     this.#print(`${(at / 1000).toFixed(3).padStart(8)} s  ${text}`);
   }
 
+  /** Prints a node's event log as it grows, until the follower is stopped. */
+  follow(node: string, runtime: string): JournalFollower {
+    return new JournalFollower(runtime, (entry) => {
+      if (!DETAILS.has(entry.rule)) this.event(`[${node}] ${entry.text}`, this.at(entry));
+    });
+  }
+
   /** A plain line. */
   line(text: string): void {
     this.#print(text);
   }
 
-  /** Draws the bar again in place; where there is no terminal, every tenth part is a line. */
+  /** Draws the bar again in place; without a terminal, prints one line per quarter. */
   progress(label: string, done: number, total: number): void {
     const share = total === 0 ? 1 : done / total;
     const width = 32;
@@ -49,8 +59,8 @@ export class Timeline {
     if (this.#terminal) {
       write(`\r${text}`);
       this.#bar = text;
-    } else if (Math.floor(share * 10) !== this.#tenths) {
-      this.#tenths = Math.floor(share * 10);
+    } else if (Math.floor(share * 4) !== this.#quarters) {
+      this.#quarters = Math.floor(share * 4);
       write(`${text}\n`);
     }
   }
@@ -76,7 +86,13 @@ export interface JournalEntry {
   readonly text: string;
 }
 
-/** Follows an agent's journal through its API. */
+/** One page of an agent's event log, starting after the entry with the id `after`. */
+export async function entriesAfter(runtime: string, after: number): Promise<JournalEntry[]> {
+  const answer = await request(runtime, "GET", `/v1/events?after=${after}`);
+  return (answer as { events: JournalEntry[] }).events;
+}
+
+/** Follows an agent's event log through its API. */
 export class JournalFollower {
   readonly #runtime: string;
   readonly #seen: (entry: JournalEntry) => void;
@@ -100,8 +116,7 @@ export class JournalFollower {
   async #follow(): Promise<void> {
     while (!this.#stopped) {
       try {
-        const answer = await request(this.#runtime, "GET", `/v1/events?after=${this.#after}`);
-        for (const entry of (answer as { events: JournalEntry[] }).events) {
+        for (const entry of await entriesAfter(this.#runtime, this.#after)) {
           this.#after = Math.max(this.#after, entry.id);
           this.#seen(entry);
         }
