@@ -356,14 +356,12 @@ test("config key refuses to overwrite and names what to do", async (directory) =
   const before = await Deno.readTextFile(key);
   const again = await bascule("config", "key", key);
   assert.equal(again.code, 1);
-  assert.equal(
-    again.err,
-    `key file ${key} already exists and was not changed. Specify a different file\n`,
-  );
+  const refusal = "already exists and was not changed. Specify a different file";
+  assert.equal(again.err, `key file ${key} ${refusal}\n`);
   assert.equal(await Deno.readTextFile(key), before);
   const nowhere = await bascule("config", "key", `${directory}/no/key`);
   assert.equal(nowhere.code, 1);
-  assert.match(nowhere.err, /cannot be made, \S+\/no does not exist; mkdir -p \S+\/no\n$/);
+  assert.match(nowhere.err, /because \S+\/no does not exist\. Run "mkdir -p \S+\/no"\n$/);
 });
 
 test("mistakes in usage are one line and exit 2", async () => {
