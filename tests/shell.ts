@@ -1,5 +1,6 @@
 /** Programs, as a user's shell runs them. */
 import assert from "node:assert/strict";
+import { testUnless, whyNot } from "./needs.ts";
 
 /** Runs a command to its end: exit code, standard output, standard error. */
 export async function ran(
@@ -21,12 +22,15 @@ export async function sh(cwd: string, script: string): Promise<string> {
   return out;
 }
 
-/** A test in a directory of its own, where this machine passes `probe`, a script. */
+/**
+ * A test in a temporary directory. It is skipped unless the shell script `probe` succeeds. If the script
+ * begins with `which PROGRAM...`, these words are passed to `whyNot`, so that a skipped test names
+ * what is missing.
+ */
 export function testWhere(probe: string, name: string, body: (dir: string) => Promise<void>): void {
-  if (!new Deno.Command("sh", { args: ["-ec", probe], stdin: "null" }).outputSync().success) {
-    return Deno.test.ignore(`not run here (needs ${probe}): ${name}`, () => {});
-  }
-  Deno.test(name, async () => {
+  const [, programs, rest = probe] = /^which ([^;]+);? ?(.*)$/s.exec(probe) ?? [];
+  const reason = whyNot(programs?.split(" ") ?? [], [rest, `the privilege to run "${rest}"`]);
+  testUnless(reason, name, async () => {
     const dir = await Deno.makeTempDir({ prefix: "bascule-test-" });
     try {
       await body(dir);

@@ -1,96 +1,107 @@
 /**
- * `deno task test [PATH...]`: all tests, or those of some files and folders.
+ * The test runner.
  *
- * Tests of whole agents wait most of their time, for deadtimes, boots and other machines: they run beside
- * all others, in a process of their own. What a file says is shown in one piece, when it is through.
+ * - `deno task test` runs the quick set, which covers every part of the program.
+ * - `deno task test:rest` runs the other test files, and `deno task test:all` runs both sets. Both
+ *   tasks accept files and folders, which limit the run.
+ * - `deno task test ARGUMENT...` passes its arguments to a single `deno test` process.
+ *
+ * A set is run in several processes, as `test/plan.ts` describes. The output of each process is
+ * printed in one piece when the process ends, and the run ends with one summary (`test/report.ts`).
  *
  * @module
  */
+import { filesUnder, ROOT } from "./source_tree.ts";
+import { type Job, jobsOf, runInOrder, select, type TestSet } from "./test/plan.ts";
+import { Report } from "./test/report.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname;
-/** Folders of tests whose machines, real or not, wait for each other. */
-const HOSTS = ["demo", "e2e", "lab"];
-/** What Deno says before the tests of a file. */
-const NEXT_FILE = /running \d+ tests? from /;
+/** Types are checked by `deno task tidy`. A check of a Worker's modules would delay its test. */
+const DENO_TEST = [Deno.execPath(), "test", "-A", "--quiet", "--no-check"];
+const SETS: Readonly<Record<string, TestSet>> = { "--rest": "rest", "--all": "all" };
+/** More cores are not used, because the tests also share memory, loop devices and one disk. */
+const MOST_CORES = 4;
+/** After a process has ended, how long its children may keep its output open, in milliseconds. */
+const OUTPUT_PATIENCE = 5000;
 
-/** What each of two processes tests, of the names in the folder of tests. */
-export function partsOf(names: Iterable<string>): readonly string[][] {
-  const tests = [...names].filter((name) => !name.includes(".") || name.endsWith("_test.ts"));
-  const isOfHosts = (name: string) => HOSTS.includes(name);
-  return [tests.filter(isOfHosts), tests.filter((name) => !isOfHosts(name))]
-    .map((part) => part.toSorted());
+/** The processes that have not ended yet, with their output so far. */
+const running = new Map<Deno.ChildProcess, { text: string }>();
+
+function print(text: string): void {
+  const bytes = new TextEncoder().encode(text);
+  for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
 }
 
-/** Keeps lines until all of a file's are there. */
-export class FileByFile {
-  readonly #show: (text: string) => void;
-  #text = "";
-
-  constructor(show: (text: string) => void) {
-    this.#show = show;
-  }
-
-  /** Takes a line with its end. */
-  take(line: string): void {
-    if (NEXT_FILE.test(line)) this.showRest();
-    this.#text += line;
-  }
-
-  /** Shows what is kept. */
-  showRest(): void {
-    if (this.#text !== "") this.#show(this.#text);
-    this.#text = "";
-  }
+function start({ files, computes }: Job): Deno.ChildProcess {
+  const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
+  const priority = computes ? ["nice", "-n", "5"] : [];
+  return new Deno.Command("sh", {
+    // The shell merges standard error into standard output, which keeps the order of their lines.
+    args: ["-c", 'exec "$@" 2>&1', "sh", ...priority, ...DENO_TEST, ...paths],
+    cwd: ROOT,
+    stdin: "null",
+    stdout: "piped",
+  }).spawn();
 }
 
-function start(paths: readonly string[], output: "piped" | "inherit"): Deno.ChildProcess {
-  // Types are for `deno task tidy`. Here Deno would check a Worker's modules while a test waits for it.
-  const test = [Deno.execPath(), "test", "-A", "--quiet", "--no-check", ...paths];
-  // What tests write to standard error belongs to them, too.
-  const both = ["sh", "-c", 'exec "$@" 2>&1', "sh"];
-  const [program = "", ...args] = output === "piped" ? [...both, ...test] : test;
-  return new Deno.Command(program, { args, stdin: "null", stdout: output }).spawn();
+async function runJob(job: Job, report: Report): Promise<void> {
+  const child = start(job);
+  const output = { text: "" };
+  running.set(child, output);
+  const abandon = new AbortController();
+  const sink = new WritableStream<string>({ write: (text) => void (output.text += text) });
+  const read = child.stdout.pipeThrough(new TextDecoderStream())
+    .pipeTo(sink, { signal: abandon.signal }).catch(() => {});
+  const { code } = await child.status;
+  const timer = setTimeout(() => abandon.abort(), OUTPUT_PATIENCE);
+  await read;
+  clearTimeout(timer);
+  running.delete(child);
+  print(report.add(job.files.join(" "), output.text, code));
 }
 
-async function showFileByFile({ stdout }: Deno.ChildProcess, kept: FileByFile): Promise<void> {
-  let rest = "";
-  for await (const text of stdout.pipeThrough(new TextDecoderStream())) {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop()!;
-    for (const line of lines) kept.take(`${line}\n`);
-  }
-  kept.take(rest);
-  kept.showRest();
-}
-
-async function testAll(): Promise<number> {
-  const encoder = new TextEncoder();
-  const show = (text: string) => {
-    const bytes = encoder.encode(text);
-    for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
-  };
-  const names = [...Deno.readDirSync(`${ROOT}tests`)].map(({ name }) => name);
-  const runs = partsOf(names).map((part) => {
-    const child = start(part.map((name) => `${ROOT}tests/${name}`), "piped");
-    const kept = new FileByFile(show);
-    return { child, kept, shown: showFileByFile(child, kept) };
-  });
-  // Whoever ends this wants to see where it stands.
-  Deno.addSignalListener("SIGTERM", () => {
-    for (const { child, kept } of runs) {
-      kept.showRest();
+/** Prints the output of the unfinished tests, so that a test that hangs can be identified. */
+function interrupt(): never {
+  for (const [child, { text }] of running) {
+    print(`\nInterrupted:\n${text}\n`);
+    try {
       child.kill("SIGTERM");
+    } catch {
+      // The process has just ended.
     }
-  });
-  const codes = await Promise.all(runs.map(async ({ child, shown }) => {
-    await shown;
-    return (await child.status).code;
-  }));
-  return Math.max(...codes);
+  }
+  Deno.exit(1);
+}
+
+async function runSet(set: TestSet, paths: readonly string[]): Promise<number> {
+  const files = select(filesUnder("tests"), set, paths);
+  if (files.length === 0) {
+    print(`No test file of this set is in ${paths.join(", ")}.\n`);
+    return 1;
+  }
+  // This enables the tests that download Debian packages. None of them is in the quick set.
+  if (set !== "quick" && !Deno.env.has("BASCULE_LAB")) Deno.env.set("BASCULE_LAB", "quick");
+  Deno.addSignalListener("SIGTERM", interrupt);
+  Deno.addSignalListener("SIGINT", interrupt);
+  const began = performance.now();
+  const cores = Math.min(navigator.hardwareConcurrency, MOST_CORES);
+  const report = new Report();
+  const run = (job: Job) => runJob(job, report);
+  const jobs = jobsOf(files);
+  await Promise.all([
+    runInOrder(jobs.filter(({ computes }) => computes), cores, run),
+    runInOrder(jobs.filter(({ computes }) => !computes), 2 * cores, run),
+  ]);
+  print(report.summary((performance.now() - began) / 1000));
+  return report.passes ? 0 : 1;
+}
+
+async function runPaths(paths: readonly string[]): Promise<number> {
+  const [program = "", ...args] = [...DENO_TEST, ...paths];
+  return (await new Deno.Command(program, { args, stdin: "null" }).spawn().status).code;
 }
 
 if (import.meta.main) {
-  Deno.exit(
-    Deno.args.length === 0 ? await testAll() : (await start(Deno.args, "inherit").status).code,
-  );
+  const [first, ...paths] = Deno.args;
+  const set = first === undefined ? "quick" : SETS[first];
+  Deno.exit(set === undefined ? await runPaths(Deno.args) : await runSet(set, paths));
 }

@@ -20,7 +20,7 @@ import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 /** Size of the volume, MiB. */
 const SIZE_MIB = 256;
 /** Everything below is waited for at most so long, milliseconds. */
-const PATIENCE = 20_000;
+const PATIENCE = 60_000;
 /** How long the client writes before and after the crash, milliseconds. */
 const LOAD_TIME = 3000;
 

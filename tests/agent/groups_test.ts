@@ -5,6 +5,7 @@ import { Groups, type GroupsPorts } from "../../src/agent/groups/groups.ts";
 import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
 import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
 import type { CommandResource, ProcessResource } from "../../src/config/types.ts";
+import { nameWith } from "../needs.ts";
 
 const unused = () => assert.fail("no group runs");
 /** For groups that are never started. */
@@ -113,8 +114,10 @@ Deno.test("a search ends although a stray copy cannot be stopped, and reports th
 });
 
 Deno.test({
-  name: "processes of a killed agent are ended, those of an agent in a container are not",
-  ignore: Deno.uid() !== 0,
+  ...nameWith(
+    ["root"],
+    "processes of a killed agent are ended, those of an agent in a container are not",
+  ),
   async fn() {
     // Breaks when the path of the state directory, the same in every container, is taken for proof; and when
     // what an agent of commit 4ba41b5 left, with that path alone as its mark, runs on beside its successor.

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import { configNamedIn } from "../../src/cli/base/names.ts";
 import { SAMPLE } from "../config/sample.ts";
 import { basculeExecutable } from "../executable.ts";
+import { testWith } from "../needs.ts";
 
 /**
  * Loads the script as the README says, and calls the function that it registered as bash does for Tab at
@@ -27,7 +28,7 @@ while IFS= read -r COMP_LINE; do
 done
 `;
 
-Deno.test("bash completes commands, options, and names of the configuration", async () => {
+testWith("cc")("bash completes commands, options, and names of the configuration", async () => {
   const executable = await basculeExecutable();
   const folder = await Deno.makeTempDir({ prefix: "bascule-tab-" });
   try {

@@ -37,7 +37,7 @@ export class Machines {
 }
 
 export function withMachines(name: string, body: (machines: Machines) => Promise<void>): void {
-  testWhere("which /usr/sbin/sshd ip script; unshare -mnu true", name, async (dir) => {
+  testWhere("which cc /usr/sbin/sshd ssh ip script; unshare -mnu true", name, async (dir) => {
     const machines = new Machines(dir);
     const home = shellLine(machines.home);
     const path = `${dir}/bin:/usr/sbin:/usr/bin:/sbin:/bin`;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { FENCE_WORKS } from "./devices.ts";
 import { World } from "./world.ts";
+import { sized } from "../size.ts";
 
 /**
  * Random crashes (between any two effects too), cuts, one-way cuts, pauses, clock drift, loss, doubling,
@@ -123,7 +124,7 @@ function campaign(
   prepare?: (world: World) => void,
   also?: (world: World, name: string) => void,
 ): void {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (let seed = 1; seed <= sized(Math.ceil(seeds / 3), seeds); seed++) {
     try {
       const world = chaos(seed, shape, rounds, prepare, also);
       heal(world);

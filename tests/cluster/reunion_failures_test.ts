@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DEADTIME } from "./configs.ts";
 import { NODES, PartedPair } from "./parted_pair.ts";
+import { isSampled } from "../size.ts";
 
 /** What happened during the partition, and the node that must run the group afterwards. */
 interface Partition {
@@ -116,9 +117,14 @@ function healUntilStep(pair: PartedPair, step: number): boolean {
   }
 }
 
-/** Runs `check` once for every step of the reunion. */
+/** Shifts the sampled steps from one enumeration to the next, so that each step is tried by some. */
+let enumerations = 0;
+
+/** Runs `check` for every step of the reunion in the full form, and otherwise for every third step. */
 function atEveryStep(partition: Partition, what: string, check: (pair: PartedPair) => void): void {
+  const shift = enumerations++;
   for (let step = 1;; step++) {
+    if (!isSampled(step + shift, 3)) continue;
     const pair = parted(partition);
     if (!healUntilStep(pair, step)) return assert.ok(step > 8, `only ${step} steps`);
     try {
@@ -262,7 +268,9 @@ Deno.test("reunion: a group without volumes stays on the node that finished star
     assert.equal(pair.world.owner(), owner);
     assert.equal(noted(pair, owner, "deposed"), 0);
     for (const fail of Object.values(FAILURES)) {
+      const shift = enumerations++;
       for (let step = 1;; step++) {
+        if (!isSampled(step + shift, 3)) continue;
         const again = parted(partition);
         if (!healUntilStep(again, step)) break;
         fail(again);

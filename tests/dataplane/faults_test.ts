@@ -4,7 +4,8 @@ import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { monotonicMs } from "../../src/os/clock.ts";
 import { MAIN_MODULE, MIB, randomBytes, Replica, Rig, VOLUME_WORKER, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
-import { freePort, Pair, type PairOptions } from "./pair.ts";
+import { Pair, type PairOptions } from "./pair.ts";
+import { freePort } from "../ports.ts";
 
 async function withProxiedPair(
   options: PairOptions,

@@ -13,6 +13,7 @@ import type { EngineName } from "../../src/os/io/engine.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { internalMetadataOffset, metadataSize } from "../../src/volume/disk/layout.ts";
 import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
+import { testUnless, whyNot } from "../needs.ts";
 
 /** The Worker module of the NBD tests. */
 export const LOCAL_WORKER = new URL("./local_worker.ts", import.meta.url).href;
@@ -260,18 +261,13 @@ export function hasTool(name: string): boolean {
   });
 }
 
-/** A test that needs programs of others; without them it says so and does nothing. */
+/** A test that needs other programs. It is skipped if one of them is missing. */
 export function toolTest(tools: readonly string[], name: string, test: () => Promise<void>): void {
-  const missing = tools.filter((tool) => !hasTool(tool));
-  if (missing.length === 0) {
-    Deno.test(name, test);
-  } else {
-    Deno.test({
-      name: `not run here (needs ${missing.join(", ")}): ${name}`,
-      ignore: true,
-      fn() {},
-    });
-  }
+  const isPrivileged = tools.some((tool) => ["mount", "losetup", "fusermount3"].includes(tool));
+  const reason = isPrivileged
+    ? whyNot(["root", ...tools], ["unshare --mount true", "the privilege to mount file systems"])
+    : whyNot(tools);
+  testUnless(reason, name, test);
 }
 
 /** Runs a program to its end, for at most `seconds`, and returns what it said. */

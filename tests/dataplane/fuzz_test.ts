@@ -5,9 +5,10 @@ import { SEED } from "../seed.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { ENGINES, MIB, randomBytes, Replica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
+import { sized } from "../size.ts";
 
 /** How long a slice takes, in milliseconds. */
-const SLICE = 6000;
+const SLICE = sized(3000, 6000);
 const CLIENTS = 12;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -4,7 +4,8 @@ import type { ExportConfig } from "../../src/config/types.ts";
 import { NbdConnection, NbdRequestError } from "../../src/demo/nbd_connection.ts";
 import { NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
 import { ENGINES, must, randomBytes, Replica, toolTest, withRig } from "./fixtures.ts";
-import { freePort, Pair } from "./pair.ts";
+import { Pair } from "./pair.ts";
+import { freePort } from "../ports.ts";
 import { QemuIo } from "./qemu_io.ts";
 
 const BLOCK = 4096;

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
-import { freePort, Pair } from "./pair.ts";
+import { Pair } from "./pair.ts";
+import { freePort } from "../ports.ts";
 
 const TIB = 2 ** 40;
 /** More than 2^31 blocks; a file of ext4 holds less than 16 TiB. */

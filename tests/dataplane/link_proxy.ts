@@ -1,6 +1,6 @@
 /** A TCP relay that can be cut, stopped, and made to damage what goes through. */
 
-import { freePort } from "./pair.ts";
+import { freePort } from "../ports.ts";
 
 /** Relays connections to a port of this machine. */
 export class LinkProxy {

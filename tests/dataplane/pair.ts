@@ -4,6 +4,7 @@ import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.t
 import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeAsk } from "../../src/volume/types.ts";
 import { MIB, randomHex, Replica, Rig, VOLUME_WORKER } from "./fixtures.ts";
+import { freePort } from "../ports.ts";
 
 export interface PairOptions {
   readonly engine?: EngineName;
@@ -28,19 +29,6 @@ export interface PairOptions {
   readonly diskA?: string;
   /** Disk of b, in place of a file of its own. */
   readonly diskB?: string;
-}
-
-/** Ports that were given out: nobody may listen there yet. */
-const given = new Set<number>();
-
-/** A port that was free a moment ago, each time another one. */
-export function freePort(): number {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  listener.close();
-  if (given.has(port)) return freePort();
-  given.add(port);
-  return port;
 }
 
 /** What the cluster would do: one record, changed as the Primary asks. */

@@ -7,7 +7,7 @@ import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { NBD_CMD, type NbdExport } from "../../src/nbd/mod.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
 import { ENGINES, MIB, must, randomBytes, Replica, Rig, toolTest, withRig } from "./fixtures.ts";
-import { freePort } from "./pair.ts";
+import { freePort } from "../ports.ts";
 import { RawClient, request } from "./raw_client.ts";
 
 const NAMES = ["alpha", "beta", "gamma"];

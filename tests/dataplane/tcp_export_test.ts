@@ -5,7 +5,7 @@ import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { ENGINES, MIB, must, randomBytes, run, toolTest, withRig } from "./fixtures.ts";
-import { freePort } from "./pair.ts";
+import { freePort } from "../ports.ts";
 import { RawClient, request } from "./raw_client.ts";
 import { nextNotes, STARTTLS, tcpExport, withTls } from "./tls_export.ts";
 

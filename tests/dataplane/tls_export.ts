@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import type { ExportConfig, IpNetwork, TlsConfig } from "../../src/config/types.ts";
 import { AGENT_WORKER, type Replica, type Rig } from "./fixtures.ts";
-import { freePort } from "./pair.ts";
+import { freePort } from "../ports.ts";
 
 /** The configuration of an export over TCP. */
 export function tcpExport(

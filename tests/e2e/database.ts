@@ -4,7 +4,18 @@ import { type Cluster, VIRTUAL_ADDRESS } from "./cluster.ts";
 import { MOUNT_TOOLS, mountMissing } from "./mounts.ts";
 import { run } from "./network.ts";
 
-export const BIN = "/usr/lib/postgresql/15/bin";
+export const BIN = `/usr/lib/postgresql/${installedVersion()}/bin`;
+
+/** The newest major version of PostgreSQL that is installed. Each Debian release has a different one. */
+function installedVersion(): number {
+  try {
+    return Math.max(
+      ...[...Deno.readDirSync("/usr/lib/postgresql")].map(({ name }) => Number(name)),
+    );
+  } catch {
+    return 0;
+  }
+}
 
 /** Starts, stops or looks for the database of the node on which the agent calls it. */
 const script = (serveFile: string) =>
@@ -111,7 +122,7 @@ export async function startDatabase(cluster: Cluster): Promise<void> {
 
 /** The programs that it takes, and what else is missing here. */
 export async function databaseNeeds(): Promise<string[]> {
-  const server = await Deno.stat(`${BIN}/initdb`).then(() => [], () => ["postgresql-15"]);
+  const server = await Deno.stat(`${BIN}/initdb`).then(() => [], () => ["postgresql"]);
   const programs = ["psql", "setpriv", "blkid", "mkfs.ext4"];
   return [...MOUNT_TOOLS, ...programs, ...server, ...await mountMissing("ext4")];
 }

@@ -9,8 +9,9 @@ import { checkRows, database, databaseNeeds, startDatabase, Writer } from "./dat
 import { SERVE_FILE } from "./mounts.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
+import { sized } from "../size.ts";
 
-const TAKEOVERS = Number(Deno.env.get("BASCULE_TAKEOVERS") ?? 4);
+const TAKEOVERS = Number(Deno.env.get("BASCULE_TAKEOVERS") ?? sized(2, 4));
 const SHOW = Deno.env.has("BASCULE_TAKEOVERS");
 
 /** How a takeover comes about. Gives the node that has to take over, and what mends the other. */

@@ -12,10 +12,11 @@ import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import { OverlappingLoad } from "./overlapping_load.ts";
+import { sized } from "../size.ts";
 
 const MIB = 1 << 20;
 const HALF = 32 * MIB;
-const ROUNDS = Number(Deno.env.get("BASCULE_KILLS") ?? 6);
+const ROUNDS = Number(Deno.env.get("BASCULE_KILLS") ?? sized(4, 6));
 const SHOW = Deno.env.has("BASCULE_KILLS");
 
 function fio(node: Node, ...args: string[]): string[] {

@@ -1,6 +1,7 @@
 /** File systems on an export, mounted through FUSE and a loop device: this kernel may have no nbd. */
 import { run } from "./network.ts";
 import type { Node } from "./node.ts";
+import { whyNot } from "../needs.ts";
 
 /** What a mount takes, beside the programs of the file system. */
 export const MOUNT_TOOLS = ["nbdfuse", "fusermount3", "mount", "losetup", "unshare"];
@@ -44,9 +45,10 @@ export function mounted(node: Node, prepare: string, work: string): string[] {
   return ["sh", "-c", script, "sh", node.directory, uri(node)];
 }
 
-/** What is missing for mounts of a file system here, of names as `hasTool` takes them. */
+/** What this machine lacks for mounting a file system, in the form that `e2eTest` accepts. */
 export async function mountMissing(type: string): Promise<string[]> {
-  if (Deno.uid() !== 0) return ["the rights of root"];
+  if (Deno.uid() !== 0) return ["root"];
+  if (whyNot([`mkfs.${type}`]) !== undefined) return [`mkfs.${type}`];
   const test = "f=$(mktemp) && truncate -s 400M $f && " +
     `mkfs.${type} -q $f && d=$(mktemp -d) && mount -o loop $f $d; code=$?; ` +
     "umount $d; rm -rf $f $d; exit $code";

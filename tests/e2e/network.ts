@@ -8,7 +8,6 @@
  * @module
  */
 import { namespacesMissing } from "../os/namespace.ts";
-import { hasTool } from "../dataplane/fixtures.ts";
 
 /** How a program that ran to its end went. */
 export interface Outcome {
@@ -80,9 +79,8 @@ export function e2eTest(
   test: () => Promise<void>,
   asked = 0,
 ): void {
-  const reason = namespacesMissing();
-  const missing = tools.filter((tool) => !hasTool(tool)).join(", ");
-  const needs = reason ?? (missing === "" ? undefined : `needs ${missing}`);
+  // The compiler builds the launcher of the executable.
+  const needs = namespacesMissing(["cc", ...tools]);
   if (needs === undefined) Deno.test({ name, fn: test, timeout: LONGEST + asked });
   else Deno.test.ignore(`not run here (${needs}): ${name}`, () => {});
 }

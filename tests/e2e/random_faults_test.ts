@@ -15,8 +15,9 @@ import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
+import { sized } from "../size.ts";
 
-const SECONDS = Number(Deno.env.get("BASCULE_FAULT_SECONDS") ?? 45);
+const SECONDS = Number(Deno.env.get("BASCULE_FAULT_SECONDS") ?? sized(25, 45));
 const BLOCKS = blocks(0, 512);
 
 function sleep(milliseconds: number): Promise<void> {

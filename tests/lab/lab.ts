@@ -8,7 +8,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { hasTool } from "../dataplane/fixtures.ts";
+import { whyNot } from "../needs.ts";
 import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
@@ -26,7 +26,7 @@ import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
 const PATIENCE = 300_000;
 const MIB = 1 << 20;
-const TOOLS = "apt-get dpkg-deb cpio depmod mke2fs xz ip".split(" ");
+const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
 const GUARDIAN = 'read -r _; rm -rf "$1"';
 
@@ -39,7 +39,7 @@ ip -o address show to ${VIRTUAL_ADDRESS}`;
 /** What this machine lacks for a lab of that make; empty: nothing. */
 export function lackForLab(emulated: boolean): string {
   const tools = [...TOOLS, ...emulated ? ["qemu-system-x86_64", "qemu-img"] : [USER_MODE]];
-  return Deno.uid() !== 0 ? "root" : tools.filter((tool) => !hasTool(tool)).join(", ");
+  return whyNot(tools)?.replace("needs ", "") ?? "";
 }
 
 /** The machines and what connects them. */

@@ -5,9 +5,9 @@ const OS = new URL("../../src/os", import.meta.url).href;
 /** Prints of a program that has a descriptor open, USR1 blocked and, where it may, real time. */
 async function printed(code: string): Promise<{ pid: number; lines: string[] }> {
   const program = `
-    import { replaceProcess } from "${OS}/exec.ts";
+    import { replaceProcess } from "${OS}/process/exec.ts";
     import { cString, libc } from "${OS}/libc.ts";
-    import { runInRealTime } from "${OS}/scheduling.ts";
+    import { runInRealTime } from "${OS}/process/scheduling.ts";
     const fd = libc.open(cString("/dev/zero"), 0, 0);
     Deno.dlopen("libc.so.6", { sighold: { parameters: ["i32"], result: "i32" } }).symbols.sighold(10);
     runInRealTime();

@@ -5,6 +5,7 @@
  */
 import { fromFileUrl } from "./paths.ts";
 import type { Command } from "./namespace_agent.ts";
+import { whyNot } from "../needs.ts";
 
 async function ip(...args: string[]): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command("ip", { args }).output();
@@ -12,18 +13,12 @@ async function ip(...args: string[]): Promise<string> {
   return new TextDecoder().decode(stdout);
 }
 
-/** Why namespaces cannot be made here; undefined when they can. */
-export function namespacesMissing(): string | undefined {
-  if (Deno.uid() !== 0) return "needs root";
-  try {
-    const probe = new Deno.Command("unshare", { args: ["--net", "true"] }).outputSync();
-    if (!probe.success) return "needs root with the right to make network namespaces";
-    const { success } = new Deno.Command("ip", { args: ["-V"] }).outputSync();
-    return success ? undefined : "needs iproute2";
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return "needs iproute2 and util-linux";
-    throw error;
-  }
+/** Why a test with network namespaces and these programs cannot run, or undefined if it can. */
+export function namespacesMissing(programs: readonly string[] = []): string | undefined {
+  return whyNot(["root", "ip", "unshare", ...programs], [
+    "unshare --net true",
+    "the privilege to create network namespaces",
+  ]);
 }
 
 /** One end of the cable. */

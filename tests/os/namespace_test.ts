@@ -16,7 +16,7 @@ type ListedAddress = Omit<InterfaceAddress, "validLifetime"> & {
   readonly validLifetime: number | null;
 };
 
-const missing = namespacesMissing();
+const missing = namespacesMissing(["ping"]);
 
 /** A test in namespaces; where there are none, the list of tests says that it was not run. */
 function testInNamespaces(name: string, run: (a: Side, b: Side) => Promise<void>): void {

@@ -35,7 +35,7 @@ withDirectory(
     }
     assert.equal(await Deno.readTextFile(`${dir}/seen`), "nobody 65534 4242 hello\n".repeat(2));
   },
-  { needsRoot: true },
+  { needsRoot: true, needs: ["cc"] },
 );
 
 withDirectory("what a stop command leaves gets the stop signal", async (dir, ends) => {

@@ -9,6 +9,8 @@ import type { ResourceConfig } from "../../src/config/types.ts";
 import { listAddresses } from "../../src/os/net/netlink.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
 import { never, testContext, TIMES } from "./fixtures.ts";
+import { testUnless } from "../needs.ts";
+import { namespacesMissing } from "../os/namespace.ts";
 
 const COMMON = { ...TIMES, startTimeout: 20_000, stopTimeout: 20_000, monitorInterval: 1_000 };
 
@@ -34,10 +36,7 @@ const RESOURCES: Readonly<Record<string, ResourceConfig>> = {
 
 /** Registers the test of one of the resources above; `files` have to be installed for it. */
 export function namespaceTest(name: string, files: readonly string[]): void {
-  const missing = files.filter((path) => !exists(path));
-  const needs = Deno.uid() === 0 ? missing.join(", ") : "root";
-  if (needs !== "") return Deno.test.ignore(`not run here (needs ${needs}): ${name}`, () => {});
-  Deno.test(name, async () => {
+  testUnless(namespacesMissing(files), name, async () => {
     const network = "ip link add v0 type veth peer name v1 && ip link set v0 up && " +
       'ip link set v1 up && ip address add 10.9.0.1/24 dev v0 && exec timeout 60 "$@"';
     const self = new URL(import.meta.url).pathname;
@@ -49,14 +48,6 @@ export function namespaceTest(name: string, files: readonly string[]): void {
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     assert.equal(code, 0, said);
   });
-}
-
-function exists(path: string): boolean {
-  try {
-    return Deno.statSync(path).isFile;
-  } catch {
-    return false;
-  }
 }
 
 async function holdsItsAddress(config: ResourceConfig): Promise<void> {

@@ -133,4 +133,4 @@ withDirectory("the guard freezes and ends a container that a daemon runs", async
   await group.stop(true);
   group.runner.close();
   await group.guard.gone();
-});
+}, { needs: ["cc"] });

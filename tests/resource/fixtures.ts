@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
 import { leaveOutlets } from "../../src/resource/process/output/outlet.ts";
+import { testUnless, whyNot } from "../needs.ts";
 
 /** A context that writes down what it is told. */
 export interface TestContext extends Omit<ResourceContext, "guard"> {
@@ -99,10 +100,10 @@ export async function numberIn(path: string): Promise<number> {
 export function withDirectory(
   name: string,
   body: (dir: string, ends: (pid: number) => number) => Promise<void>,
-  options: { readonly needsRoot?: boolean } = {},
+  options: { readonly needsRoot?: boolean; readonly needs?: readonly string[] } = {},
 ): void {
-  const ignore = options.needsRoot === true && Deno.uid() !== 0;
-  Deno.test({ name, ignore }, async () => {
+  const needs = [...options.needsRoot ? ["root"] : [], ...options.needs ?? []];
+  testUnless(whyNot(needs), name, async () => {
     const dir = await Deno.makeTempDir({ prefix: "bascule-resource-" });
     const pids: number[] = [];
     try {

@@ -79,7 +79,7 @@ function guardTest(
     }
     assert.deepEqual(guardsOf(dir), []);
     assert.ok(![...Deno.readDirSync(dir)].some(({ name }) => name.startsWith("guard.")));
-  }, { needsRoot });
+  }, { needsRoot, needs: ["cc"] });
 }
 
 guardTest(

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { namespacesMissing } from "../os/namespace.ts";
 
 let namespaces = 0;
 
@@ -18,9 +19,10 @@ async function run(...command: string[]): Promise<string> {
 
 /** One scenario of ip_scenarios.ts in a namespace of its own; needs root. */
 function scenario(name: string): void {
+  const reason = namespacesMissing();
   Deno.test({
-    name,
-    ignore: Deno.uid() !== 0,
+    name: reason === undefined ? name : `not run here (${reason}): ${name}`,
+    ignore: reason !== undefined,
     async fn() {
       const namespace = `bascule-ip-${Deno.pid}-${++namespaces}`;
       await run("ip", "netns", "add", namespace);

@@ -1,6 +1,6 @@
 /** Loop devices with file systems, for the tests of mounts. */
 
-import { hasTool } from "../dataplane/fixtures.ts";
+import { whyNot } from "../needs.ts";
 import { must, run } from "../e2e/network.ts";
 
 /** A file system on a device, and a directory for it. */
@@ -13,11 +13,8 @@ export interface LoopDevice {
 
 /** What is missing on this machine for mounts of a file system. */
 async function missing(type: string): Promise<string | null> {
-  if (Deno.uid() !== 0) return "needs root";
-  const tools = ["losetup", "mount", "find", "blkid", `mkfs.${type}`].filter((tool) =>
-    !hasTool(tool)
-  );
-  if (tools.length > 0) return `needs ${tools.join(", ")}`;
+  const reason = whyNot(["root", "losetup", "mount", "find", "blkid", `mkfs.${type}`]);
+  if (reason !== undefined) return reason;
   const script = "f=$(mktemp) && truncate -s 400M $f && " +
     `mkfs.${type} -q $f && d=$(mktemp -d) && mount -o loop $f $d; code=$?; umount $d; rm -rf $f $d; ` +
     "exit $code";

@@ -293,15 +293,22 @@ await deviceTest(
     const path = Deno.env.get("PATH")!;
     const slow = `${loop.directory}/bin`;
     await Deno.mkdir(slow);
-    const script = `#!/bin/sh\nPATH='${path}'\numount "$@"; sleep 4\n`;
+    // This umount does its work, but does not exit until the test releases it.
+    const script = `#!/bin/sh\nPATH='${path}'\numount "$@"; touch '${slow}/unmounted'
+      while [ -e '${slow}/unmounted' ]; do sleep 0.05; done\n`;
     await Deno.writeTextFile(`${slow}/umount`, script, { mode: 0o755 });
     try {
       Deno.env.set("PATH", `${slow}:${path}`);
-      assert.deepEqual(await kind.stop(AbortSignal.timeout(500), true), { clean: false });
+      const timeout = new AbortController();
+      const stopped = kind.stop(timeout.signal, true);
+      await eventually("umount has done its work", () => exists(`${slow}/unmounted`));
+      timeout.abort();
+      assert.deepEqual(await stopped, { clean: false });
     } finally {
       Deno.env.set("PATH", path);
     }
     await kind.start(never());
+    await Deno.remove(`${slow}/unmounted`);
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
     assert.ok(!(await mountTable()).some((mount) => mount.path === loop.path));
   },

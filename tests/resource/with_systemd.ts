@@ -1,5 +1,6 @@
 /** Tests that need a real systemd. */
 import assert from "node:assert/strict";
+import { whyNot } from "../needs.ts";
 
 const BESIDE = new URL("./with_systemd.sh", import.meta.url).pathname;
 
@@ -14,7 +15,8 @@ async function withSystemd(command: readonly string[]): Promise<{ code: number; 
 
 /** Why there is no systemd to be had; empty where there is. */
 const missing = await (async () => {
-  if (Deno.uid() !== 0) return "needs root";
+  const reason = whyNot(["root", "cc", "systemctl"]);
+  if (reason !== undefined) return reason;
   return (await withSystemd(["true"])).code === 0 ? "" : "needs namespaces in which systemd starts";
 })();
 

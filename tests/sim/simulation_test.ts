@@ -4,14 +4,15 @@ import { describeOptions, drawOptions, PLAIN } from "../../src/sim/ground/option
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld } from "../../src/sim/world_file.ts";
 import { KNOWN_WORLDS } from "./seeds.ts";
+import { sized } from "../size.ts";
 
 const MINUTE = 60_000;
 /** From seed 1 on. Always the same ones: `deno task hunt` looks for others. */
-const WORLDS = 250;
+const WORLDS = sized(30, 250);
 
 Deno.test(`no promise is broken in the worlds of the first ${WORLDS} seeds`, async () => {
   const duration = 10 * MINUTE;
-  const jobs = navigator.hardwareConcurrency;
+  const jobs = sized(1, navigator.hardwareConcurrency);
   const main = new URL("../../main.ts", import.meta.url).pathname;
   const program = [Deno.execPath(), "run", "-A", "--quiet", main];
   const broken: string[] = [];

@@ -3,9 +3,10 @@ import type { Rule } from "../../src/journal/rules.ts";
 import { drawThemed, type Theme, THEMES } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld, worldLines } from "../../src/sim/world_file.ts";
+import { sized } from "../size.ts";
 
 /** Of each theme, from seed 1 on. `deno task hunt` looks for others. */
-const WORLDS = 20;
+const WORLDS = sized(10, 20);
 
 /** What the worlds of a theme exist for. */
 const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {

@@ -1,13 +1,5 @@
 /** Plain TCP connections to a server on this machine. */
 
-/** A port that nobody listens on. */
-export function freePort(): number {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
-  return port;
-}
-
 /** Sends a text and gives all that comes back; empty if the connection is refused or reset. */
 export async function exchange(port: number, text: string): Promise<string> {
   let connection: Deno.TcpConn;

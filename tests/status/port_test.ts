@@ -7,7 +7,8 @@ import type { StatusDocument } from "../../src/status/types.ts";
 import { STATUS_PORT } from "../../src/status/web/messages.ts";
 import { StatusPort } from "../../src/status/web/port.ts";
 import { SCRIPT } from "../../src/status/web/script.ts";
-import { exchange, freePort } from "./exchange.ts";
+import { exchange } from "./exchange.ts";
+import { freePort } from "../ports.ts";
 import { DOCUMENT, RUNNING } from "./fixtures.ts";
 
 const MAIN_MODULE = new URL("../../main.ts", import.meta.url).href;

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { HttpServer, plain, type ServerSettings } from "../../src/status/web/server.ts";
-import { exchange, freePort, readAll } from "./exchange.ts";
+import { exchange, readAll } from "./exchange.ts";
+import { freePort } from "../ports.ts";
 
 function serverTest(
   name: string,

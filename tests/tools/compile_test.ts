@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { compile } from "../../tools/compile/compile.ts";
 import { findDenort, type Surroundings } from "../../tools/compile/denort.ts";
+import { testWith } from "../needs.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname.replace(/\/$/, "");
 const NOWHERE: Surroundings = {
@@ -41,7 +42,7 @@ async function signalled(
   return await child.status;
 }
 
-Deno.test("the single-file executable is the program, whole", async (t) => {
+testWith("cc")("the single-file executable is the program, whole", async (t) => {
   await withFolder(async (folder) => {
     const probe = `${folder}/probe`;
     const said: string[] = [];
@@ -138,7 +139,7 @@ Deno.test("the single-file executable is the program, whole", async (t) => {
   });
 });
 
-Deno.test("a program that cannot be bundled is an error that names it", async () => {
+testWith("cc")("a program that cannot be bundled is an error that names it", async () => {
   await withFolder(async (folder) => {
     const options = {
       root: ROOT,

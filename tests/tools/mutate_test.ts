@@ -3,6 +3,7 @@ import { hunt } from "../../tools/mutate/hunt.ts";
 import { huntMutation } from "../../tools/mutate/main.ts";
 import { applyPatch, checkPatches } from "../../tools/mutate/mutation.ts";
 import { MUTATIONS } from "../../tools/mutate/mutations.ts";
+import { sized } from "../size.ts";
 
 /** Those that the simulator finds within few worlds; `deno task mutate` hunts them all. */
 const QUICK = [
@@ -30,7 +31,7 @@ Deno.test("the worlds written for mutations break nothing while the code is whol
   // A broken one would be passed over in every hunt, and its mutation said to survive.
   for (const { name, world = null } of MUTATIONS) {
     if (world === null) continue;
-    const { seed, violation } = hunt(1, 4, 5, "any", [], world);
+    const { seed, violation } = hunt(1, sized(1, 4), 5, "any", [], world);
     assert.equal(seed, null, `${name}, seed ${seed}: ${violation}`);
   }
 });

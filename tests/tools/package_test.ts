@@ -15,7 +15,7 @@ const date = new Date("2026-01-01");
 
 // Breaks when a purge takes the key along, or the unit names another program than the package has.
 testWhere(
-  "which dpkg; test $(id -u) = 0",
+  "which root dpkg",
   "dpkg installs, upgrades and purges; key and state stay",
   async (dir) => {
     const made = (version: string) => {

@@ -1,20 +1,98 @@
 import assert from "node:assert/strict";
-import { FileByFile, partsOf } from "../../tools/test.ts";
+import { filesUnder, textOf } from "../../tools/source_tree.ts";
+import { SECONDS } from "../../tools/test/durations.ts";
+import { PACKAGES } from "../../tools/test/packages.ts";
+import { ALWAYS_QUICK, type Job, jobsOf, runInOrder, select } from "../../tools/test/plan.ts";
+import { Report } from "../../tools/test/report.ts";
 
-Deno.test("every test is in one of the two processes", () => {
-  const names = ["tidy_test.ts", "seed.ts", "lab", "agent", "e2e", "new_part"];
-  assert.deepEqual(partsOf(names), [["e2e", "lab"], ["agent", "new_part", "tidy_test.ts"]]);
+const FILES = filesUnder("tests");
+
+Deno.test("every test file, including a new one, is run by exactly one of the two sets", () => {
+  const files = [...FILES, "tests/new_test.ts", "tests/new/a/b_test.ts", "tests/e2e/new_test.ts"];
+  const run = (["quick", "rest"] as const).flatMap((set) => jobsOf(select(files, set)));
+  const expected = files.filter((file) => file.endsWith("_test.ts")).sort();
+  assert.deepEqual(run.flatMap((job) => job.files).sort(), expected);
+  assert.deepEqual(select(files, "all").sort(), expected);
 });
 
-Deno.test("what a file says is shown in one piece", () => {
-  const shown: string[] = [];
-  const kept = new FileByFile((text) => shown.push(text));
-  kept.take("\x1b[0m\x1b[38;5;245mrunning 2 tests from ./tests/a_test.ts\n");
-  kept.take("one ... ok\n");
-  assert.equal(shown.length, 0);
-  kept.take("running 1 test from ./tests/b_test.ts\n");
-  assert.deepEqual(shown.map((text) => text.split("\n").length), [3]);
-  kept.showRest();
-  kept.showRest();
-  assert.equal(shown.length, 2);
+Deno.test("no test file has a name or a place that the runner would overlook", () => {
+  const isTestForDeno = (file: string) => /(^|[/._])test\.[cm]?[jt]sx?$/.test(file);
+  const found = filesUnder().filter((file) => isTestForDeno(file) && file !== "tools/test.ts");
+  assert.deepEqual(found, select(FILES, "all"));
+});
+
+Deno.test("the quick set has tests for every part of the program", () => {
+  const quick = select(FILES, "quick");
+  const parts = new Set(
+    filesUnder("src").filter((file) => file.endsWith(".ts")).map((file) => {
+      return file.split("/")[1];
+    }),
+  );
+  const isCovered = (part = "") => quick.some((file) => file.startsWith(`tests/${part}/`));
+  assert.deepEqual([...parts].filter((part) => !isCovered(part)), []);
+});
+
+Deno.test("the files that the plan lists exist", () => {
+  const listed = [...Object.keys(SECONDS), ...ALWAYS_QUICK];
+  assert.deepEqual(listed.filter((file) => !FILES.includes(file)), []);
+});
+
+Deno.test("paths limit a set to files and folders", () => {
+  const files = ["tests/os/a_test.ts", "tests/ost/a_test.ts", "tests/b_test.ts"];
+  assert.deepEqual(select(files, "all", ["./tests/os/", "tests/b_test.ts"]), [files[0], files[2]]);
+});
+
+Deno.test("jobs start in order and never exceed the capacity", async () => {
+  const jobs: Job[] = [2, 1, 1, 1, 4].map((width) => ({ files: [], computes: false, width }));
+  const loads: number[] = [];
+  let load = 0;
+  await runInOrder(jobs, 3, async ({ width }) => {
+    loads.push(load += width);
+    await new Promise((resolve) => setTimeout(resolve));
+    load -= width;
+  });
+  // A job that is wider than the capacity runs alone.
+  assert.deepEqual(loads, [2, 3, 2, 3, 4]);
+  assert.equal(load, 0);
+});
+
+Deno.test("the summary adds up all processes and gives one installation command", () => {
+  const report = new Report();
+  const output = (needs: string) =>
+    `one ... ok (1ms)\nnot run here (needs ${needs}): two ... \x1b[33mignored\x1b[0m (0ms)\n\n` +
+    "\x1b[32mok\x1b[0m | 1 passed (2 steps) | 0 failed | 1 ignored (5ms)\n\n";
+  for (const needs of ["cc", "root, /usr/sbin/sshd", "cc"]) {
+    assert.doesNotMatch(report.add("a_test.ts", output(needs), 0), /passed/);
+  }
+  assert.ok(report.passes);
+  assert.deepEqual(report.summary(61).trim().split("\n"), [
+    "3 tests did not run on this machine:",
+    "    2  needs cc",
+    "    1  needs root, /usr/sbin/sshd",
+    "To install the missing programs on Debian, run as root:",
+    "  apt-get install --no-install-recommends gcc libc6-dev openssh-server",
+    "",
+    "ok | 3 passed | 0 failed | 3 ignored (1m1s)",
+  ]);
+});
+
+Deno.test("a failed test, a crash and an unexplained exit code each fail the run", () => {
+  for (
+    const [output, code] of [
+      ["one ... FAILED (1ms)\n ERRORS \nthe cause\nFAILED | 0 passed | 1 failed (1ms)\n", 1],
+      ["one ...the cause", 0],
+      ["the cause\nok | 0 passed | 0 failed (1ms)\n", 139],
+    ] as const
+  ) {
+    const report = new Report();
+    report.add("a_test.ts", output, code);
+    assert.ok(!report.passes);
+    assert.match(report.summary(1), /the cause\n.*\nFAILED \| 0 passed \| 1 failed \(0m1s\)\n$/s);
+  }
+});
+
+Deno.test("CI installs every package that the summary can recommend", () => {
+  const installed = /^packages=\((.*?)^\)/ms.exec(textOf(".ci/run"))![1]!.replace(/#.*/g, "");
+  const names = installed.split(/\s+/).map((name) => name.replace(/-\d+$/, ""));
+  assert.deepEqual(Object.keys(PACKAGES).filter((name) => !names.includes(name)), []);
 });

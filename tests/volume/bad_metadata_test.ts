@@ -17,6 +17,7 @@ import {
   readLog,
 } from "../../src/volume/disk/log_format.ts";
 import { encodeSuperblock } from "../../src/volume/disk/superblock.ts";
+import { FULL } from "../size.ts";
 
 const SIZE = 128 * 1024 * 1024;
 const EXPECTED = { volume: "data", size: SIZE };
@@ -108,7 +109,7 @@ Deno.test("every single bit of the activity log may flip: no extent is forgotten
     // All bits of the headers of every sector; of the bodies, which only the checksum sees, a part.
     eachFlip(bytes, LOG_OFFSET, end, (bit) => {
       const inSector = (bit >>> 3) % 512;
-      if (inSector >= 48 && transactions !== 9 && bit % 61 !== 0) return;
+      if (inSector >= 48 && !(FULL && transactions === 9) && bit % 61 !== 0) return;
       assert.ok(covers(readLog(LAYOUT, bytes, from)), `bit ${bit} after ${transactions}`);
     });
   }

@@ -72,12 +72,15 @@ export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
       stdin: "null",
       env: { LC_ALL: "C" },
     });
-    const { success, stderr } = await command.output().catch((error: unknown) => {
-      if (error instanceof Deno.errors.NotFound) {
-        throw new Error("no C compiler: apt-get install gcc libc6-dev");
-      }
-      throw error;
-    });
+    // `output` throws synchronously if the program does not exist.
+    const { success, stderr } = await Promise.try(() => command.output()).catch(
+      (error: unknown) => {
+        if (error instanceof Deno.errors.NotFound) {
+          throw new Error("no C compiler: apt-get install gcc libc6-dev");
+        }
+        throw error;
+      },
+    );
     if (!success) {
       throw new Error(
         `cannot compile ${source} (needs the Debian packages gcc and libc6-dev):\n` +

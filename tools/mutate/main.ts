@@ -54,7 +54,7 @@ async function runTests(folder: string, file: string): Promise<Hunt> {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "-A", "--no-check", "--fail-fast", file],
     cwd: folder,
-    env: { NO_COLOR: "1" },
+    env: { NO_COLOR: "1", BASCULE_FULL: "1" },
     signal: AbortSignal.timeout(30 * PATIENCE),
   }).output();
   const said = new TextDecoder().decode(stdout);

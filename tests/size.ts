@@ -1,0 +1,20 @@
+/**
+ * The size of long enumerations and of series of random rounds. By default a test runs a fixed subset,
+ * so that a commit always has the same result. `deno task test:full` sets `BASCULE_FULL=1`, which
+ * selects the full form.
+ *
+ * @module
+ */
+
+/** Whether tests run in their full form. */
+export const FULL: boolean = Deno.env.get("BASCULE_FULL") === "1";
+
+/** A number of rounds or seeds: `usual` by default, and `full` in the full form. */
+export function sized(usual: number, full: number): number {
+  return FULL ? full : usual;
+}
+
+/** Whether the case with this index is run: every `stride`th by default, and all in the full form. */
+export function isSampled(index: number, stride: number): boolean {
+  return FULL || index % stride === 0;
+}

@@ -1,0 +1,95 @@
+/**
+ * Which test files belong to the quick set, and how files are distributed over processes.
+ *
+ * There are two kinds of test files. Some only compute, in simulated time, so their result does not
+ * depend on the load. They run at a low priority, one process per core. All others spend most of
+ * their time waiting for real timers and processes. They run at normal priority, two per core.
+ * Within each kind, the longest files start first.
+ *
+ * @module
+ */
+import { relative, resolve } from "node:path";
+import { ROOT } from "../source_tree.ts";
+import { SECONDS } from "./durations.ts";
+
+/** Every test file is either in the quick set or in the rest. */
+export type TestSet = "quick" | "rest" | "all";
+
+/** The work of one process. */
+export interface Job {
+  /** Paths relative to the root of the repository. */
+  readonly files: readonly string[];
+  /** Whether the files only compute. */
+  readonly computes: boolean;
+  /** How many ordinary jobs this job counts as. */
+  readonly width: number;
+}
+
+/** These files are in the quick set although they are slow. The first two perform real failovers. */
+export const ALWAYS_QUICK: readonly string[] = [
+  "tests/demo/demo_test.ts",
+  "tests/e2e/takeover_test.ts",
+  "tests/scenarios/scenarios_test.ts",
+];
+/** These files are not in the quick set, however fast they are. The last one downloads packages. */
+const NEVER_QUICK = /^tests\/(e2e\/|lab\/|import\/packaged_test)/;
+const COMPUTES = /^tests\/(cluster\/|scenarios\/|sim\/|volume\/|wire\/|tools\/mutate_test)/;
+/**
+ * The files that match one of these patterns share a JavaScript isolate. They all run the simulator,
+ * which V8 would otherwise optimize again for each file, at a cost of several seconds each time.
+ */
+const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
+const WIDTHS: Readonly<Record<string, number>> = {
+  // The demo has a deadtime of one second, and without root its agents have no real-time priority.
+  "tests/demo/demo_test.ts": 3,
+  // Three emulated machines keep two cores busy.
+  "tests/lab/cluster_test.ts": 2,
+};
+
+function isQuick(file: string): boolean {
+  return ALWAYS_QUICK.includes(file) || !(NEVER_QUICK.test(file) || file in SECONDS);
+}
+
+/** The test files of a set. If `paths` is not empty, only those that are in one of these paths. */
+export function select(
+  files: readonly string[],
+  set: TestSet,
+  paths: readonly string[] = [],
+): string[] {
+  const prefixes = paths.map((path) => `${relative(ROOT, resolve(ROOT, path))}/`);
+  return files.filter((file) =>
+    file.endsWith("_test.ts") && (set === "all" || isQuick(file) === (set === "quick")) &&
+    (paths.length === 0 || prefixes.some((prefix) => `${file}/`.startsWith(prefix)))
+  );
+}
+
+/** Distributes files over jobs, and returns the longest job first. */
+export function jobsOf(files: readonly string[]): Job[] {
+  const groups = Map.groupBy(files, (file) => TOGETHER.find((each) => each.test(file)) ?? file);
+  const seconds = (group: string[]) => group.reduce((sum, file) => sum + (SECONDS[file] ?? 1), 0);
+  return [...groups.values()].sort((one, other) => seconds(other) - seconds(one)).map((files) => ({
+    files,
+    computes: COMPUTES.test(files[0]!),
+    width: WIDTHS[files[0]!] ?? 1,
+  }));
+}
+
+/** Starts each job as soon as it fits into `capacity` beside the jobs that are still running. */
+export async function runInOrder(
+  jobs: readonly Job[],
+  capacity: number,
+  run: (job: Job) => Promise<void>,
+): Promise<void> {
+  const running = new Set<Promise<void>>();
+  let used = 0;
+  for (const job of jobs) {
+    while (used > 0 && used + job.width > capacity) await Promise.race(running);
+    used += job.width;
+    const ended: Promise<void> = run(job).then(() => {
+      used -= job.width;
+      running.delete(ended);
+    });
+    running.add(ended);
+  }
+  await Promise.all(running);
+}
