@@ -257,6 +257,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     limit.clear();
     assert.deepEqual(await all.kind.stop(never(), true), { clean: true });
     assert.match(await activeState("part.service"), /^(inactive|failed)$/);
+
+    // Breaks when a unit like nfs-server.service, which has parts but does the work itself, is reported.
+    unit("all.service", ["Type=oneshot", "ExecStart=/bin/sleep 0", "[Unit]", "Wants=part.service"]);
+    await systemctl("daemon-reload");
+    assert.deepEqual(await findingsOf(all.config), []);
   },
 
   async "an alias that goes with its unit's enablement is named"() {

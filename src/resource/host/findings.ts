@@ -105,7 +105,7 @@ function ofAddress(resource: IpResource, node: string): string[] {
 
 async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
   const show = (name: string) => within(PATIENCE, (signal) => showUnit(name, signal));
-  const { Id, LoadState, UnitFileState, Type, ConsistsOf, TriggeredBy } = await show(unit);
+  const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = await show(unit);
   const why = whyNoUnit(unit, LoadState);
   if (why !== null) return [why];
   const findings: string[] = [];
@@ -131,7 +131,8 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
     );
   }
   const parts = unitsIn(ConsistsOf);
-  if (Type === "oneshot" && parts.length > 0) {
+  // postgresql.service starts nothing itself. nfs-server.service also has parts, but is the service.
+  if (/path=\S*\/true /.test(ExecStart) && parts.length > 0) {
     findings.push(
       `${unit} only stands for ${parts.join(", ")}, whose failure nobody would notice; ` +
         `name "systemd:${parts[0]}" in its place`,

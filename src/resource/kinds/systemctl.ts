@@ -19,6 +19,8 @@ export interface UnitState {
   readonly ExecMainStatus: string;
   readonly MainPID: string;
   readonly Type: string;
+  /** The last start command, as `{ path=/bin/true ; argv[]=… }`. */
+  readonly ExecStart: string;
   readonly RemainAfterExit: string;
   readonly InvocationID: string;
   /** How often systemd has restarted it by itself since it was started. */
@@ -45,6 +47,7 @@ const NOTHING: UnitState = {
   ExecMainStatus: "",
   MainPID: "0",
   Type: "",
+  ExecStart: "",
   RemainAfterExit: "",
   InvocationID: "",
   NRestarts: "0",
