@@ -87,7 +87,9 @@ Deno.test("every piece of configuration in the manual is good in the manual's ex
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
   // What the importer writes is compared with the importer, in `manual_test.ts`.
-  const pieces = blocksIn("toml").filter(({ page }) => page !== "docs/migrate.md");
+  // The guides have complete configurations, which `guides_test.ts` checks.
+  const pieces = blocksIn("toml")
+    .filter(({ page }) => page !== "docs/migrate.md" && !page.startsWith("docs/guides/"));
   assert.ok(pieces.length >= 5);
   for (const { page, text } of pieces) {
     const { problems } = parseConfig(pairsOf(merged(example, read(text))!).join("\n"), page);

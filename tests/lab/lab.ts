@@ -323,7 +323,7 @@ export class Lab {
   async #makePrograms(executable: string): Promise<string> {
     const [folder, disk] = [`${this.#directory}/programs`, `${this.#directory}/programs.img`];
     await Deno.mkdir(folder);
-    if (this.plan.fresh) {
+    if (this.plan.fresh && !this.plan.unpackaged) {
       const release = { version: VERSION, date: new Date(), architecture: "amd64" } as const;
       await writePackage({ ...release, executable: await Deno.readFile(executable) }, folder);
     } else await Deno.copyFile(executable, `${folder}/bascule`);

@@ -13,6 +13,7 @@ import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { DATABASE } from "./trials/database.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
+import { GUIDES } from "./trials/guides.ts";
 import { INSTALLATION } from "./trials/installation.ts";
 import { KINDS } from "./trials/kinds.ts";
 import { MACHINES } from "./trials/machines.ts";
@@ -31,6 +32,7 @@ const TRIALS = [
   ...WATCHDOG,
   ...KINDS,
   ...INSTALLATION,
+  ...GUIDES,
 ];
 const USAGE = "deno task lab [--long] [--emulated] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
   "deno task lab [--long] bench\n" +

@@ -32,6 +32,8 @@ export interface Plan {
   readonly installed?: boolean;
   /** They have nothing of bascule but its Debian package, in /usr/local/bin: the trial does the rest. */
   readonly fresh?: boolean;
+  /** With `fresh`: they have the executable in place of the package, which is slow to build. */
+  readonly unpackaged?: boolean;
   /** What each server runs before its agent, in bash. */
   readonly setUp?: string;
   /** Of the volume, for resources that name it. */

@@ -8,6 +8,7 @@ packages=(
   openssh-server curl wget net-tools iptables lsof
   nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun
+  haproxy ipmitool openipmi lvm2 cryptsetup-bin udev
 )
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
 
@@ -45,4 +46,6 @@ cp "$here/commands.sh" "$root/usr/local/lib/"
 cp "$here/lab-commands.service" "$root/etc/systemd/system/"
 chroot "$root" systemctl enable lab-commands.service
 chroot "$root" systemctl mask getty.target systemd-logind.service modprobe@.service
+# Only the trials that need udev start it, because it slows down the boot.
+chroot "$root" systemctl mask systemd-udevd{.service,-control.socket,-kernel.socket} systemd-udev-trigger.service
 mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$disk" 3G

@@ -20,8 +20,8 @@ const HERE = [
   ],
 ] as const;
 
-/** What the manual takes for granted: root gets from the first server to the others, and nginx runs. */
-async function prepare(lab: Lab): Promise<void> {
+/** Lets root log in from node1 to the other nodes, and disables the systemd watchdog of the agent. */
+export async function prepareSsh(lab: Lab): Promise<void> {
   for (const [path, text] of Object.entries(UNHURRIED)) {
     await Promise.all(lab.guests.map((guest) => guest.write(path, text)));
   }
@@ -30,9 +30,16 @@ async function prepare(lab: Lab): Promise<void> {
   );
   await lab.everywhere(`set -e; mkdir -p ~/.ssh; echo '${key}' >~/.ssh/authorized_keys
     echo "* $(</etc/ssh/ssh_host_ed25519_key.pub)" >~/.ssh/known_hosts
+    rmdir /srv/ftp; systemctl start ssh`);
+}
+
+/** What the manual takes for granted: SSH access, and a running nginx. */
+async function prepare(lab: Lab): Promise<void> {
+  await prepareSsh(lab);
+  await lab.everywhere(`set -e
     sed -i 's|/var/www/html|/srv|' /etc/nginx/sites-available/default
     update-rc.d -f nginx remove; update-rc.d nginx defaults
-    rmdir /srv/ftp; systemctl start ssh nginx`);
+    systemctl start nginx`);
 }
 
 /** Runs each step of the quick start on the nodes that it names. */

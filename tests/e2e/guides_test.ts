@@ -1,0 +1,38 @@
+/** The guides that can be followed without a kernel of their own. tests/lab follows all of them. */
+import { withMachines } from "../guides/namespaces.ts";
+import { type Change, follow } from "../guides/runner.ts";
+import { guideText } from "../guides/steps.ts";
+import { startWebServers, withBmcs } from "../guides/surroundings.ts";
+import { e2eTest } from "./network.ts";
+
+const MACHINE = ["systemctl", "ssh", "sshd", "nsenter"];
+
+/** The replica is a file, and the volume is replicated but not mounted. */
+const WITHOUT_MOUNT: readonly Change[] = [
+  ["/dev/vg0/data", "/var/data.img"],
+  ['"20GiB"', '"8MiB"'],
+  ['"mount:/srv", ', ""],
+  [/bascule volume format .*/g, "true"],
+];
+
+// Breaks when a step of the guide fails, or when its failover test does not end as described.
+e2eTest(
+  "the HAProxy guide works as written",
+  [...MACHINE, "haproxy", "curl"],
+  () =>
+    withMachines(["node1", "node2", "witness", "client"], async (site) => {
+      await startWebServers(site);
+      await follow(site, guideText("haproxy"));
+    }),
+);
+
+// Breaks when the fence script does not power off the right node through its BMC.
+e2eTest(
+  "the guide for two nodes with fencing works, without its mount",
+  [...MACHINE, "ipmitool", "ipmi_sim", "ping"],
+  () =>
+    withMachines(
+      ["node1", "node2", "client"],
+      (site) => withBmcs(site, () => follow(site, guideText("two-nodes"), WITHOUT_MOUNT)),
+    ),
+);

@@ -1,0 +1,125 @@
+/**
+ * Machines for the guides that need no kernel of their own: each is a network namespace with its
+ * own systemd (`machine.sh`). They have no block devices, so a volume cannot be mounted.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import { ROOT } from "../../tools/source_tree.ts";
+import { must, Network, type Outcome, run } from "../e2e/network.ts";
+import { basculeExecutable } from "../executable.ts";
+import { type Change, mustRun, type Site } from "./runner.ts";
+
+const BOOT = new URL("machine.sh", import.meta.url).pathname;
+const NUMBERS = { node1: 1, node2: 2, witness: 9, client: 100 };
+
+/** Makes the files of each machine named after it, in the current directory. $0 is the repository. */
+const INSTALL = `ssh-keygen -q -t ed25519 -N '' -f id
+mkdir -p base/etc/ssh base/etc/haproxy base/etc/systemd/system base/units/multi-user.target.wants
+cd base
+mkdir -p var/root/.ssh var/lib/haproxy/dev var/log
+cp -a /etc/group /etc/ld.so.cache /etc/alternatives etc
+sed '/^root:/c root:*:0:0::/var/root:/bin/bash' /etc/passwd >etc/passwd
+touch etc/machine-id
+echo 'hosts: files' >etc/nsswitch.conf
+cp ../id var/root/.ssh/id_ed25519
+cp ../id.pub var/root/.ssh/authorized_keys
+echo "* $(cat ../id.pub)" >var/root/.ssh/known_hosts
+echo 'HostKey /var/root/.ssh/id_ed25519' >etc/ssh/sshd_config
+for target in sysinit basic multi-user shutdown; do
+  printf '[Unit]\\nDefaultDependencies=no\\n' >units/$target.target
+done
+printf '[Service]\\nRuntimeDirectory=sshd\\nExecStart=/usr/sbin/sshd -D\\n' >units/ssh.service
+ln -s ../ssh.service units/multi-user.target.wants
+[ ! -e /lib/systemd/system/haproxy.service ] || cp /lib/systemd/system/haproxy.service units
+# A container may not be allowed to raise its limits, and these machines have no journald.
+sed '/^OOMScoreAdjust\\|^Limit/d; /^\\[Service]/a StandardOutput=append:/var/log/bascule' \\
+  "$0/config/bascule.service" >units/bascule.service
+cd ..
+for name in "$@"; do cp -a base $name; done`;
+
+class Machines implements Site {
+  readonly prefix = "10.88";
+  readonly patience = 60_000;
+  /** The test has checked that the programs are installed. */
+  readonly changes: readonly Change[] = [["apt install", "true"]];
+  readonly #network: Network;
+  readonly #executable: string;
+  readonly #running = new Map<string, { process: Deno.ChildProcess; pid: number }>();
+
+  constructor(network: Network, executable: string) {
+    this.#network = network;
+    this.#executable = executable;
+  }
+
+  run(host: string, script: string): Promise<Outcome> {
+    const machine = this.#running.get(host);
+    assert.ok(machine, `${host} has no power`);
+    const enter = ["nsenter", "-t", `${machine.pid}`, "-m", "-u", "-i", "-n", "-p", "-C"];
+    const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    return run([...enter, "env", "-i", path, "HOME=/var/root", "bash", "-c", script]);
+  }
+
+  connect(host: string, connected: boolean): Promise<void> {
+    return this.#network.plug(host, connected);
+  }
+
+  async power(host: string, on: boolean): Promise<void> {
+    if (on) return await this.#boot(host);
+    const machine = this.#running.get(host);
+    if (machine === undefined) return;
+    this.#running.delete(host);
+    await this.connect(host, false);
+    await this.#network.killAll(host);
+    await machine.process.status;
+  }
+
+  async #boot(host: string): Promise<void> {
+    const network = this.#network;
+    await this.connect(host, true);
+    // The namespace outlives the machine, but a VIP must not.
+    for (const address of await network.addresses(host)) {
+      if (["127.0.0.1", network.address(host, 0), network.address(host, 1)].includes(address)) {
+        continue;
+      }
+      await must(network.on(host, ["ip", "address", "del", `${address}/24`, "dev", "eth0"]));
+    }
+    const process = new Deno.Command("sh", {
+      args: [BOOT, network.namespace(host), `${network.directory}/${host}`, host, this.#executable],
+      stdin: "null",
+      stdout: "piped",
+    }).spawn();
+    let pid = 0;
+    for await (const line of process.stdout.pipeThrough(new TextDecoderStream())) {
+      pid = Number(line);
+      break;
+    }
+    if (!(pid > 1)) assert.fail(`${host} did not boot: exit code ${(await process.status).code}`);
+    this.#running.set(host, { process, pid });
+    await mustRun(this, host, "until ss -Hltn | grep -q ':22 '; do sleep 0.1; done");
+  }
+}
+
+/** Boots these machines, passes them to `test`, and removes them. An error includes the agents' logs. */
+export async function withMachines(
+  names: readonly (keyof typeof NUMBERS)[],
+  test: (site: Site) => Promise<void>,
+): Promise<void> {
+  const executable = await basculeExecutable();
+  const network = await Network.create(
+    names.map((name) => ({ name, number: NUMBERS[name], networks: [0, 1] })),
+  );
+  const machines = new Machines(network, executable);
+  try {
+    await must(["env", "-C", network.directory, "sh", "-ec", INSTALL, ROOT, ...names]);
+    for (const name of names) await machines.power(name, true);
+    await test(machines);
+  } catch (cause) {
+    const logs = names.map((name) => `${network.directory}/${name}/var/log/bascule`);
+    const { stdout } = await run(["tail", "-n", "30", ...logs]);
+    throw new Error(`${cause instanceof Error ? cause.message : cause}\n${stdout}`, { cause });
+  } finally {
+    for (const name of names) await machines.power(name, false);
+    await network.remove();
+  }
+}

@@ -1,0 +1,65 @@
+/** What the guides require beside the nodes: web servers and BMCs. They run on the client. */
+import { mustRun, type Site } from "./runner.ts";
+
+/** Starts the two web servers of the HAProxy guide. */
+export async function startWebServers(site: Site): Promise<void> {
+  await mustRun(
+    site,
+    "client",
+    `for n in 21 22; do ip address add ${site.prefix}.0.$n/24 dev eth0; done
+    printf '%s\\n' 'frontend web' 'mode http' 'timeout client 5s' 'bind :8080' \\
+      'http-request return status 200' >/run/web.cfg
+    systemd-run /usr/sbin/haproxy -db -f /run/web.cfg`,
+  );
+}
+
+/** OpenIPMI's simulator calls this as `NODE get power` or `NODE set power 0`. */
+const CHASSIS = `#!/bin/sh
+if [ "$2" = get ]; then echo "power:$(cat /run/bmc/$1.power)"; else echo "$4" >/run/bmc/$1.wanted; fi`;
+
+function bmcScript(node: string, address: string): string {
+  return `ip address add ${address}/24 dev eth0
+mkdir ${node}; echo 1 | tee ${node}.power >${node}.wanted
+cat >${node}.conf <<END
+name "${node}"
+set_working_mc 0x20
+startlan 1
+addr ${address} 623
+priv_limit admin
+allowed_auths_operator md5
+guid 0123456789abcdef0123456789abcdef
+endlan
+chassis_control "/bin/sh /run/bmc/chassis ${node}"
+user 2 true "fence" "change-me" operator 10 md5
+END
+systemd-run ipmi_sim -n -c $PWD/${node}.conf -f $PWD/commands -s $PWD/${node}
+until ss -Hlun | grep -q ${address}:623; do sleep 0.1; done`;
+}
+
+/** Runs `test` while each data node has a simulated BMC that really controls its power. */
+export async function withBmcs(site: Site, test: () => Promise<void>): Promise<void> {
+  const nodes = ["node1", "node2"];
+  await mustRun(
+    site,
+    "client",
+    `mkdir /run/bmc; cd /run/bmc; echo '${CHASSIS}' >chassis
+    printf '%s\\n' 'mc_setbmc 0x20' 'mc_add 0x20 0 no-device-sdrs 1 1 1 0x9f 1 1' \\
+      'mc_enable 0x20' >commands
+    ${nodes.map((node, index) => bmcScript(node, `${site.prefix}.0.20${index + 1}`)).join("\n")}`,
+  );
+  let ended = false;
+  const obey = async () => {
+    while (!ended) {
+      for (const node of nodes) {
+        const read = `cd /run/bmc; echo "$(<${node}.power) $(<${node}.wanted)"`;
+        const [power, wanted] = (await mustRun(site, "client", read)).trim().split(" ");
+        if (wanted === undefined || wanted === power) continue;
+        await site.power(node, wanted === "1");
+        await mustRun(site, "client", `echo ${wanted} >/run/bmc/${node}.power`);
+      }
+      await new Promise((resolve) => setTimeout(resolve, 500));
+    }
+  };
+  const results = await Promise.allSettled([obey(), test().finally(() => ended = true)]);
+  for (const result of results) if (result.status === "rejected") throw result.reason;
+}

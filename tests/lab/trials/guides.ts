@@ -1,0 +1,129 @@
+/** The how-to guides, step by step on fresh machines. The witness is also the client. */
+import assert from "node:assert/strict";
+import { textOf } from "../../../tools/source_tree.ts";
+import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts";
+import { guideText } from "../../guides/steps.ts";
+import { startWebServers, withBmcs } from "../../guides/surroundings.ts";
+import type { Lab } from "../lab.ts";
+import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
+import type { Trial } from "../trial.ts";
+import { prepareSsh } from "./installation.ts";
+
+/** The lab has other addresses, small disks, slow processors, and no initramfs of its own. */
+const CHANGES: readonly Change[] = [
+  [/192\.0\.2\.3\b/g, VIRTUAL_ADDRESS],
+  [/\.9:6940/g, ".3:6940"],
+  ['"20GiB"', '"128MiB"'],
+  [" 20G\n", " 128M\n"],
+  ["--size 21G", "--size 136M"],
+  ["--size 8G", "--size 48M"],
+  ['keepalive = "500ms"', 'keepalive = "2s"\n   realtime = false'],
+  ['deadtime = "3s"', 'deadtime = "30s"'],
+  [/"systemd:([^"]+)"/g, '{ kind = "systemd", unit = "$1", monitor_timeout = "2m" }'],
+  ["luksFormat", "luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000"],
+  ["update-initramfs -u", "true"],
+  // The image has the packages, and no mirror.
+  ["apt install", "dpkg-query --show"],
+];
+const PLAIN_DISK: readonly Change[] = [["/dev/vg0/data", "/dev/vdc"]];
+
+/** Starts udev, now and at boot, and lets it name the data disk as the guide does. */
+const UDEV = `mkdir -p /etc/udev/rules.d
+echo 'KERNEL=="ubdc|vdc", SYMLINK+="disk/by-partlabel/data"' >/etc/udev/rules.d/61-lab.rules
+systemctl unmask systemd-udevd{.service,-control.socket,-kernel.socket} systemd-udev-trigger.service
+systemctl start systemd-udevd systemd-udev-trigger
+udevadm settle
+modprobe -a dm-crypt xts`;
+
+/** Enables and starts a service, as `apt install` does. The image has removed its links. */
+const started = (name: string) =>
+  `update-rc.d -f ${name} remove; update-rc.d ${name} defaults; systemctl enable --now ${name}`;
+
+function siteOf(lab: Lab): Site {
+  const guest = (host: string) => lab.guests.find(({ name }) => name === host) ?? lab.witness;
+  return {
+    prefix: "10.89",
+    changes: CHANGES,
+    patience: 400_000,
+    run: (host, script) => guest(host).run(script),
+    connect: (host, connected) => lab.isolate(guest(host), !connected),
+    async power(host, on) {
+      if (on) return guest(host).powerOn();
+      // A person is slower than the write-back of the files that the steps have made.
+      await guest(host).must("sync -f /etc");
+      await guest(host).powerCut();
+    },
+  };
+}
+
+/** `before` runs on both data nodes, ahead of the guide. */
+function guide(name: string, before: string, play: (site: Site) => Promise<void>): Trial {
+  return {
+    name: `guide-${name}`,
+    about: "every step of the guide works, including its failover test",
+    plan: {
+      ...PLAIN,
+      sizeMiB: 128,
+      installed: true,
+      fresh: true,
+      unpackaged: true,
+      memoryMiB: 1024,
+    },
+    async play(lab) {
+      await prepareSsh(lab);
+      const unit = textOf("config/bascule.service");
+      for (const guest of lab.guests) {
+        await guest.write("/etc/systemd/system/bascule.service", unit);
+      }
+      const site = siteOf(lab);
+      await Promise.all(["node1", "node2"].map((host) => mustRun(site, host, before)));
+      await play(site);
+    },
+  };
+}
+
+/** Breaks when a client loses its lock in a failover: Linux then fails its writes with EIO. */
+async function keepsLock(site: Site): Promise<void> {
+  const writer = "exec 7<>/mnt/locked; flock 7; " +
+    "while echo x | dd conv=fsync status=none >&7; do echo >>/run/written; sleep 1; done";
+  const writes = `: >/run/written
+    until [ $(wc -l </run/written) -ge 3 ]; do systemctl is-active writer; sleep 2; done`;
+  await mustRun(site, "client", `systemd-run --unit writer bash -c '${writer}'\n${writes}`);
+  await site.power("node1", false);
+  await mustRun(site, "client", writes);
+  assert.match(await mustRun(site, "node2", "cat /proc/fs/nfsd/clients/*/states"), /type: lock/);
+}
+
+/** Breaks when the filter lets LVM see the backing disk, or a stop leaves a mapped device. */
+async function passiveNodeIsClean(site: Site): Promise<void> {
+  assert.equal(await mustRun(site, "node2", "pvs --noheadings; ls /dev/mapper"), "control\n");
+  const unfiltered = "pvs --noheadings --config 'devices { global_filter = [ \"a|.*|\" ] }'";
+  assert.match(await mustRun(site, "node2", unfiltered), /shared/);
+}
+
+/** One trial for each procedure. */
+export const GUIDES: readonly Trial[] = [
+  guide(
+    "postgresql",
+    started("postgresql"),
+    (site) => follow(site, guideText("postgresql"), PLAIN_DISK),
+  ),
+  guide("nfs", "systemctl enable --now nfs-server", async (site) => {
+    await follow(site, guideText("nfs"), PLAIN_DISK);
+    await keepsLock(site);
+  }),
+  guide("haproxy", started("haproxy"), async (site) => {
+    await startWebServers(site);
+    await follow(site, guideText("haproxy"));
+  }),
+  guide(
+    "two-nodes",
+    "true",
+    (site) => withBmcs(site, () => follow(site, guideText("two-nodes"), PLAIN_DISK)),
+  ),
+  guide("lvm-luks-below", UDEV, (site) => follow(site, guideText("lvm-luks", "Below the volume"))),
+  guide("lvm-luks-on-top", UDEV, async (site) => {
+    await follow(site, guideText("lvm-luks", "On top of the volume"));
+    await passiveNodeIsClean(site);
+  }),
+];
