@@ -1,6 +1,7 @@
 /**
- * A client of the volume's export: it finds a machine that serves, asks, and has an error when no answer
- * comes in time (`freeze_limit`); the volume goes on with it, and a write may still take effect.
+ * A client of the volume's export. It finds the serving machine and sends requests. It receives an
+ * error if no answer arrives within `freeze_limit`, but the volume keeps processing the request, so
+ * a write may still take effect.
  */
 
 import { BLOCK_BYTES } from "../volume/disk/layout.ts";

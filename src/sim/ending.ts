@@ -1,5 +1,6 @@
 /**
- * How a world ends: all is well, and then one thing goes wrong for good. Who is left has to go on in time.
+ * The final phase of a world: one permanent fault hits a healthy cluster, and the remaining nodes
+ * must recover in time.
  */
 
 import { stopTimeOf } from "../cluster/groups/stop_time.ts";
@@ -59,7 +60,10 @@ function returnsAlone(world: World, owner: Machine): void {
   schedule.run(schedule.now + slow(world, RETURN * deadtime), () => dark() === undefined);
   const left = dark();
   if (left === undefined) return;
-  throw new Violation("P4", `${owner.name} is back, can run ${left} as the only one, and does not`);
+  throw new Violation(
+    "P4",
+    `${owner.name} is back and is the only node that can run ${left}, but does not run it`,
+  );
 }
 
 function dies(world: World, owner: Machine): void {
@@ -67,7 +71,7 @@ function dies(world: World, owner: Machine): void {
   world.order.isCalm = true;
   owner.kill(false);
   const limit = slow(world, deadtime) + fencing(world) + TAKEOVER * keepalive;
-  others(world, null, "it died", limit);
+  others(world, null, "it crashed", limit);
 }
 
 /** So many votes, one after the other, a takeover may wait for: reads, rivals and other groups have theirs. */
@@ -80,7 +84,7 @@ function diesAmongSlowVoters(world: World, owner: Machine): void {
   for (const each of world.machines) if (each.witness) each.voteDisk.latency = [vote, vote];
   owner.kill(false);
   const limit = slow(world, deadtime) + fencing(world) + VOTES * vote;
-  others(world, null, `it died, and witnesses take ${vote.toFixed(0)} ms for a vote`, limit);
+  others(world, null, `it crashed, and witnesses take ${vote.toFixed(0)} ms to vote`, limit);
 }
 
 /** So many timeouts of its volume a write may wait for a replica that connects and takes nothing. */
@@ -100,14 +104,17 @@ function losesLongFrames(world: World, owner: Machine): void {
   plane.turn(() => plane.submit({ ...write, value: plane.disk.cache[0]! }));
   schedule.run(schedule.now + slow(world, NARROW * volume!.config.timeout), () => isAnswered);
   if (isAnswered) return;
-  throw new Violation("P4", `a write at ${owner.name} waits for a replica that no data reach`);
+  throw new Violation(
+    "P4",
+    `a write on ${owner.name} keeps waiting for a replica that receives no data`,
+  );
 }
 
 /** So many times deadtime a group may need to leave a dead disk, beside the timeouts of its volume. */
 const DEAD_DISK = 4;
 
 /**
- * Its disk fails or hangs, and nobody mends it; later the replicas lose each other. The other one holds
+ * Its disk fails or hangs permanently, and later the replicas disconnect. The other replica holds
  * everything, so a client that tries again has to be answered, through it or by it.
  */
 function losesItsDisk(world: World, owner: Machine): void {
@@ -123,12 +130,12 @@ function losesItsDisk(world: World, owner: Machine): void {
   const limit = slow(world, DEAD_DISK * deadtime + timeouts);
   const demand = (what: string) => {
     if (isWritten(world, config.name, value, limit)) return;
-    throw new Violation("P4", `nobody takes a write to ${config.name}: ${what}`);
+    throw new Violation("P4", `no node accepts a write to ${config.name}: ${what}`);
   };
   demand(`the disk of ${owner.name} ${disk.hangs ? "hangs" : "has failed"}`);
   schedule.run(schedule.now + deadtime * chance.between(0, 3));
   network.cut(network.routes(["*-*/r"]));
-  demand(`${owner.name} has no disk, and does not reach the other replica`);
+  demand(`${owner.name} has no disk and cannot reach the other replica`);
 }
 
 /** So many times deadtime a group waits for those that it stands `after`, beside their timeouts on each node. */
@@ -166,13 +173,13 @@ function restartsAlone(world: World, owner: Machine): void {
   if (mode !== "majority") return dies(world, owner);
   stopInOrder(world, peersOf(world, owner));
   stopInOrder(world, [owner]);
-  if (owner.agent !== null) throw new Violation("P4", `the agent of ${owner.name} does not end`);
+  if (owner.agent !== null) throw new Violation("P4", `the agent on ${owner.name} does not exit`);
   owner.start();
   const dark = () => groupsWithVolume(config).find((name) => ownerOf(world, name) !== owner);
   schedule.run(schedule.now + slow(world, 3 * deadtime), () => dark() === undefined);
   const left = dark();
   if (left === undefined) return;
-  throw new Violation("P4", `${owner.name} alone is up to date, and waits before it runs ${left}`);
+  throw new Violation("P4", `only ${owner.name} is up to date, but it delays starting ${left}`);
 }
 
 function isIsolated(world: World, owner: Machine): void {
@@ -193,7 +200,7 @@ function isDeaf(world: World, owner: Machine): void {
   );
   const { warntime } = world.config.cluster;
   const limit = slow(world, warntime) + slow(world, deadtime) + ASKED_AGAIN * keepalive;
-  others(world, owner, "it heard nobody any more", limit);
+  others(world, owner, "it stopped receiving heartbeats", limit);
 }
 
 /**
@@ -209,7 +216,7 @@ function losesAllOthers(world: World, owner: Machine): void {
   schedule.run(schedule.now + 3 * deadtime);
   for (const name of groupsWithVolume(world.config)) {
     if (ownerOf(world, name) === owner) continue;
-    throw new Violation("P4", `${owner.name} alone is up to date and does not serve ${name}`);
+    throw new Violation("P4", `only ${owner.name} is up to date, but it does not serve ${name}`);
   }
 }
 
@@ -261,5 +268,8 @@ function others(world: World, but: Machine | null, what: string, limit: number):
   const left = dark();
   if (left === undefined) return;
   const time = (schedule.now - began).toFixed(0);
-  throw new Violation("P4", `nobody else runs ${left} ${time} ms after its owner failed: ${what}`);
+  throw new Violation(
+    "P4",
+    `no other node runs ${left} ${time} ms after its active node failed (${what})`,
+  );
 }

@@ -1,7 +1,7 @@
 /**
- * Makes the list of faults that broke a promise minimal: delta debugging (Zeller and Hildebrandt 2002).
- * Whatever is left out changes what follows, so every shorter list is run anew in the same world; it
- * counts if it breaks the same promise.
+ * Minimizes the list of faults that broke a guarantee, by delta debugging (Zeller and Hildebrandt
+ * 2002). Omitting a fault changes everything after it, so each shorter list is simulated again in
+ * the same world. A list is kept if it breaks the same guarantee.
  */
 
 import type { TimedFault } from "./faults/faults.ts";

@@ -1,33 +1,40 @@
 /**
- * Simulation: whole clusters in simulated time, all from one seed.
+ * Simulates whole clusters in simulated time, all derived from one seed.
  *
- * Runs the production cluster core and the production volume together, on machines whose clocks
- * drift, over a network that loses, doubles, delays and cuts, with disks that forget. Clients
- * write and read all the while. `ground/options.ts` says what kind of world a seed makes,
- * `faults/adversary.ts` draws what goes wrong in it and `faults/injector.ts` does it; `machine/`
- * ties the cores together as the daemon does, on the disks and the network of `hardware/`.
+ * The production cluster core and the production volume run together, on machines whose clocks
+ * drift, with a network that loses, duplicates and delays packets and can be partitioned, and with
+ * disks that lose data. Clients read and write throughout. `ground/options.ts` defines the world
+ * that a seed produces, `faults/adversary.ts` chooses the faults, and `faults/injector.ts` applies
+ * them. `machine/` connects the cores as the daemon does, on the disks and network of `hardware/`.
  *
- * The promises are checked by code that knows nothing of the code that keeps them. In `checks/`:
- * `history.ts` (what clients saw), `register_watch.ts` and `register_clients.ts` (what was agreed),
- * `replica_watch.ts` (replicas hold what was acknowledged), `durable.ts` (what a stop at any moment
- * leaves), `health.ts` (all becomes well again). Here: `world.ts` (one owner; notes mean something)
- * and `ending.ts` (who is left goes on).
+ * The guarantees are checked by code that is independent of the code that provides them:
+ * - `checks/history.ts`: the reads and writes that clients observed.
+ * - `checks/register_watch.ts` and `checks/register_clients.ts`: the agreed records.
+ * - `checks/replica_watch.ts`: replicas contain the acknowledged writes.
+ * - `checks/durable.ts`: the state that a power loss at any moment would leave.
+ * - `checks/health.ts`: the cluster becomes healthy again.
+ * - `world.ts`: each group has one owner, and events are well formed.
+ * - `ending.ts`: the remaining nodes recover from a permanent fault.
  *
- * A run has two phases: one in which things go wrong, then one in which everything is mended and must
- * become well within a bound. Then one thing goes wrong for good, and who is left has to go on in time.
- * A world of a theme (`ground/themes.ts`) has its lasting faults before the repair instead:
- * `faults/last_faults.ts` draws them, and `checks/lasting.ts` demands that groups run in spite of them.
+ * In the first phase, faults occur. In the second, all faults are repaired, and the cluster must
+ * become healthy within a time limit. Finally, one permanent fault occurs, and the remaining nodes
+ * must recover in time. A themed world (`ground/themes.ts`) instead has its lasting faults before
+ * the repair: `faults/last_faults.ts` chooses them, and `checks/lasting.ts` requires that groups
+ * run despite them.
  *
- * What is promised less of while something lasts: a machine that stood still with its clock (`freeze`)
- * may answer for its address, and answer reads, for one lease more; its writes are checked as all are.
- * Where scripts lie, a group may be said to run whose process does not, and a process may be left over
- * on another node; addresses and volumes are the agent's own work and are checked as ever. A disk that
- * is replaced, power where only one machine may lose it, and a voter's lost state are let happen only
- * while the others could make it good. A group of two volumes may have to wait for a person once each
- * node has the newest data of another of them: such worlds keep their disks.
+ * Some faults weaken the guarantees or are restricted:
+ * - A machine that was suspended together with its clock (`freeze`) may hold its address and answer
+ *   reads for one more lease. Its writes are checked as usual.
+ * - If scripts report a false status, a group may appear to run although its process does not, and
+ *   a process may be left on another node. Addresses and volumes are managed by the agent itself
+ *   and are checked as usual.
+ * - A disk is replaced, a voter loses its state, or a machine loses power (where only one may) only
+ *   while the other machines can compensate.
+ * - A group with two volumes may need an administrator if each node has the newest data of a
+ *   different volume, so disks are not replaced in such worlds.
  *
- * A run is replayed from its seed, or from the list of what went wrong in it (`world_file.ts`), which
- * `shrink.ts` makes minimal; `what_if.ts` plays a user's own list on a user's own configuration.
+ * A simulation is replayed from its seed or from its list of faults (`world_file.ts`), which
+ * `shrink.ts` minimizes. `what_if.ts` applies a user's own faults to the user's own configuration.
  *
  * @module
  */
@@ -46,7 +53,7 @@ import { Adversaries } from "./faults/adversary.ts";
 import type { Later } from "./faults/drawn_faults.ts";
 import { planEdits } from "./faults/editor.ts";
 import type { TimedFault } from "./faults/faults.ts";
-import { Injector, MENDING } from "./faults/injector.ts";
+import { Injector, REPAIR_TIME } from "./faults/injector.ts";
 import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
 import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./faults/person.ts";
 import { Chance } from "./ground/chance.ts";
@@ -75,7 +82,7 @@ export interface Outcome {
   readonly faultCount: number;
   /** What was done to the world, in order. */
   readonly faults: readonly TimedFault[];
-  /** Simulated milliseconds until all was well after everything was mended. */
+  /** Simulated milliseconds until all was well after everything was repaired. */
   readonly recovery: number;
   /** The journal rules under which something was noted. */
   readonly rules: readonly string[];
@@ -83,7 +90,7 @@ export interface Outcome {
   readonly violation: string | null;
 }
 
-/** After everything is mended all must be well within so many times deadtime. */
+/** After everything is repaired all must be well within so many times deadtime. */
 const RECOVERY = 60;
 /** So often in a world it is asked what would be found if everything stopped. */
 const LOOKS = 8;
@@ -213,7 +220,7 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   const volumes = buildClients(world);
   const clients = volumes.flatMap((each) => each.clients);
   for (const machine of machines) {
-    // Where the trouble is shorter than deadtime, its mending may have started the machine.
+    // Where the trouble is shorter than deadtime, its repair may have started the machine.
     schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
@@ -234,7 +241,7 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   if (options.lasting) {
     if (faults === null) drawLastFaults(world, later);
     schedule.run(schedule.now + LAST_FAULTS_TIME * options.deadtime);
-    world.fences.mended = true;
+    world.fences.repaired = true;
     checkUnderLastingFaults(world);
   }
   return recover(world, injector, volumes);
@@ -244,16 +251,18 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
 function recover(world: World, injector: Injector, volumes: readonly VolumeClients[]): number {
   const { schedule, options } = world;
   injector.stop();
-  world.fences.mended = true;
-  const mended = schedule.now;
-  const limit = mended + RECOVERY * options.deadtime;
+  world.fences.repaired = true;
+  const repaired = schedule.now;
+  const limit = repaired + RECOVERY * options.deadtime;
   waitUntilWell(world, limit, () => {
     giveUpWhatHoldsUp(world);
     return complaint(world);
   });
-  const recovery = schedule.now - mended;
+  const recovery = schedule.now - repaired;
   // It stays so, while clients go on; then they end.
-  schedule.run(Math.max(schedule.now, mended + MENDING * options.deadtime) + 2 * options.deadtime);
+  schedule.run(
+    Math.max(schedule.now, repaired + REPAIR_TIME * options.deadtime) + 2 * options.deadtime,
+  );
   for (const client of volumes.flatMap(({ clients }) => clients)) client.stop();
   waitUntilWell(world, schedule.now + 10 * options.deadtime, () => {
     const waiting = planesOf(world).reduce((sum, plane) => sum + plane.waiting, 0);
@@ -294,7 +303,7 @@ function waitUntilWell(world: World, limit: number, what: () => string | null): 
     if (schedule.now >= limit) {
       throw new Violation(
         "P4",
-        `at ${schedule.now.toFixed(0)} ms, long after all was mended: ${why}`,
+        `at ${schedule.now.toFixed(0)} ms, long after all faults were repaired: ${why}`,
       );
     }
     schedule.run(Math.min(limit, schedule.now + options.deadtime / 10));

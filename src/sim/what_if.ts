@@ -1,6 +1,6 @@
 /**
- * What would happen if: a user's own configuration on simulated machines, with what they let happen to
- * it, as a timeline of decisions with their reasons.
+ * Simulates a user's own configuration with the faults that the user requests, and produces a
+ * timeline of the decisions and their reasons.
  */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
@@ -124,7 +124,7 @@ function boot(world: World): void {
   const limit = PATIENCE * cluster.initdead;
   while (complaint(world) !== null) {
     if (world.now > limit) {
-      throw new Violation("P4", `the cluster does not become well: ${complaint(world)}`);
+      throw new Violation("P4", `the cluster does not become healthy: ${complaint(world)}`);
     }
     schedule.run(world.now + cluster.keepalive / 4);
   }
@@ -182,7 +182,7 @@ class Watch {
     const dark = this.#dark.get(group);
     if (where === "") {
       this.#dark.set(group, { from: at, before });
-      this.#line("clients", "", `${group} answers nowhere`);
+      this.#line("clients", "", `${group} is unavailable`);
       return;
     }
     this.#dark.delete(group);
@@ -190,8 +190,8 @@ class Watch {
     if (dark !== undefined) {
       this.#outages.push({ group, from, to: at, before: dark.before, after: where });
     }
-    const after = dark === undefined ? "" : `, after ${seconds(at - from)}`;
-    this.#line("clients", "", `${group} answers at ${where}${after}`);
+    const after = dark === undefined ? "" : ` after ${seconds(at - from)}`;
+    this.#line("clients", "", `${group} is available on ${where}${after}`);
   }
 
   #note(who: string, { rule, text, group, level, known }: Note): void {
@@ -221,21 +221,21 @@ function endState(world: World): Omit<EndState, "outages" | "violation"> {
   const nodes = machines.map(({ name, agent, witness, main }) => ({
     name,
     state: agent === null
-      ? "its agent does not run"
+      ? "agent not running"
       : main.heldUntil > world.now
-      ? "stands still"
+      ? "paused"
       : witness
-      ? "runs, a witness"
-      : "runs",
+      ? "running (witness)"
+      : "running",
   }));
   const groups = config.groups.map(({ name }) => {
     const owner = ownerOf(world, name);
-    if (owner !== null) return { name, state: `runs on ${owner.name}` };
+    if (owner !== null) return { name, state: `running on ${owner.name}` };
     const why = machines.flatMap(({ agent, name: node }) => {
       const group = agent?.state.groups.get(name);
       return group === undefined ? [] : [`${node}: ${group.decision.why.text}`];
     });
-    return { name, state: ["runs nowhere", ...why].join("; ") };
+    return { name, state: ["not running", ...why].join("; ") };
   });
   const volumes = config.volumes.map(({ name, replicas }) => ({
     name,

@@ -1,4 +1,4 @@
-/** What all parts of a simulated world share: time, chance, its machines, what is watched. */
+/** The state that all parts of a simulated world share: time, randomness, machines and checkers. */
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { Bearers } from "./checks/bearers.ts";
@@ -116,7 +116,7 @@ export class World {
   /** The machine of this name. */
   machine(name: string): Machine {
     const machine = this.machines.find((each) => each.name === name);
-    if (machine === undefined) throw new Error(`no machine is called ${name}`);
+    if (machine === undefined) throw new Error(`there is no machine named ${name}`);
     return machine;
   }
 
@@ -168,7 +168,7 @@ export class World {
         } else if (first !== null) {
           throw new Violation(
             "P3",
-            `${first.name} and ${machine.name} both hold the address of ${name} at ` +
+            `${first.name} and ${machine.name} both hold the virtual IP address of ${name} at ` +
               `${this.now.toFixed(1)} ms`,
           );
         }
@@ -183,5 +183,8 @@ export class World {
 function checkExplained(who: string, { rule, text, known }: Note): void {
   const words = [rule, text, ...Object.entries(known).flat()].map(String);
   if (text !== "" && !words.some((word) => MEANINGLESS.test(word))) return;
-  throw new Violation("P6", `${who} notes [${rule}] ${text} ${JSON.stringify(known)}`);
+  throw new Violation(
+    "P6",
+    `${who} logs a malformed event: [${rule}] ${text} ${JSON.stringify(known)}`,
+  );
 }

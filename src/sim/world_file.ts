@@ -1,6 +1,6 @@
 /**
- * A world and what is done to it, as lines of JSON: its options first, then one fault a line. Such a
- * file replays a run even when seeds draw otherwise than they did.
+ * Stores a world and its faults as JSON lines: the options first, then one fault per line. Such a
+ * file can be replayed even after the meaning of seeds has changed.
  */
 
 import { FAULT_NAMES, type TimedFault } from "./faults/faults.ts";
@@ -45,14 +45,14 @@ export function parseWorld(text: string, file: string): SavedWorld {
     const { at, fault } = value;
     if (typeof at !== "number" || !FAULT_NAMES.has(fault as string)) {
       throw new WorldFileError(
-        `${where}: this is no fault; a line is {"at": MILLISECONDS, "fault": NAME, …}, and the names ` +
-          `are ${[...FAULT_NAMES].join(", ")}`,
+        `${where}: this line is not a fault. Each line must have the form {"at": MILLISECONDS, ` +
+          `"fault": NAME, …}, where NAME is one of ${[...FAULT_NAMES].join(", ")}`,
       );
     }
     faults.push(value as unknown as TimedFault);
   });
   if (options === undefined) {
-    throw new WorldFileError(`${file}: it is empty; make one with --seed N --save FILE`);
+    throw new WorldFileError(`${file}: the file is empty. Create one with --seed N --save FILE`);
   }
   return { ...(typeof found === "string" && { found }), options, faults };
 }
@@ -64,18 +64,24 @@ function parseLine(line: string, where: string): Record<string, unknown> {
   } catch {
     // Said below.
   }
-  throw new WorldFileError(`${where}: not an object of JSON; make one with --seed N --save FILE`);
+  throw new WorldFileError(
+    `${where}: this line is not a JSON object. Create a valid file with --seed N --save FILE`,
+  );
 }
 
 function readOptions(value: unknown, where: string): Options {
   if (typeof value !== "object" || value === null) {
-    throw new WorldFileError(`${where}: the first line holds {"options": …}; see --save`);
+    throw new WorldFileError(
+      `${where}: the first line must be {"options": …}, as written by --save`,
+    );
   }
   const given = value as Partial<Options>;
   for (const [key, known] of Object.entries(PLAIN)) {
     const each = given[key as keyof Options];
     if (each === undefined || typeof each === typeof known) continue;
-    throw new WorldFileError(`${where}: ${key} is a ${typeof known}, not ${JSON.stringify(each)}`);
+    throw new WorldFileError(
+      `${where}: ${key} must be a ${typeof known}, not ${JSON.stringify(each)}`,
+    );
   }
   return { ...PLAIN, ...given, weights: { ...PLAIN.weights, ...given.weights } };
 }

@@ -24,7 +24,7 @@ Deno.test("simulate: what cannot be done is said in one line, with the mend", as
       ["--faults", "/nowhere"],
       /^\/nowhere: no such file\. To save a world, use --seed N --save FILE\n$/,
     ],
-    [[...config, "--crash", "node9@5s"], /no node is called node9; .*node1/],
+    [[...config, "--crash", "node9@5s"], /no node named node9.*node1/],
     [
       [...config, "--crash", "witness@50s", "--until", "9s"],
       /^--until 9s: the last event is at 50\.000 s\. Specify a later time\n$/,
@@ -50,8 +50,8 @@ Deno.test("simulate: a timeline of one's own configuration, and how it ends", as
   assert.deepEqual([code, err], [0, ""]);
   assert.match(out, / 5\.000 {2}you +power node=node1\n/);
   assert.match(out, /node2 +take +web: The lease of node1 has expired, so node2 is taking over/);
-  assert.match(out, /\nnode +node1 +its agent does not run\n/);
-  assert.match(out, /\ngroup +web +runs on node2\n/);
+  assert.match(out, /\nnode +node1 +agent not running\n/);
+  assert.match(out, /\ngroup +web +running on node2\n/);
   const [, outage] = /\noutage +web +(\d\.\d+) s in all: .*\(node1 → node2\)\n$/.exec(out)!;
   // Dead a second after its last heartbeat, which is up to 200 ms old; then the take and the start.
   assert.ok(Number(outage) > 0.8 && Number(outage) < 1.3, `an outage of ${outage} s`);

@@ -70,7 +70,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     lines.level = before;
     lines.shown = lines.shown.filter((line) => / ERROR | warning /.test(line));
     for (const { name } of stage.config.groups) {
-      stage.line("clients", "", `${name} answers at ${stage.answersAt(name) || "no node"}`);
+      stage.line("clients", "", `${name} is available on ${stage.answersAt(name) || "no node"}`);
     }
   },
   run(stage, [duration = ""]) {
@@ -80,7 +80,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   until(stage, [group = "", node = "", duration = ""]) {
     const where = node === "nobody" ? "" : node;
     if (stage.pass(parseDuration(duration), () => stage.answersAt(group) === where)) return;
-    stage.line("clients", "", `${group} does not answer at ${node} after ${duration}`);
+    stage.line("clients", "", `${group} is not available on ${node} after ${duration}`);
   },
   /** `until-note node1 shrink 5s`: until a machine notes a decision by this rule. */
   "until-note"(stage, [node = "", rule = "", duration = ""]) {
@@ -88,7 +88,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     stage.onNote = (who, note) => seen ||= who === node && note.rule === rule;
     stage.pass(parseDuration(duration), () => seen);
     stage.onNote = () => {};
-    if (!seen) stage.line("clients", "", `${node} notes no ${rule} within ${duration}`);
+    if (!seen) stage.line("clients", "", `${node} logs no ${rule} event within ${duration}`);
   },
   /** kill -9. */
   crash: (stage, words) => words.forEach((word) => stage.machine(word).kill(false)),
@@ -114,7 +114,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     stage.machine(node).freeze(parseDuration(duration)),
   cut: (stage, words) => stage.network.cut(routesOf(stage, words)),
   heal(stage, words) {
-    if (words.length > 0) return stage.network.mend(routesOf(stage, words));
+    if (words.length > 0) return stage.network.repair(routesOf(stage, words));
     stage.network.heal();
   },
   /** The operator's commands, asked of the first node that runs unless `at=NODE` says where. */
@@ -330,7 +330,7 @@ function request(stage: Stage, kind: RequestKind, words: readonly string[]): voi
 
 function status(stage: Stage, machine: Machine): void {
   const { agent } = machine;
-  if (agent === null) return stage.lines.push(`${machine.name}: its agent does not run`);
+  if (agent === null) return stage.lines.push(`${machine.name}: agent not running`);
   const document = statusDocument(
     stage.config,
     agent.state,
@@ -354,7 +354,7 @@ function describe(record: ClusterRecord | GroupRecord): string {
   }
   const { version, epoch, owner, volumes, wanted } = record;
   return `version ${version}, epoch ${epoch}, ` +
-    (owner === null ? "released" : `owner ${owner.node} (run ${owner.incarnation})`) +
+    (owner === null ? "released" : `owner ${owner.node} (incarnation ${owner.incarnation})`) +
     Object.entries(volumes).map(([name, { generation, upToDate }]) =>
       `, ${name} up to date on ${upToDate.join(" ")} in generation ${generation}`
     ).join("") +

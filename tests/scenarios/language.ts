@@ -9,7 +9,7 @@
  *
  *     run 3s
  *     ----
- *       4.2  node2  peer-dead   No frame from node1 …
+ *       4.2  node2  peer-dead   Node node1 is down: …
  */
 
 /** A command and what it showed. */

@@ -91,10 +91,10 @@ class Switches extends Fences {
     const state = this.states.get(node) ?? "works";
     const confirmed = state === "works";
     const detail = confirmed
-      ? "it was switched off"
+      ? "the node was powered off"
       : state === "fails"
-      ? "the switch refuses"
-      : "the switch does not answer";
+      ? "the fence device reports an error"
+      : "the fence device does not respond";
     const methods = this.#stage.config.nodes.find(({ name }) => name === node)!.fence;
     const timeout = methods.reduce((sum, method) => sum + method.timeout, 0);
     this.#stage.schedule.after(state === "hangs" ? timeout : SWITCHING, () => {
@@ -207,12 +207,12 @@ export class Stage extends World {
       const where = this.answersAt(group);
       if (where === seen.where) continue;
       if (where === "") {
-        this.line("clients", "", `${group} answers nowhere`);
+        this.line("clients", "", `${group} is unavailable`);
         seen.silentSince = this.now;
       } else {
         const silent = seen.where === "" ? roundTime(this.now - seen.silentSince) / 1000 : 0;
-        const after = seen.where === "" ? `, after ${silent.toFixed(1)} s` : "";
-        this.line("clients", "", `${group} answers at ${where}${after}`);
+        const after = seen.where === "" ? ` after ${silent.toFixed(1)} s` : "";
+        this.line("clients", "", `${group} is available on ${where}${after}`);
       }
       seen.where = where;
     }

@@ -54,7 +54,10 @@ Deno.test("a volume never gets smaller for whoever asks after its size was seen"
   history.sized(8192, 0, "a");
   // Asked before that, and answered late.
   history.sized(4096, 0, "b");
-  assert.throws(() => history.sized(4096, history.size, "b"), /P2: the volume has 4096 bytes b/);
+  assert.throws(
+    () => history.sized(4096, history.size, "b"),
+    /P2: the volume shrank .* 4096 bytes b/,
+  );
 });
 
 Deno.test("what an earlier service left unanswered is settled when another one begins", () => {
@@ -167,14 +170,14 @@ Deno.test("registers: forks, gaps, false claims and ballots with two values are 
   };
   choose(1, record(1, 1));
   watch.persisted("a", accepted(2, record(2, 2)));
-  assert.throws(() => watch.claimed("group:web", record(2, 2)), /is not chosen/);
+  assert.throws(() => watch.claimed("group:web", record(2, 2)), /was not chosen/);
   watch.persisted("b", accepted(2, record(2, 2)));
   watch.claimed("group:web", record(2, 2));
   assert.equal((watch.newest("group:web") as ClusterRecord | undefined)?.version, 2);
   // A read writes the same value back under its own ballot.
   choose(3, record(2, 2));
   assert.throws(() => choose(4, record(2, 9)), /two values are chosen/);
-  assert.throws(() => choose(5, record(4, 4)), /the one before it is not/);
+  assert.throws(() => choose(5, record(4, 4)), /the previous version is not/);
   assert.throws(() => watch.persisted("c", accepted(1, record(1, 7))), /two values were accepted/);
   const accept = (value: GroupRecord): Accept => ({
     type: "ACCEPT",
@@ -282,7 +285,7 @@ Deno.test("registers: what a voter accepted counts beyond its loss, under the vo
   assert.ok(isChosen(mixed));
   const copied = begun();
   copied.persisted("a", list(2, ["a", "b", "c2"], 1));
-  assert.throws(() => copied.persisted("b", list(2, ["a", "b", "c2"], 1)), /names two lists/);
+  assert.throws(() => copied.persisted("b", list(2, ["a", "b", "c2"], 1)), /two different lists/);
 });
 
 Deno.test("a world in which nothing goes wrong is well, and clients are served", () => {
@@ -320,7 +323,7 @@ Deno.test("registers: who is lent a vote decides by what its own voter holds, an
     const watch = new RegisterWatch(2);
     for (const voter of ["a", "b"]) watch.persisted(voter, accept("a", 1));
     watch.persisted("a", accept("a", 2));
-    assert.throws(() => watch.claimed("cluster", clusterRecord(2)), /is not chosen/);
+    assert.throws(() => watch.claimed("cluster", clusterRecord(2)), /was not chosen/);
     return watch;
   };
   const watch = begun();
@@ -328,9 +331,9 @@ Deno.test("registers: who is lent a vote decides by what its own voter holds, an
   watch.claimed("cluster", clusterRecord(2));
   watch.claimed("cluster", clusterRecord(3, "a"));
   // b's voter never held the second.
-  assert.throws(() => begun().persisted("b", accept("b", 3, "b")), /the one before it is not/);
+  assert.throws(() => begun().persisted("b", accept("b", 3, "b")), /the previous version is not/);
   const other = begun();
   other.persisted("a", accept("a", 3, "b"));
-  assert.throws(() => other.claimed("cluster", clusterRecord(3, "b")), /is not chosen/);
-  assert.throws(() => other.claimed("cluster", clusterRecord(2)), /is not chosen/);
+  assert.throws(() => other.claimed("cluster", clusterRecord(3, "b")), /was not chosen/);
+  assert.throws(() => other.claimed("cluster", clusterRecord(2)), /was not chosen/);
 });

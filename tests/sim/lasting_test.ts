@@ -60,11 +60,11 @@ Deno.test("P4: a group that stays down although its node may fence", () => {
   assert.match(found!, /^P4: no node runs web .* although n2 could serve it/);
 });
 
-Deno.test("P4: a group that runs and takes no writes", () => {
+Deno.test("P4: a group that runs and accepts no writes", () => {
   const found = violationOf({}, [cut("*-*/r")], (world) => {
     ignore(world.machine("n1"), ({ type }) => type === "shrink");
   });
-  assert.match(found!, /^P4: web on n1 takes no write to data/);
+  assert.match(found!, /^P4: web on n1 accepts no write to data/);
 });
 
 Deno.test("P4: a group that has failed although nothing is wrong with its node", () => {
@@ -201,5 +201,5 @@ Deno.test("an edit is applied at once, waits for a restart or is refused, as dif
   });
   const refused = afterPush("web@n1=data,job1;app@n2=job2,ip2,ip1");
   assert.deepEqual(refused.active, before);
-  assert.match(refused.answer!, /^nothing is pushed: ip:192.0.2.101 moves from groups.web/);
+  assert.match(refused.answer!, /^the push was refused: ip:192.0.2.101 moves from groups.web/);
 });

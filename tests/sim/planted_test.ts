@@ -38,7 +38,7 @@ Deno.test("P3: two machines that answer for one address", () => {
       for (const machine of world.machines) machine.holdsAddress = () => true;
     });
   });
-  assert.match(found!, /^P3: n1 and n2 both hold the address of web/);
+  assert.match(found!, /^P3: n1 and n2 both hold the virtual IP address of web/);
 });
 
 Deno.test("P3: a machine that stood still with its clock is forgiven its address for a lease", () => {
@@ -53,7 +53,7 @@ Deno.test("P3: a machine that stood still with its clock is forgiven its address
     {},
     [freeze],
   );
-  assert.match(found!, /^P3: n1 and n2 both hold the address of web/);
+  assert.match(found!, /^P3: n1 and n2 both hold the virtual IP address of web/);
 });
 
 Deno.test("P1: a disk of the in-sync set that forgets, found at the next acknowledged write", () => {
@@ -64,7 +64,7 @@ Deno.test("P1: a disk of the in-sync set that forgets, found at the next acknowl
       other.disks.get("data")!.beginWrite = () => () => {};
     });
   });
-  assert.match(found!, /^P1: member n\d holds value \d+ of block \d+, not what was acknowledged/);
+  assert.match(found!, /^P1: member n\d has value \d+ in block \d+ and is missing a later/);
 });
 
 Deno.test("P2: a read of what was overwritten long ago", () => {
@@ -79,7 +79,7 @@ Deno.test("P2: a read of what was overwritten long ago", () => {
       end.call(history, operation, now);
     };
   });
-  assert.match(found!, /^P2: no order of block \d+ explains/);
+  assert.match(found!, /^P2: no order of the operations on block \d+ explains/);
 });
 
 Deno.test("replicas that differ though nothing is dirty", () => {
@@ -101,11 +101,11 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
     {},
     [{ at: LATER + 1000, fault: "kill", node: "n2", down: 1000 }],
   );
-  assert.match(down!, /^P4: at \d+ ms, long after all was mended: n2 is down/);
+  assert.match(down!, /^P4: at \d+ ms, long after all faults were repaired: n2 is down/);
   const idle = outcomeOf((world) => {
     for (const machine of world.machines) machine.runs = () => false;
   });
-  assert.match(idle!, /^P4: .* nobody runs web/);
+  assert.match(idle!, /^P4: .* no node runs web/);
   const hang = (world: World) => {
     // The other hangs from the moment at which the last owner is killed.
     for (const machine of world.machines) {
@@ -120,7 +120,10 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
   };
   // Each seed draws its own ending.
   const slow = Array.from({ length: 30 }, (_, seed) => outcomeOf(hang, { seed })).join("\n");
-  assert.match(slow, /^P4: nobody else runs web \d+ ms after its owner failed: it died$/m);
+  assert.match(
+    slow,
+    /^P4: no other node runs web \d+ ms after its active node failed \(it crashed\)$/m,
+  );
   assert.match(slow, /^P4: .* does not serve web/m);
 });
 
@@ -128,13 +131,16 @@ Deno.test("P5: metadata that a reload cannot use, or that forgot what was relied
   const unreadable = outcomeOf((world) => {
     at(world, LATER, () => world.machines[0]!.disks.get("data")!.metadata.fill(0));
   });
-  assert.match(unreadable!, /^P5: the replica of data on n1 would not open: .*volume create/);
+  assert.match(
+    unreadable!,
+    /^P5: the replica of data on n1 could not be opened .*: .*volume create/,
+  );
   const before: Uint8Array[] = [];
   const forgetful = outcomeOf((world) => {
     at(world, 1, () => before.push(world.machines[0]!.disks.get("data")!.metadata.slice()));
     at(world, LATER, () => world.machines[0]!.disks.get("data")!.metadata.set(before[0]!));
   });
-  assert.match(forgetful!, /^P5: n1 relies on epoch \d+ of data; a reload finds 0/);
+  assert.match(forgetful!, /^P5: n1 relies on epoch \d+ of data, but the value on disk is 0/);
 });
 
 Deno.test("P5: blocks that differ and stand in no log", () => {
@@ -149,7 +155,7 @@ Deno.test("P5: blocks that differ and stand in no log", () => {
       history.end(history.begin("write", 4000, 2, false, world.now, "n1"), world.now);
     });
   }, { blocks: 5000, hotBlocks: 2 });
-  assert.match(found!, /^P5: block 4000 of data is 1 on n1 and 2 on n2; .* would name it/);
+  assert.match(found!, /^P5: block 4000 of data is 1 on n1 and 2 on n2, .* would mark it/);
 });
 
 Deno.test("P6: a note that says nothing", () => {
@@ -162,7 +168,7 @@ Deno.test("P6: a note that says nothing", () => {
         known: {},
       }));
   });
-  assert.match(found!, /^P6: n1 notes \[take\] n1 takes undefined/);
+  assert.match(found!, /^P6: n1 logs a malformed event: \[take\] n1 takes undefined/);
 });
 
 Deno.test("an exception of a core", () => {
@@ -258,7 +264,7 @@ Deno.test("order: cores that forget their ties, and a runner that starts what is
   const kill: TimedFault = { at: LATER + 1, fault: "kill", node: "n1", down: null };
   assert.match(
     outcomeOf(forget, { ties: "app:neverWith:web" }, [kill])!,
-    /n2 starts web beside app/,
+    /n2 starts web while it runs app/,
   );
   assert.match(
     outcomeOf(forget, { ties: "app:after:web" }, [kill])!,

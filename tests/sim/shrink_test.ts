@@ -84,11 +84,11 @@ Deno.test("a file that is no world says so, with its line", () => {
       assert.match(error.message, message);
       return true;
     });
-  bad("", /w\.jsonl: it is empty/);
-  bad("hello", /w\.jsonl:1: not an object/);
+  bad("", /w\.jsonl: the file is empty/);
+  bad("hello", /w\.jsonl:1: this line is not a JSON object/);
   bad('{"at": 1}', /w\.jsonl:1: the first line/);
-  bad('{"options":{"deadtime":"5s"}}', /deadtime is a number/);
-  bad('{"options":{}}\n{"at":1,"fault":"earthquake"}', /w\.jsonl:2: this is no fault/);
+  bad('{"options":{"deadtime":"5s"}}', /deadtime must be a number/);
+  bad('{"options":{}}\n{"at":1,"fault":"earthquake"}', /w\.jsonl:2: this line is not a fault/);
   bad('{"options":{}}\n\n{"fault":"kill"}', /w\.jsonl:3/);
   assert.equal(parseWorld('{"options":{"links":2}}', "w").options.links, 2);
 });

@@ -80,8 +80,8 @@ Deno.test("a crash on the annotated configuration: who takes over, why, and the 
   const [{ from, to, before, after }] = outages as [EndState["outages"][0]];
   assert.deepEqual([before, after, from], ["node1", "node2", 5000]);
   assert.ok(to - from < 1300, `${to - from} ms`);
-  assert.deepEqual(groups, [{ name: "web", state: "runs on node2" }]);
-  assert.ok(nodes.every(({ state }) => state.startsWith("runs")));
+  assert.deepEqual(groups, [{ name: "web", state: "running on node2" }]);
+  assert.ok(nodes.every(({ state }) => state.startsWith("running")));
 });
 
 Deno.test("one of two links, or the witness alone, costs nobody anything", () => {
@@ -106,9 +106,9 @@ Deno.test("several groups and volumes move as they must", () => {
     ["crash", "node-a@5s"],
   ], 30_000);
   assert.deepEqual(groups.map(({ state }) => state), [
-    "runs on node-b",
-    "runs on node-b",
-    "runs on node-b",
+    "running on node-b",
+    "running on node-b",
+    "running on node-b",
   ]);
   assert.ok(volumes.every(({ state }) => state.includes("node-b: Primary")));
   assert.deepEqual([...new Set(outages.map(({ group }) => group))].sort(), ["plain", "web"]);
@@ -119,7 +119,7 @@ Deno.test("when nobody can run a group the end says why", () => {
     ["crash", "node1@5s"],
     ["crash", "witness@5s"],
   ], 30_000);
-  assert.match(groups[0]!.state, /runs nowhere; .*No quorum/);
+  assert.match(groups[0]!.state, /not running; .*No quorum/);
   assert.equal(outages[0]!.to, Infinity);
 });
 
@@ -133,19 +133,19 @@ Deno.test("every kind can be written as its help says", () => {
   }
 });
 
-Deno.test("words that mean nothing are answered with the mend", () => {
+Deno.test("invalid fault arguments are rejected with a hint", () => {
   const bad = (kind: Happening, words: string, message: RegExp) =>
     assert.throws(() => parseHappening(kind, words, annotated()), (error) => {
       assert.ok(error instanceof HappeningError);
       assert.match(error.message, message);
       return true;
     });
-  bad("crash", "node1", /says not when; write --crash NODE@TIME/);
-  bad("crash", "nodde1@5s", /no node is called nodde1; did you mean node1\?/);
+  bad("crash", "node1", /the time is missing\. Use --crash NODE@TIME/);
+  bad("crash", "nodde1@5s", /no node named nodde1\. Did you mean node1\?/);
   bad("crash", "node1@5", /"5" has no unit/);
-  bad("cut", "node1@5s", /names no two nodes; .*The nodes are node1, node2, witness/);
-  bad("cut", "node1-witness/7@5s", /no link is called 7; there are 0, 1 and r/);
-  bad("freeze", "node1@5s", /says not for how long/);
-  bad("move", "wob@5s", /no group is called wob; did you mean web\?/);
+  bad("cut", "node1@5s", /expected two node names.*The nodes are node1, node2, witness/);
+  bad("cut", "node1-witness/7@5s", /no link named 7\. The links are 0, 1, and r/);
+  bad("freeze", "node1@5s", /the duration is missing/);
+  bad("move", "wob@5s", /no group named wob\. Did you mean web\?/);
   bad("fail-disk", "witness@5s", /witness has no replica/);
 });

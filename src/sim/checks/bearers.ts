@@ -1,7 +1,8 @@
 /**
- * Checks that who is named in an in-sync set is what the set means, by what stands on its disk when the
- * record is chosen: Consistent; and whoever is new in it bears the set's generation, or has it written
- * down as pending. (One that stays may be behind by a generation, and takes nothing before it has it.)
+ * Checks the members of an in-sync set against their disks at the moment when the record is chosen.
+ * Every member must be Consistent, and a new member must have the set's generation, either as its
+ * current or as its pending one. An existing member may be one generation behind, but it cannot
+ * take over until it has caught up.
  */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -104,13 +105,13 @@ export class Bearers {
         ? "is Inconsistent"
         : isNew && superblock.generations.current !== generation &&
             superblock.pending !== generation
-        ? `bears generation ${superblock.generations.current}, not ${generation}`
+        ? `has generation ${superblock.generations.current} instead of ${generation}`
         : null;
       if (why === null) continue;
       throw new Violation(
         "P1",
-        `version ${version} of the record names the replica of ${volume} on ${name} up to date, ` +
-          `whose superblock ${why}`,
+        `version ${version} of the cluster state lists the replica of ${volume} on ${name} as ` +
+          `up to date, but its superblock ${why}`,
       );
     }
   }

@@ -1,4 +1,4 @@
-/** Brings what proposers and voters do before the checkers that it concerns. */
+/** Forwards the actions of proposers and voters to the relevant checkers. */
 import type { Message, VoterLogRecord } from "../../cluster/protocol/messages.ts";
 import type { ConsensusObserver, ShowRegisters } from "../machine/agent_host.ts";
 import type { Bearers } from "./bearers.ts";

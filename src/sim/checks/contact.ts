@@ -1,4 +1,7 @@
-/** Which machines can exchange messages and votes, judged by the network and not by what their cores believe. */
+/**
+ * Determines which machines can exchange messages and votes, from the state of the network and not
+ * from what their cores believe.
+ */
 import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
 import { names } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";

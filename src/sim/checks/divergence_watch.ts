@@ -1,7 +1,7 @@
 /**
- * Checks that diverged data are not overwritten. An acknowledged write that reached only one replica may
- * be replaced by a later write of a client on that node. Replication must not replace it, unless an
- * operator or the `after_split_brain` policy has discarded that side.
+ * Checks that diverged data is not overwritten. An acknowledged write that reached only one replica
+ * may be replaced by a later client write on that node. Replication must not replace it, unless an
+ * administrator or the `after_split_brain` policy has discarded that side.
  */
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
@@ -45,8 +45,8 @@ export class DivergenceWatch {
       if (survivors?.decided || discardsChanges(options)) return;
       throw new Violation(
         "P2",
-        `replication overwrites block ${first + index} of ${volume} on ${machine.name}, the only ` +
-          `copy of acknowledged write ${old}, although no operator has discarded it`,
+        `replication overwrites block ${first + index} of ${volume} on ${machine.name}, the ` +
+          `only copy of acknowledged write ${old}, although no administrator has discarded it`,
       );
     });
   }

@@ -1,7 +1,7 @@
 /**
- * What would be found if everything stopped at this moment: the metadata of every replica, as a loss
- * of power would leave them, can be read, have forgotten nothing that was relied upon, and name every
- * block in which two replicas differ.
+ * Checks what a power loss at this moment would leave on disk. The metadata of every replica must
+ * be readable, must contain everything that the node relies on, and must mark every block in which
+ * two replicas differ.
  */
 
 import type { VolumeConfig } from "../../config/types.ts";
@@ -38,7 +38,10 @@ function reload({ name }: Machine, volume: VolumeConfig, disk: Disk): Metadata {
   try {
     return readMetadata(disk.afterPowerLoss(), { volume: volume.name, size: disk.place.wanted });
   } catch (error) {
-    throw new Violation("P5", `the replica of ${volume.name} on ${name} would not open: ${error}`);
+    throw new Violation(
+      "P5",
+      `the replica of ${volume.name} on ${name} could not be opened after a power loss: ${error}`,
+    );
   }
 }
 
@@ -50,7 +53,10 @@ function compare(
   report: VolumeReport,
 ): void {
   const forgotten = (what: string, was: unknown, is: unknown) =>
-    new Violation("P5", `${node} relies on ${what} ${was} of ${volume}; a reload finds ${is}`);
+    new Violation(
+      "P5",
+      `${node} relies on ${what} ${was} of ${volume}, but the value on disk is ${is}`,
+    );
   if (superblock.replicaId !== report.replicaId) {
     throw forgotten("replica id", report.replicaId, superblock.replicaId);
   }
@@ -87,7 +93,8 @@ function checkNamed(
     throw new Violation(
       "P5",
       `block ${block} of ${volume} is ${here} on ${one.machine.name} and ${there} on ` +
-        `${other.machine.name}; after a crash now no log and no bitmap would name it`,
+        `${other.machine.name}, but after a crash neither the activity log nor the bitmap would ` +
+        "mark it",
     );
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Which groups must run while faults last (P4). A group must run if some node could serve it: that node
- * has a working quorum or may fence, has good replicas, and nothing that the manual names keeps it from
- * the group. Where the manual promises nothing, as while files differ about a group, nothing is demanded.
+ * Determines which groups must run while faults persist (P4). A group must run if some node could
+ * serve it: that node has a working quorum or may fence, has good replicas, and is not excluded for
+ * any documented reason. Nothing is required where the manual promises nothing, for example while
+ * configuration files disagree about a group.
  */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";

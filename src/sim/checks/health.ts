@@ -1,4 +1,4 @@
-/** Whether a simulated cluster is well, as somebody sees who can look everywhere at once. */
+/** Checks whether a simulated cluster is healthy, using the state of all machines at once. */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import type { GroupConfig, NodeConfig } from "../../config/types.ts";
 import { names } from "../ground/configuration.ts";
@@ -55,12 +55,12 @@ export function complaint(world: Judged): string | null {
   const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
   const settled = world.variants[settledVariant(world)]!;
   const resting = cluster?.standby.find((node) => names(settled, node));
-  if (resting !== undefined) return `${resting} is in standby`;
+  if (resting !== undefined) return `${resting} is in standby mode`;
   const changing = complaintAboutVoters(world, cluster);
   if (changing !== null) return changing;
   const apart = complaintAboutPair(world, cluster);
   if (apart !== null) return apart;
-  if (cluster?.maintenance) return "the cluster is in maintenance";
+  if (cluster?.maintenance) return "the cluster is in maintenance mode";
   for (const group of world.file.groups) {
     const why = complaintAboutGroup(world, group);
     if (why !== null) return why;
@@ -71,13 +71,15 @@ export function complaint(world: Judged): string | null {
     const { name } = plane.machine;
     const { role, disk, unclean, peers, size } = plane.state;
     if (disk !== "UpToDate") return `the replica of ${plane.volume} on ${name} is ${disk}`;
-    if (unclean) return `the replica of ${plane.volume} on ${name} may miss writes`;
+    if (unclean) return `the replica of ${plane.volume} on ${name} may be missing writes`;
     const { wanted } = plane.disk.place;
-    if (size !== wanted) return `the replica of ${plane.volume} on ${name} is to grow to ${wanted}`;
+    if (size !== wanted) {
+      return `the replica of ${plane.volume} on ${name} has not grown to ${wanted} bytes`;
+    }
     if (role !== "Primary" || peers.length === 0) continue;
     const { connection, outOfSyncBytes } = peers[0]!;
     if (connection !== "Connected") return `${plane.volume} on ${name} is ${connection}`;
-    if (outOfSyncBytes > 0) return `${outOfSyncBytes} bytes of ${plane.volume} are dirty`;
+    if (outOfSyncBytes > 0) return `${outOfSyncBytes} bytes of ${plane.volume} are out of sync`;
   }
   return null;
 }
@@ -88,15 +90,15 @@ function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined)
   const missing = pushed?.nodes.find(({ name }) =>
     !cluster!.voters.some(({ node }) => node === name)
   );
-  return missing === undefined ? null : `${missing.name} is no voter`;
+  return missing === undefined ? null : `${missing.name} is not a voter`;
 }
 
 /** Each node of a pair can go on without the other, and neither does. */
 function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): string | null {
   if (world.options.mode === "majority") return null;
-  if (cluster?.solo !== undefined) return `${cluster.solo} decides alone`;
+  if (cluster?.solo !== undefined) return `${cluster.solo} is running the cluster alone`;
   const behind = world.machines.find(({ agent }) => !agent!.state.pair.joint);
-  return behind === undefined ? null : `${behind.name} is not joint`;
+  return behind === undefined ? null : `${behind.name} has not synchronized with its peer`;
 }
 
 function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
@@ -105,23 +107,24 @@ function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
     if (agent?.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
   }
   const owner = ownerOf(world, name);
-  if (owner === null) return `nobody runs ${name}`;
+  if (owner === null) return `no node runs ${name}`;
   const misplaced = togetherWith?.find((other) => ownerOf(world, other) !== owner) ??
     neverWith?.find((other) => ownerOf(world, other) === owner);
   if (misplaced !== undefined) {
-    return `${name} runs on ${owner.name}, against its tie to ${misplaced}`;
+    return `${name} runs on ${owner.name}, which violates its colocation constraint with ` +
+      `${misplaced}`;
   }
   for (const { agent, name: voter } of world.machines) {
     const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
     if (!cluster?.voters.some(({ node }) => node === voter)) continue;
     if (agent?.state.acceptor.accepted.has(`group:${name}`)) continue;
-    return `the voter of ${voter} holds nothing about ${name}`;
+    return `the voter on ${voter} has no state for ${name}`;
   }
   for (const resource of resources) {
     if (resource.kind !== "volume") continue;
     const { volume } = resource;
     const role = owner.agent!.volumes.get(volume)?.plane?.state.role;
-    if (role !== "Primary") return `${owner.name} runs ${name}, and is not Primary of ${volume}`;
+    if (role !== "Primary") return `${owner.name} runs ${name} but is not Primary for ${volume}`;
     if (world.survivors?.isApart(volume)) continue;
     const members = membersOf(world, volume).length;
     const all = world.config.volumes.find((each) => each.name === volume)!.replicas.length;
@@ -153,7 +156,7 @@ function checkSame(volume: string, one: Disk, other: Disk): void {
     throw new Violation(
       "replicas",
       `block ${block} of ${volume} is ${one.cache[block]} on one replica and ` +
-        `${other.cache[block]} on the other, though both are up to date and nothing is dirty`,
+        `${other.cache[block]} on the other, although both are up to date and in sync`,
     );
   }
 }

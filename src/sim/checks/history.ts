@@ -1,14 +1,16 @@
 /**
- * What clients saw, and whether one disk could have shown it: every block is a register, whose
- * acknowledged writes and reads must fit one order that agrees with real time (linearizability,
- * Herlihy and Wing 1990). All writes have values of their own, so the order is decided by the zones
- * of Gibbons and Korach (1997), in the time that sorting takes.
+ * Records what clients observed, and checks that a single disk could have produced it. Every block
+ * is a register whose acknowledged writes and reads must fit one order that agrees with real time
+ * (linearizability, Herlihy and Wing 1990). All writes have unique values, so the zones of Gibbons
+ * and Korach (1997) decide the order in the time that sorting takes.
  *
- * A write of an earlier service is settled when another replica has become Primary: it is in the one
- * history or never will be, answered or not, and may not come back once it was read past.
+ * A write to an earlier Primary is settled when another replica has become Primary. Whether or not
+ * it was acknowledged, it is then either part of the history or never will be, and it must not
+ * reappear after a read has missed it.
  *
- * After a permitted loss (power with unflushed writes in caches, a takeover under protocol A) an older
- * value may come back; never one that is older than what a FLUSH or FUA made safe.
+ * After a permitted loss (a power loss with unflushed writes in caches, or a failover under
+ * protocol A), an older value may reappear. That value must never be older than one that a FLUSH or
+ * FUA made durable.
  */
 
 import { Violation } from "../ground/violation.ts";
@@ -100,7 +102,7 @@ export class History {
   /** A client finds the volume to have so many bytes, and found `before` when it asked. */
   sized(size: number, before: number, where: string): void {
     if (size < before) {
-      throw new Violation("P2", `the volume has ${size} bytes ${where}, and had ${before} before`);
+      throw new Violation("P2", `the volume shrank from ${before} to ${size} bytes ${where}`);
     }
     this.size = Math.max(size, this.size);
   }
@@ -132,7 +134,8 @@ export class History {
   lost(missed: Operation, value: number, where: string): Violation {
     return new Violation(
       "P1",
-      `${where} holds value ${value} of block ${missed.block}, not what was acknowledged later: ` +
+      `${where} has value ${value} in block ${missed.block} and is missing a later ` +
+        `acknowledged write: ${describe(missed)}` +
         describe(missed),
     );
   }
@@ -184,7 +187,7 @@ export class History {
     for (const operation of operations) {
       const write = writes.get(operation.value);
       if (operation.what === "read") {
-        if (write === undefined) throw violation("a value that nobody wrote", operation, null);
+        if (write === undefined) throw violation("a value that was never written", operation, null);
         if (write.began > operation.ended) {
           throw violation("a value before it was written", operation, write);
         }
@@ -315,14 +318,14 @@ function disorder(one: Zone, other: Zone): Violation {
     [zone.first, zone.last].filter((each) => each !== null).map(describe).join(", ");
   return new Violation(
     "P2",
-    `no order of block ${(one.first ?? one.last)!.block} explains: value ${one.value} ` +
-      `(${about(one)}) and value ${other.value} (${about(other)})`,
+    `no order of the operations on block ${(one.first ?? one.last)!.block} explains both value ` +
+      `${one.value} (${about(one)}) and value ${other.value} (${about(other)})`,
   );
 }
 
 function violation(what: string, read: Operation, write: Operation | null): Violation {
   const against = write === null ? "" : `; ${describe(write)}`;
-  return new Violation("P1", `a read found ${what}: ${describe(read)}${against}`);
+  return new Violation("P1", `a read returned ${what}: ${describe(read)}${against}`);
 }
 
 function describe({ what, block, value, began, ended, where }: Operation): string {

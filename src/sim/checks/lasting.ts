@@ -1,7 +1,7 @@
 /**
- * Liveness under faults that are not repaired, after TigerBeetle's liveness mode. Time passes until the
- * cluster has come to rest. Meanwhile every group that can run must run, take writes and stay where it is,
- * and at the end no node may claim a quorum that it cannot use.
+ * Checks liveness under faults that are not repaired, modelled on TigerBeetle's liveness mode. Time
+ * passes until the cluster is stable. Meanwhile, every group that can run must run, accept writes
+ * and stay on its node. At the end, no node may claim a quorum that it cannot use.
  */
 import { view } from "../../cluster/view.ts";
 import type { GroupConfig } from "../../config/types.ts";
@@ -39,7 +39,7 @@ export function checkUnderLastingFaults(world: Watched): void {
     if (isNew || placesNow !== places || waiting.length > 0) changedAt = world.now;
     [faults, places] = [faultsNow, placesNow];
     if (world.now - began < LIMIT * deadtime) continue;
-    throw new Violation("flapping", `the cluster does not come to rest in ${LIMIT} deadtimes`);
+    throw new Violation("flapping", `the cluster does not stabilize within ${LIMIT} × deadtime`);
   }
   checkQuorumClaims(world);
 }
@@ -125,7 +125,7 @@ class GroupWatch {
       // A Primary without a disk waits for its peer while it does not hear it.
       return disk !== "Diskless" && world.history(volume).lastWrite < this.#placedAt;
     });
-    return stuck === undefined ? null : `${name} on ${owner.name} takes no write to ${stuck}`;
+    return stuck === undefined ? null : `${name} on ${owner.name} accepts no write to ${stuck}`;
   }
 }
 
@@ -142,8 +142,8 @@ function checkQuorumClaims(world: Watched): void {
     if (!have) continue;
     throw new Violation(
       "status",
-      `${name} shows a quorum with ${votes} of ${expected} votes at ${world.now.toFixed(0)} ms, ` +
-        `although no majority answers it`,
+      `${name} shows a quorum with ${votes} of ${expected} votes at ${world.now.toFixed(0)} ` +
+        "ms, although it cannot reach a majority",
     );
   }
 }

@@ -1,6 +1,7 @@
 /**
- * A replica of another lineage is not written to. That keeps parted data apart only as long as no promotion gives a
- * replica a lineage that has been in use: once it does, the other side is overwritten by an ordinary resync.
+ * Checks that no promotion reuses a lineage. A replica of a different lineage is never written to,
+ * which keeps diverged data apart. If a promotion reused a lineage, an ordinary resync would
+ * overwrite the other side.
  */
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { Violation } from "../ground/violation.ts";
@@ -26,7 +27,8 @@ export class LineageWatch {
     if (before && before !== after && served.has(after)) {
       throw new Violation(
         "P2",
-        `${volume} on ${machine.name} goes from lineage ${before} to ${after}, which other data had`,
+        `${volume} on ${machine.name} changes its data history (lineage) from ${before} to ` +
+          `${after}, which already belongs to other data`,
       );
     }
     this.#served.set(volume, served.add(after));

@@ -1,8 +1,8 @@
 /**
- * A world as checkers see it, who can look everywhere at once.
+ * The checkers' view of a world, which includes the state of all machines.
  *
- * A checker throws a `Violation` when a promise is broken. Some are told of events, as observers of
- * the machines; others are asked at moments that the run chooses.
+ * A checker throws a `Violation` when a guarantee is broken. Some checkers observe the machines and
+ * are notified of events. Others are called at moments that the simulation chooses.
  *
  * @module
  */

@@ -1,4 +1,7 @@
-/** Checks an operator's stops and the ties of groups, by what runners are told and what voters have chosen. */
+/**
+ * Checks stopped groups and ordering and colocation constraints, using the orders given to runners
+ * and the records that voters have chosen.
+ */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
@@ -22,7 +25,10 @@ export class OrderWatch implements OrderObserver {
     for (const { name, neverWith: its } of config.groups) {
       const isThere = (groups.get(name)?.life ?? "down") !== "down" || machine.guards.runsOn(name);
       if (isThere && (neverWith.includes(name) || its?.includes(group))) {
-        throw new Violation("order", `${machine.name} starts ${group} beside ${name}`);
+        throw new Violation(
+          "order",
+          `${machine.name} starts ${group} while it runs ${name} (never_with)`,
+        );
       }
       if (!this.isCalm || !after.includes(name)) continue;
       if (this.#world.machines.some((each) => each.runs(name))) continue;

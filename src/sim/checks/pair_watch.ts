@@ -1,6 +1,6 @@
 /**
- * Follows the two nodes of a pair: which run may go on without its peer, as `docs/quorum.md` promises, and
- * whether a fence removes the last good replica.
+ * Checks a two-node cluster: which agent process may continue without its peer, as `docs/quorum.md`
+ * promises, and whether fencing removes the last good replica.
  */
 import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
 import { view } from "../../cluster/view.ts";

@@ -1,13 +1,18 @@
 /**
- * When a value is chosen, as somebody sees who watches all voters and knows nothing of how they decide:
- * by a majority of the voters that one record of the cluster lists, each of which held that list when
- * it accepted; by one voter alone where the newest record names it `solo`, or where it makes itself so;
- * by the one voter of a new era. A change of the voters is chosen by a majority of the new ones that
- * meets every majority of those before.
+ * Determines when a value is chosen, by observing all voters and independently of the core's logic.
+ * A value is chosen in any of these ways:
+ * - A majority of the voters in one cluster record accepted it, and each held that list at the
+ *   time.
+ * - One voter accepted it, and the newest record names that voter `solo` or the value makes it so.
+ * - The only voter of a new era accepted it.
  *
- * That a voter accepted counts for ever, also once it lost its state: its new id is admitted by a
- * majority of the others that read the register after the loss. That majority meets everyone that the
- * lost vote completes, before or after the admission, in a voter that accepted before it was read.
+ * A change of the voters is chosen by a majority of the new voters that intersects every majority
+ * of the former voters.
+ *
+ * An acceptance counts permanently, even after the voter has lost its state. The voter's new ID is
+ * admitted by a majority of the other voters, which read the register after the loss. That majority
+ * intersects every majority that the lost vote completes, before or after the admission, in a voter
+ * that accepted before it was read.
  */
 import type {
   Ballot,
@@ -92,7 +97,10 @@ export class Quorums {
     const same = lists.get(votersVersion);
     // Else nothing keeps a quorum of the one list from the other.
     if (same !== undefined && !sameVoters(same.voters, voters)) {
-      throw new Violation("register", `version ${votersVersion} of the voters names two lists`);
+      throw new Violation(
+        "register",
+        `version ${votersVersion} of the voters has two different lists`,
+      );
     }
     lists.set(votersVersion, record);
   }

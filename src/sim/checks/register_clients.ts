@@ -1,8 +1,8 @@
 /**
- * The registers as their clients see them: every read and change of a node is an operation with a
- * beginning and an end, and what it showed must fit one order that agrees with real time. As the
- * values of a register form one chain of versions (`register_watch.ts` sees to that), this is so if
- * no operation shows less than one that had ended before it began.
+ * Checks the registers from their clients' point of view. Every read or change is an operation with
+ * a start and an end, and the results must fit one order that agrees with real time. The values of
+ * a register form one chain of versions (`register_watch.ts` checks that), so it is enough that no
+ * operation returns an older version than an operation that ended before it began.
  */
 import type { Attempt, Register } from "../../cluster/state/register_state.ts";
 import { Violation } from "../ground/violation.ts";

@@ -1,6 +1,6 @@
 /**
- * Watches the registers from outside: a ballot carries one value, what is chosen forms one chain, and
- * nobody takes for chosen what is not. Knows nothing of how the core decides.
+ * Checks the registers independently of the core's logic: each ballot carries one value, chosen
+ * values form one chain, and no node treats a value as chosen unless it is.
  */
 import type {
   Ballot,
@@ -114,8 +114,8 @@ export class RegisterWatch {
     if (text === asText(record)) return;
     throw new Violation(
       "register",
-      `version ${record.version} of ${register} is called known chosen and ` +
-        (text === undefined ? "is not chosen" : "another value is"),
+      `a node treats version ${record.version} of ${register} as chosen, but ` +
+        (text === undefined ? "it was not chosen" : "a different value was chosen"),
     );
   }
 
@@ -140,7 +140,7 @@ export class RegisterWatch {
     if (version % 2 ** 28 !== 1 && !chain.has(version - 1)) {
       throw new Violation(
         "register",
-        `version ${version} of ${register} is chosen, the one before it is not`,
+        `version ${version} of ${register} is chosen, but the previous version is not`,
       );
     }
     chain.set(version, text);

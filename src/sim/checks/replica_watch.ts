@@ -1,4 +1,4 @@
-/** Checks that replicas hold what was acknowledged, at the moments at which they have to. */
+/** Checks that replicas contain the acknowledged writes whenever they are required to. */
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { Violation } from "../ground/violation.ts";
@@ -74,7 +74,10 @@ export class ReplicaWatch implements ReplicaObserver {
   reported(node: string, { verified }: VolumeReport): void {
     const differing = verified?.differing ?? 0;
     if (differing === 0 || this.#diskFailed || this.#world.survivors !== null) return;
-    throw new Violation("replicas", `a verify on ${node} found ${differing} blocks to differ`);
+    throw new Violation(
+      "replicas",
+      `a verification on ${node} found ${differing} differing blocks`,
+    );
   }
 
   /**

@@ -1,4 +1,7 @@
-/** Checks that no address or process runs twice, whichever group it belongs to in each node's file. */
+/**
+ * Checks that no address or process runs twice, regardless of its group in each node's
+ * configuration.
+ */
 import { Violation } from "../ground/violation.ts";
 import type { Observed } from "./observed.ts";
 

@@ -1,7 +1,8 @@
 /**
- * What is still promised in `survivor` mode. While two nodes do not hear each other both may serve, and
- * their records and data part. Nothing else is given up: once all is calm one of them serves, and
- * data that have parted are never made one without a person's word.
+ * Checks the guarantees that remain in `survivor` mode. While two nodes cannot reach each other,
+ * both may serve, and their records and data may diverge. All other guarantees hold: only one node
+ * serves once the faults have ended, and diverged data is never merged without an administrator's
+ * decision.
  */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -55,7 +56,7 @@ export class Survivors {
     const since = this.#since.get(group) ?? now;
     this.#since.set(group, since);
     if (now - since <= PATIENCE * deadtime) return;
-    throw new Violation("P3", `two machines serve ${group} for long though they hear each other`);
+    throw new Violation("P3", `two nodes keep serving ${group} although they can reach each other`);
   }
 
   /** One machine does, or none. */
@@ -160,7 +161,7 @@ export class Survivors {
       if (members.length < 2) continue;
       throw new Violation(
         "P2",
-        `the data of ${volume} parted and were made one without a person's word`,
+        `the replicas of ${volume} diverged and were merged without an administrator's decision`,
       );
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Draws what goes wrong, and when. What may happen, and how often, stands in the options; how bad it is
- * `drawn_faults.ts` draws; what is drawn is done, and remembered, by the injector.
+ * Randomly chooses which faults occur and when. The options specify the possible faults and their
+ * frequency, `drawn_faults.ts` chooses their details, and the injector applies and records them.
  */
 
 import { Chance } from "../ground/chance.ts";

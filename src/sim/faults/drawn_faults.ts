@@ -1,9 +1,9 @@
 /**
- * Draws the particulars of a fault: for how long, on which routes, how bad. Which kind it is and when it
- * happens is the adversary's matter.
+ * Randomly chooses the details of a fault: its duration, routes and severity. The adversary chooses
+ * its kind and time.
  *
- * Every draw counts for those that follow it: one more, or two in another order, and old seeds make other
- * worlds.
+ * Every random draw affects all later draws. Adding or reordering draws changes the worlds that
+ * existing seeds produce.
  */
 
 import { ownerOf, settledVariant } from "../checks/health.ts";

@@ -1,7 +1,8 @@
 /**
- * An operator who edits the file: adds, removes, moves and renames groups, volumes and addresses. The
- * operator copies the file, pushes it, restarts the agents in turn, and sometimes rolls the change back.
- * Whether a push is applied at once, needs restarts or is refused is decided by the real `diffConfigs`.
+ * A simulated administrator who edits the configuration by adding, removing, moving and renaming
+ * groups, volumes and addresses. The administrator copies the file, pushes it, restarts the agents
+ * in turn, and sometimes rolls the change back. The real `diffConfigs` decides whether a push is
+ * applied immediately, needs restarts or is refused.
  */
 import { diffConfigs } from "../../config/changes/diff.ts";
 import { Chance } from "../ground/chance.ts";

@@ -1,9 +1,9 @@
 /**
- * Everything that can be done to a simulated cluster, as plain data: what was drawn in one run can
- * be done again in another, in part or whole. Times are milliseconds of the simulated world.
+ * All faults that can be applied to a simulated cluster, as plain data, so that the faults of one
+ * simulation can be replayed in whole or in part. Times are simulated milliseconds.
  *
- * `adversary.ts` and `person.ts` draw faults, `happenings.ts` makes them of a user's words, and
- * `injector.ts` does them.
+ * `adversary.ts` and `person.ts` generate faults, `happenings.ts` parses them from the command
+ * line, and `injector.ts` applies them.
  *
  * @module
  */

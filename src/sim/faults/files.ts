@@ -1,4 +1,7 @@
-/** What an operator does with the files of the nodes: copies an edited one, and in the end makes all agree. */
+/**
+ * Simulates an administrator who copies an edited configuration file to nodes, and finally makes
+ * all files identical.
+ */
 import { diffConfigs } from "../../config/changes/diff.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { groupRecordOf } from "../checks/contact.ts";
@@ -20,7 +23,7 @@ export function copyFile(world: World, { nodes, layout }: Extract<Fault, { fault
 export function refusalOfPush({ state, machine }: Agent, hash: string): string | null {
   if (state.file?.config.hash !== hash) return null;
   const { refused } = diffConfigs(state.pushed, state.file.config, machine.name);
-  return refused.length === 0 ? null : `nothing is pushed: ${refused.join("; ")}`;
+  return refused.length === 0 ? null : `the push was refused: ${refused.join("; ")}`;
 }
 
 /** Stops every agent that cannot apply the last file while it runs. They are started again later. */

@@ -1,6 +1,6 @@
 /**
- * What a user lets happen to their own configuration, from words such as `a@5s` or `a-b/0@8s+12s`:
- * what it happens to, when, and for how long.
+ * Parses the faults that a user requests for their own configuration. An argument such as `a@5s` or
+ * `a-b/0@8s+12s` gives the target, the time and the duration.
  */
 
 import { nearest } from "../../config/syntax/suggest.ts";
@@ -40,7 +40,7 @@ export function parseHappening(kind: Happening, text: string, config: Config): T
   const where = `--${kind} ${text}`;
   const sign = text.lastIndexOf("@");
   if (sign <= 0) {
-    throw new HappeningError(`${where}: says not when; write --${kind} ${HAPPENINGS[kind]}`);
+    throw new HappeningError(`${where}: the time is missing. Use --${kind} ${HAPPENINGS[kind]}`);
   }
   const what = text.slice(0, sign);
   const [start = "", length] = text.slice(sign + 1).split("+");
@@ -108,14 +108,16 @@ function milliseconds(where: string, text: string): number {
 
 function needed(where: string, during: Duration): number {
   if (during !== null) return during;
-  throw new HappeningError(`${where}: says not for how long; write @TIME+TIME, as in @5s+3s`);
+  throw new HappeningError(`${where}: the duration is missing. Use @TIME+TIME, for example @5s+3s`);
 }
 
 function known(where: string, noun: string, name: string, names: readonly string[]): string {
   if (names.includes(name)) return name;
   const near = nearest(name, names);
-  const mend = near !== undefined ? `did you mean ${near}?` : `there are ${names.join(", ")}`;
-  throw new HappeningError(`${where}: no ${noun} is called ${name}; ${mend}`);
+  const hint = near !== undefined
+    ? `Did you mean ${near}?`
+    : `The configuration has: ${names.join(", ")}`;
+  throw new HappeningError(`${where}: there is no ${noun} named ${name}. ${hint}`);
 }
 
 function checkRoutes(where: string, pattern: string, config: Config): string {

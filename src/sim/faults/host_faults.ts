@@ -1,4 +1,6 @@
-/** Faults of a machine's services, and of what its agent measures outside the core. */
+/**
+ * Faults in a machine's services, and in the conditions that its agent measures outside the core.
+ */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import type { Machine } from "../machine/machine.ts";
 import { GOOD_READINGS } from "../machine/sensors.ts";

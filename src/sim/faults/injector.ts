@@ -1,6 +1,7 @@
 /**
- * Does to a simulated cluster what it is told, and mends it again. Draws nothing: the same faults at
- * the same times in the same world give the same run, whether they were drawn or read from a list.
+ * Applies faults to a simulated cluster and repairs them. The injector uses no randomness, so the
+ * same faults at the same times in the same world give the same result, whether they were generated
+ * or read from a list.
  */
 import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
@@ -19,15 +20,15 @@ import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 
-/** So many times deadtime after the end of trouble the last thing is mended. */
-export const MENDING = 12;
+/** So many times deadtime after the end of trouble the last thing is repaired. */
+export const REPAIR_TIME = 12;
 
 type Restart = Extract<
   Fault,
   { fault: "kill" | "power" | "fuse" | "shutdown" | "upgrade" | "voterLoss" | "voterRestore" }
 >;
 
-/** Carries out faults, and mends them. */
+/** Carries out faults, and repairs them. */
 export class Injector {
   readonly #world: World;
   #over = false;
@@ -73,13 +74,13 @@ export class Injector {
     this.#do(fault);
   }
 
-  /** Mends everything and does nothing any more. */
+  /** Repairs everything and does nothing any more. */
   stop(): void {
     this.#over = true;
     const { machines, network, options, variants } = this.#world;
     const inForce = protocolInForce(this.#world);
     this.#settled = settledVariant(this.#world);
-    this.#world.say("sim", () => "=== everything is mended");
+    this.#world.say("sim", () => "=== all faults are repaired");
     network.heal();
     this.#world.fences.lost.clear();
     for (const machine of machines.filter((each) => !isRetired(this.#world, each))) {
@@ -108,7 +109,7 @@ export class Injector {
     this.#after(3 * options.deadtime, () => startAll(this.#world));
     this.#after(8 * options.deadtime, () => startAllWhenStopped(this.#world));
     this.#after(4 * options.deadtime, () => this.#pardon());
-    this.#after(MENDING * options.deadtime, () => this.#pardon());
+    this.#after(REPAIR_TIME * options.deadtime, () => this.#pardon());
   }
 
   #isPossible(fault: Fault): boolean {
@@ -270,7 +271,7 @@ export class Injector {
     return true;
   }
 
-  /** Not any more once everything is mended, which starts all machines by itself. */
+  /** Not any more once everything is repaired, which starts all machines by itself. */
   #start(machine: Machine, delay: Duration): void {
     if (delay === null) return;
     this.#after(delay, () => {

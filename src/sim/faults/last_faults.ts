@@ -1,7 +1,7 @@
 /**
- * How the trouble of a world with lasting faults ends. Three steps follow each other, and each may be
- * left out: the cluster is weakened, an ordinary operation begins, and something fails at one of the
- * decisive moments of that operation. Nothing of this is repaired before `checks/lasting.ts` has judged.
+ * Generates the final faults of a world with lasting faults. There are three steps, each optional:
+ * the cluster is degraded, an ordinary operation begins, and a fault occurs at a critical moment of
+ * that operation. None of these faults is repaired until `checks/lasting.ts` has finished.
  */
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
 import type { Rule } from "../../journal/rules.ts";

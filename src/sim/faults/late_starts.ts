@@ -1,4 +1,4 @@
-/** After everything is mended: agents that end only then are started again, as their operator would. */
+/** Restarts agents that exit after all faults were repaired, as an administrator would. */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { protocolOf } from "../../cluster/protocol/versions.ts";
 import { isRetired } from "../checks/health.ts";

@@ -1,4 +1,7 @@
-/** What may be taken from a machine because others remember it: of voters that lose their state, one at a time. */
+/**
+ * Decides when a machine may lose state because other machines still have it. Voters lose their
+ * state one at a time.
+ */
 import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
 import { createAcceptor } from "../../cluster/register/acceptor.ts";
 import { votesOf } from "../../cluster/voters/seen_votes.ts";

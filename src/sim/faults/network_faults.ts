@@ -1,4 +1,4 @@
-/** Faults of the network between machines. */
+/** Faults in the network between machines. */
 import type { Network } from "../hardware/network.ts";
 import type { Fault, RoutePattern, Undo } from "./faults.ts";
 
@@ -12,7 +12,7 @@ export function disturb(
   switch (fault.fault) {
     case "cut":
       network.cut(routes);
-      return undo(fault.for, () => network.mend(routes));
+      return undo(fault.for, () => network.repair(routes));
     case "narrow":
       network.narrow(routes, true);
       return undo(fault.for, () => network.narrow(routes, false));
@@ -23,7 +23,7 @@ export function disturb(
       return undo(fault.for, () => network.clear(routes, weather));
     }
     case "heal":
-      if (fault.routes.length === 0) return network.mend(network.routes(["*-*"]), true);
-      return network.mend(routes, true);
+      if (fault.routes.length === 0) return network.repair(network.routes(["*-*"]), true);
+      return network.repair(routes, true);
   }
 }

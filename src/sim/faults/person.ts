@@ -1,7 +1,7 @@
 /**
- * A person who looks in now and then and does what only a person may: states that a machine is off, or
- * forces a promotion. What they state is true; what they force may lose data, and from then on nothing
- * is promised about these data but that they stay apart, until one side is given up in the end.
+ * A simulated administrator who occasionally confirms that a machine is off or forces a promotion.
+ * The confirmations are always true. A forced promotion may lose data. The only remaining guarantee
+ * is then that the diverged replicas stay apart until one of them is discarded at the end.
  */
 
 import type { Chance } from "../ground/chance.ts";
@@ -17,7 +17,7 @@ export function giveUpOneSide(world: World): void {
     for (const shell of agent?.volumes.values() ?? []) {
       const state = shell.plane?.state;
       if (state?.role !== "Secondary" || state.split === undefined || state.discard) continue;
-      world.say("sim", () => `... the data of ${shell.config.name} on ${name} are given up`);
+      world.say("sim", () => `... the data of ${shell.config.name} on ${name} is discarded`);
       shell.order({ type: "operate", id: 0, what: "discard" });
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Disks that come into the place of a replica's own: a used one with a new replica on it, a copy of the other
- * replica's, and an old copy of its own.
+ * Replaces a replica's disk with a used disk that holds a new replica, a copy of the other
+ * replica's disk, or an old copy of the same disk.
  */
 
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -73,7 +73,7 @@ export function isOutdated({ disks, backups }: Machine, volume: string): boolean
 
 /** The backup takes the place of the disk. */
 function restoreDisk(world: World, machine: Machine, volume: string, down: number): void {
-  world.say(machine.name, () => `--- the disk of ${volume} is put back to a backup`);
+  world.say(machine.name, () => `--- the disk of ${volume} is restored from a backup`);
   machine.kill(false);
   machine.disks.set(volume, machine.backups.get(volume)!);
   world.bearers.restored(machine.backups.get(volume)!);
@@ -110,7 +110,7 @@ function startCopy(
   if (clone && isOneOfMany) machine.cloneVoter(original);
   machine.startAfter(1);
   world.schedule.after(steps[0] + steps[1] + steps[2], () => {
-    world.say(name, () => `--- the copy of ${volume} becomes a replica of its own`);
+    world.say(name, () => `--- the copy of ${volume} becomes an independent replica`);
     if (machine.agent !== null) machine.kill(false);
     const config = world.config.volumes.find((each) => each.name === volume)!;
     machine.disks.set(volume, adoptCopy(config, name, ++machine.diskCount, copy, chance));

@@ -1,4 +1,4 @@
-/** Seeded randomness: everything that a run draws comes from one seed. */
+/** Seeded randomness. Every random value in a simulation derives from one seed. */
 import { createRandom, nextRandom } from "../../cluster/protocol/random.ts";
 
 /** A stream of random draws. */

@@ -1,4 +1,4 @@
-/** The checked configuration of a simulated cluster, as the parser would give it. */
+/** The validated configuration of a simulated cluster, in the form that the parser produces. */
 
 import { DEFAULT_RESYNC } from "../../config/sections/resync.ts";
 import type {

@@ -1,8 +1,8 @@
 /**
- * What every part of a simulated world may count on, whatever else there is in it.
+ * The facilities that are available to every part of a simulated world.
  *
- * The ground of the simulator knows no machine: `schedule.ts` is time, `chance.ts` the source of
- * all draws, and `options.ts` and `configuration.ts` say what kind of world a seed makes.
+ * This folder does not depend on machines. `schedule.ts` provides time and `chance.ts` provides
+ * randomness. `options.ts` and `configuration.ts` define the world that a seed produces.
  *
  * @module
  */

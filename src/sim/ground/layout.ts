@@ -1,7 +1,7 @@
 /**
- * The part of a configuration that simulated operators edit, as a short text. In
+ * A compact notation for the part of a configuration that simulated administrators edit. In
  * `web@n1=data,job1,ip1;app@n2=ip2`, the group web prefers n1 and has a volume, a process and an
- * address. A final `;spare` puts the spare witness in the place of the last one. Equal texts are
+ * address. A final `;spare` replaces the last witness with the spare witness. Equal texts produce
  * equal files, so a rollback restores the former hash.
  */
 

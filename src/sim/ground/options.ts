@@ -1,7 +1,7 @@
 /**
- * What kind of world a seed makes without a theme. Each seed leaves some faults out altogether and draws the rest with
- * weights of its own ("swarm testing", Groce et al. 2012): a world in which everything happens all
- * the time never gets far enough for the rare things.
+ * The options of the world that a seed produces without a theme. Each seed omits some faults
+ * entirely and gives the others its own weights ("swarm testing", Groce et al. 2012), because a
+ * world in which every fault occurs constantly never reaches the rare states.
  */
 
 import type { QuorumMode, ReplicationProtocol, SplitBrainPolicy } from "../../config/types.ts";
@@ -93,7 +93,7 @@ export const LATER_FAULTS: readonly FaultName[] = [
 /** A world, as its seed draws it. Durations in milliseconds. */
 export interface Options {
   readonly seed: number;
-  /** How long things go wrong, before everything is mended. */
+  /** How long things go wrong, before everything is repaired. */
   readonly duration: number;
   readonly keepalive: number;
   readonly deadtime: number;

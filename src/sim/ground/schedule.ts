@@ -1,4 +1,7 @@
-/** Simulated time: what is due is done in order of its time, ties in order of asking. */
+/**
+ * Simulated time. Tasks run in order of their due time, and tasks that are due at the same time run
+ * in the order in which they were scheduled.
+ */
 
 interface Entry {
   readonly at: number;

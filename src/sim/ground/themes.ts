@@ -1,7 +1,7 @@
 /**
- * Short worlds about one subject each. Where every feature has its own small chance, the combinations
- * that matter are almost never drawn. A theme therefore fixes the features of its subject, and the seed
- * draws the rest. Every themed world ends with faults that last.
+ * Short worlds that each cover one subject. When every feature has its own small probability, the
+ * important combinations almost never occur. A theme therefore fixes the features of its subject,
+ * and the seed determines the rest. Every themed world ends with lasting faults.
  */
 import { Chance } from "./chance.ts";
 import { drawOptions, type FaultName, type Options, PLAIN } from "./options.ts";

@@ -1,4 +1,4 @@
-/** What is thrown when a checker finds that something promised is not so. */
+/** The error that a checker throws when a guarantee is broken. */
 
 /** A promise was broken. The message says which, where and when. */
 export class Violation extends Error {

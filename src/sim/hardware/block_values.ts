@@ -1,4 +1,4 @@
-/** Content of simulated blocks, one number each, as resync and verify look at it. */
+/** The content of simulated blocks (one number each), as resync and verification see it. */
 
 import { type BlockSums, DIGEST_BYTES } from "../../wire/block_frames.ts";
 

@@ -1,4 +1,4 @@
-/** What is left of a voter's log after a restore, or after rot. */
+/** Simulates a voter's log after a restore from a backup, or after corruption. */
 import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
 import { appendRecord, readLog, writeLog } from "../../wire/voter_log.ts";
 

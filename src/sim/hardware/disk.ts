@@ -1,7 +1,8 @@
 /**
- * A disk of a simulated machine: one number for each 4 KiB block (that of the write which made its
- * content; 0: zeroes), and a metadata region as bytes. Completed writes stand in a cache until a
- * flush; what is under way when the machine fails is done wholly, partly or not at all.
+ * The disk of a simulated machine. Each 4 KiB block is one number, which identifies the write that
+ * produced its content (0 means zeroes). The metadata region is stored as bytes. Completed writes
+ * stay in a cache until a flush. A write that is in progress when the machine fails is applied
+ * completely, partly or not at all.
  */
 
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";

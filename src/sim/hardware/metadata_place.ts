@@ -1,6 +1,6 @@
 /**
- * Where a replica's metadata stand: on a disk of their own, or behind the data on the same one, where
- * they move when the volume grows.
+ * The location of a replica's metadata: on a separate disk, or after the data on the same disk,
+ * where it moves when the volume grows.
  */
 
 import { BLOCK_BYTES, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";

@@ -1,10 +1,10 @@
 /**
- * The network between machines: datagrams on their links, and paths of replication. Every direction
- * between two machines on every path can be cut by itself, and has its own weather: datagrams get
- * lost, doubled, delayed, hence reordered.
+ * The network between machines: heartbeat links and replication paths. Each direction of each path
+ * between two machines can be cut separately, and has its own rates of loss, duplication and delay,
+ * which also reorders datagrams.
  *
- * The hardware of the simulator knows nothing of what runs on it. Beside the network it has the
- * connections between replicas (`stream.ts`) and their disks (`disk.ts`, `replica.ts`).
+ * The simulated hardware does not depend on the software that runs on it. This folder also contains
+ * the connections between replicas (`stream.ts`) and their disks (`disk.ts`, `replica.ts`).
  *
  * @module
  */
@@ -101,7 +101,7 @@ export class Network {
     return [...routes.values()];
   }
 
-  /** Cuts routes; each cut has to be mended once. */
+  /** Cuts routes; each cut has to be repaired once. */
   cut(routes: readonly Route[]): void {
     for (const route of routes) {
       const place = this.#place(route);
@@ -109,8 +109,8 @@ export class Network {
     }
   }
 
-  /** Mends what was cut once; `all`: whatever cuts there are. */
-  mend(routes: readonly Route[], all = false): void {
+  /** Repairs what was cut once; `all`: whatever cuts there are. */
+  repair(routes: readonly Route[], all = false): void {
     for (const route of routes) {
       const place = this.#place(route);
       this.#cuts[place] = all ? 0 : Math.max(0, this.#cuts[place]! - 1);
@@ -135,7 +135,7 @@ export class Network {
     }
   }
 
-  /** Mends everything, and the weather is fine. */
+  /** Repairs everything, and the weather is fine. */
   heal(): void {
     this.#cuts.fill(0);
     this.#narrow.fill(0);
@@ -216,6 +216,6 @@ function replicationPath({ nodes }: Config, { replicas }: VolumeConfig, links: n
 /** A frame as it comes out of the codecs. */
 function recode(frame: Frame): Frame {
   const opened = openFrame(KEYS, "simulated", sealFrame(1, KEY, "simulated", frame));
-  if (opened.error !== undefined) throw new Error(`a frame does not pass: ${opened.detail}`);
+  if (opened.error !== undefined) throw new Error(`a frame cannot be decoded: ${opened.detail}`);
   return opened.frame;
 }

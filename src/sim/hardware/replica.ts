@@ -1,4 +1,4 @@
-/** New replicas, as `bascule volume create` makes them, and copies of old ones. */
+/** Creates new replicas, as `bascule volume create` does, and copies of existing ones. */
 
 import type { VolumeConfig } from "../../config/types.ts";
 import { formatMetadata } from "../../volume/disk/format.ts";

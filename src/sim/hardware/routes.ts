@@ -1,6 +1,6 @@
 /**
- * Names of routes through the network: `a>b/0` (from a to b on link 0), `a-b` (both directions, all
- * paths), `a-*\/r` (everything of a's replication). Names of nodes may hold dashes themselves.
+ * Parses the names of network routes: `a>b/0` (from a to b on link 0), `a-b` (both directions on
+ * all paths) and `a-*\/r` (all replication traffic of a). Node names may contain dashes.
  */
 
 /** One direction on one path. */
@@ -49,10 +49,10 @@ function pathsOf(pattern: string, text: string, places: Places): number[] {
   if (text === "r") return [...places.replication];
   const link = Number(text);
   if (/^\d+$/.test(text) && link < places.links) return [link];
+  const all = Array.from({ length: places.links }, (_, each) => each);
   throw new RouteError(
-    `${pattern}: no link is called ${text}; there are ${
-      Array.from({ length: places.links }, (_, each) => each).join(", ")
-    } and r for replication`,
+    `${pattern}: there is no link named ${text}. The links are ${all.join(", ")}, and r for ` +
+      "replication",
   );
 }
 
@@ -72,7 +72,8 @@ function endsOf(
     return { from: index(first), to: index(second), both: sign === "-" };
   }
   throw new RouteError(
-    `${pattern}: names no two nodes; write NODE-NODE for both directions or NODE>NODE for one, ` +
-      `with /LINK for one link. The nodes are ${nodes.join(", ")}, and * stands for any`,
+    `${pattern}: expected two node names. Use NODE-NODE for both directions or NODE>NODE for ` +
+      `one direction, and add /LINK for a single link. The nodes are ${nodes.join(", ")}; * ` +
+      "matches any node",
   );
 }

@@ -1,6 +1,7 @@
 /**
- * Connections between two data planes: frames arrive in order or not at all. Either end may learn of
- * the end alone and late; a cut path holds frames up until it is mended or somebody gives up.
+ * Connections between two data planes. Frames arrive in order or not at all. Each end may notice a
+ * closed connection late, or be the only one to notice. A cut path delays frames until it is
+ * repaired or one end times out.
  */
 import { crc32 } from "node:zlib";
 import type { ControlMessage } from "../../wire/link_frames.ts";
@@ -144,7 +145,7 @@ export class End {
     const path = network.replicationPath(this.#holder.volume);
     const isLong = first.packet.kind !== undefined && (first.packet.values?.length ?? 0) > 0;
     if (!network.isOpen(this.#peer!.#holder.machine, machine, path, isLong)) {
-      // Retransmission: it comes when the path is mended.
+      // Retransmission: it comes when the path is repaired.
       return this.#pumpLater(options.deadtime / 10);
     }
     this.#incoming.shift();
@@ -161,7 +162,7 @@ function recode(message: ControlMessage): Packet {
   const payload = encodeControl(message).subarray(REPLICATION_HEADER_BYTES);
   const decoded = decodeControl(payload, crc32(payload));
   if (decoded.error !== undefined) {
-    throw new Error(`a ${message.type} does not pass: ${decoded.error}`);
+    throw new Error(`a ${message.type} message cannot be decoded: ${decoded.error}`);
   }
   return { control: decoded.message };
 }

@@ -1,6 +1,6 @@
 /**
- * The agent of a simulated machine: the production core and volume, tied together as the daemon ties
- * them. Effects are carried out in order; events that they cause wait for their turn.
+ * The agent of a simulated machine: the production cluster core and volume, connected as in the
+ * daemon. Effects are carried out in order, and the events that they cause are queued.
  */
 import { type ClusterState, createCluster, step, wakeAt } from "../../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
@@ -101,7 +101,7 @@ export class Agent {
     if (this.#running) return;
     this.#running = true;
     for (let next = this.#queue.shift(); next; next = this.#queue.shift()) {
-      if (this.#effects.isTooLate) this.machine.fail("the disk hangs that votes are written to");
+      if (this.#effects.isTooLate) this.machine.fail("the disk that stores the votes hangs");
       const effects = step(this.state, this.machine.now, next);
       for (const effect of effects) {
         this.#effects.add(effect);
@@ -216,7 +216,7 @@ export class Agent {
       case "keepHold":
         return this.#keepHold(effect.length);
       case "sweep":
-        world.say(machine.name, () => `--- what is left is swept: ${effect.reason}`);
+        world.say(machine.name, () => `--- leftover resources are stopped: ${effect.reason}`);
         return machine.guards.sweep(this, effect.group);
       case "search":
         return machine.guards.whenSwept(

@@ -1,4 +1,7 @@
-/** What a simulated agent needs around it, beyond what its groups and volumes do. */
+/**
+ * The interface that a simulated agent needs from its machine, beyond what its groups and volumes
+ * need.
+ */
 import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { Message, SeenVotes, VoterLogRecord } from "../../cluster/protocol/messages.ts";

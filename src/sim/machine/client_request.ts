@@ -1,4 +1,4 @@
-/** What a client asks of a simulated data plane. */
+/** A client's request to a simulated data plane. */
 import type { RequestKind } from "../../volume/types.ts";
 
 /** A client's request and who gets the answer; `values`: what was read. */

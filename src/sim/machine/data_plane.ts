@@ -1,6 +1,6 @@
 /**
  * The data plane of a simulated agent: the production volume on a simulated disk and simulated
- * connections, as the volume's Worker runs it. Payloads are one number a block.
+ * connections, as the volume's Worker runs it. A payload is one number per block.
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
@@ -296,7 +296,7 @@ export class DataPlane implements VolumeIo, Listener {
     const [mine, theirs] = End.pair(this.machine.world, this, other);
     const connected = () =>
       this.turn(() => {
-        if (attempt !== this.#dialing || !mine.open) return mine.close("given up");
+        if (attempt !== this.#dialing || !mine.open) return mine.close("connection abandoned");
         this.#end = mine;
         this.#volume.connected(0);
       });
@@ -313,7 +313,7 @@ export class DataPlane implements VolumeIo, Listener {
   accept(end: End): void {
     if (!end.open) return;
     this.#dialing++;
-    this.#end?.close("another connection came in");
+    this.#end?.close("replaced by a new connection");
     this.#end = end;
     this.#volume.accepted(0);
     this.#sendLate();
@@ -321,7 +321,7 @@ export class DataPlane implements VolumeIo, Listener {
 
   hangUp(): void {
     this.#dialing++;
-    this.#end?.close("the peer hung up");
+    this.#end?.close("the peer closed the connection");
     this.#end = null;
   }
 

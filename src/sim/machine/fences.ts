@@ -1,6 +1,6 @@
 /**
- * Simulated fence devices: most do what they are told, some fail, some take so long that the machine
- * is back before they say so, some lose their answer after they did it. What they confirm is true.
+ * Simulated fence devices. Most requests succeed. Some fail, some are confirmed only after the
+ * machine has rebooted, and some succeed but lose their answer. A confirmation is always true.
  */
 
 import { Chance } from "../ground/chance.ts";
@@ -19,7 +19,7 @@ export class Fences implements FenceDevices {
   readonly #world: FenceWorld;
   readonly #chance: Chance;
   /** All work from now on. */
-  mended = false;
+  repaired = false;
   /** Machines that are down until everything is repaired. A reset by power does not start them. */
   readonly lost = new Set<string>();
 
@@ -32,19 +32,19 @@ export class Fences implements FenceDevices {
   fence(agent: Fencer, node: string, attempt: number): void {
     const { schedule, options: { deadtime, fenceTrouble } } = this.#world;
     const chance = this.#chance;
-    const trouble = !this.mended && chance.is(fenceTrouble)
+    const trouble = !this.repaired && chance.is(fenceTrouble)
       ? chance.pick(["fails", "slow", "lost"] as const)
       : null;
     const done = trouble !== "fails";
     const confirmed = trouble === null || trouble === "slow";
     const off = deadtime * chance.between(0.02, 0.3);
     const most = trouble === "slow" ? 8 : 0.2;
-    const answer = off + deadtime * chance.between(0, this.mended ? 0.1 : most);
+    const answer = off + deadtime * chance.between(0, this.repaired ? 0.1 : most);
     if (done) schedule.after(off, () => this.#switchOff(node));
     schedule.after(answer, () => {
       const { machine } = agent;
       if (machine.agent !== agent) return;
-      const detail = confirmed ? "it was switched off" : "the device does not answer";
+      const detail = confirmed ? "the node was powered off" : "the fence device does not respond";
       machine.onMain(() => agent.dispatch({ type: "fenced", node, attempt, confirmed, detail }));
     });
   }

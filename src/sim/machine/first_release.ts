@@ -1,4 +1,4 @@
-/** A voter of the first release, which knows of no restart in place. */
+/** Simulates a voter of the first release, which does not support restarts in place. */
 import { sameRun } from "../../cluster/protocol/ballot.ts";
 import type { Frame } from "../../cluster/protocol/messages.ts";
 import type { Core } from "./host.ts";

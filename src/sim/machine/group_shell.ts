@@ -1,6 +1,6 @@
 /**
- * The resources of one group on one machine: the production runner with simulated services, as the
- * group runner of the daemon drives it.
+ * The resources of one group on one machine: the production runner with simulated services, driven
+ * as the daemon's group runner drives it.
  */
 import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
@@ -325,7 +325,7 @@ export class GroupShell {
         const record = this.#started!;
         const lineage = this.#agent.lineageOf(record);
         const entry = record.volumes[name];
-        if (entry === undefined) failed("the record does not name it");
+        if (entry === undefined) failed("the cluster state does not list the volume");
         else volume.promote(record, lineage, entry, () => finish({}), failed);
         break;
       }
@@ -338,6 +338,6 @@ export class GroupShell {
         finish(ill === null ? {} : { failure: ill });
       }
     }
-    return (reason) => failed(`given up: ${reason}`);
+    return (reason) => failed(`aborted: ${reason}`);
   }
 }

@@ -1,4 +1,6 @@
-/** The guards of a simulated machine: what a run started lives on beyond it, until its lease ends. */
+/**
+ * The guards of a simulated machine. Resources outlive their agent process until its lease ends.
+ */
 import { CRASH_LOOP, PROVEN } from "../../resource/guard/crash_loop.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";
@@ -73,7 +75,8 @@ export class Guards {
       if (adopts && last !== undefined && last.epoch > left.epoch && last.epoch < epoch) {
         throw new Violation(
           "P2",
-          `${name} adopts a mount of ${group} from before ${last.node} had it`,
+          `${name} adopts a mount of ${group} that is stale, because ${last.node} has run the ` +
+            "group since",
         );
       }
       if (adopts) world.adoptions++;

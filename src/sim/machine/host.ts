@@ -1,9 +1,9 @@
 /**
- * What all that runs on a simulated machine needs of it, and of the agent that it belongs to.
+ * The interface that everything on a simulated machine needs from the machine and its agent.
  *
- * `machine.ts` holds an agent, the agent its groups and volumes, a volume its data plane. Each
- * declares what it needs of its holder, so that imports run one way. None knows a checker: they
- * tell observers.
+ * A machine (`machine.ts`) contains an agent, an agent contains groups and volumes, and a volume
+ * contains a data plane. Each part declares what it needs from its container, so imports go in one
+ * direction. No part depends on a checker; they notify observers instead.
  *
  * @module
  */

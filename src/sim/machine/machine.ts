@@ -1,7 +1,7 @@
 /**
- * A machine: its clock, what survives on it, and the agent that runs on it or does not. Its agent has
- * two threads, the main one and the volume's; both can be held up, together or one by one, and
- * both end when the agent is killed, which may be between any two effects of either.
+ * A simulated machine: its clock, its persistent state and its agent, if one is running. The agent
+ * has a main thread and a volume thread, which can be paused together or separately. Both end when
+ * the agent is killed, which can happen between any two effects of either thread.
  */
 import type {
   Frame,
@@ -133,7 +133,7 @@ export class Machine {
 
   /** Starts an agent. */
   start(): void {
-    if (this.agent !== null) throw new Error(`${this.name} runs already`);
+    if (this.agent !== null) throw new Error(`the agent on ${this.name} is already running`);
     if (copiedVoter(this.voterLog, this.name, this.world.nodes) !== null) this.voterLog = [];
     if (this.voterLog.length === 0) this.#voters++;
     this.fuse = -1;
@@ -143,7 +143,7 @@ export class Machine {
     this.worker.heldUntil = 0;
     const agent = this.#newAgent();
     this.agent = this.lastRun = agent;
-    this.world.say(this.name, () => `--- agent started, run ${this.incarnation}`);
+    this.world.say(this.name, () => `--- agent started (incarnation ${this.incarnation})`);
     this.onMain(() => agent.begin());
     if (this.world.options.newGroup) this.replaceFile(this.variant);
   }
@@ -211,7 +211,7 @@ export class Machine {
 
   /** The agent ends, since the others remember what its voter has forgotten. */
   forget(): never {
-    this.fail("the voter's state is of the past", () => {
+    this.fail("the voter's state is outdated", () => {
       this.voterLog = [];
       this.restored = false;
     });
@@ -228,7 +228,7 @@ export class Machine {
 
   /** The agent ended in order. */
   ended(): void {
-    this.world.say(this.name, () => "--- agent ended");
+    this.world.say(this.name, () => "--- agent exited");
     this.guards.orphan(true);
     this.agent = null;
     this.main.waiting = [];

@@ -1,4 +1,4 @@
-/** What the runner of a simulated group starts, stops and monitors: a service, or a volume. */
+/** A service or volume that the runner of a simulated group starts, stops and monitors. */
 import type { Action } from "../../resource/runner/runner_types.ts";
 
 /** How an operation ended. */

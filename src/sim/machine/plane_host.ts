@@ -1,4 +1,4 @@
-/** What a simulated data plane needs around it: its machine, its peer, and who watches it. */
+/** The interface that a simulated data plane needs: its machine, its peer and its observers. */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 import type { Disk } from "../hardware/disk.ts";

@@ -1,4 +1,4 @@
-/** A restart in place, as the daemon does it. */
+/** A restart in place, as the daemon performs it. */
 import type { Agent } from "./agent.ts";
 
 /** So long, in milliseconds, volumes may take to become Secondary. */

@@ -1,6 +1,7 @@
 /**
- * What the agent of a machine measures or finds outside its core: ping targets, the watchdog, missing
- * programs, and the record of a self-fence. Each new run is told again, as the daemon tells its core.
+ * The conditions that an agent detects outside its core: ping targets, the watchdog, missing
+ * programs and the record of a self-fence. As in the daemon, they are reported again to each new
+ * agent process.
  */
 import type { PastFailure } from "../../cluster/protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";

@@ -1,4 +1,7 @@
-/** A simulated service or address: it starts and stops in its own time, fails, hangs, lies, dies. */
+/**
+ * A simulated service or address. It takes time to start and stop, and it can fail, hang, report a
+ * false status or crash.
+ */
 
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
@@ -64,7 +67,7 @@ export class Service implements Part {
   die(): void {
     if (!this.#up) return;
     this.#up = false;
-    this.#died("it ended by itself");
+    this.#died("it exited unexpectedly");
   }
 
   /** See Part. */
@@ -91,7 +94,7 @@ export class Service implements Part {
         if (action === "start") this.#up = !fails || chance.is(0.5);
         else if (action !== "monitor" && (!fails || chance.is(0.5))) this.#up = false;
         if (fails) end({ failure: `${this.#id} refuses to ${action}` });
-        else if (action === "monitor" && !this.#up) end({ failure: `${this.#id} is not there` });
+        else if (action === "monitor" && !this.#up) end({ failure: `${this.#id} is not running` });
         else end({});
       });
     } else if (action === "start") {

@@ -1,6 +1,6 @@
 /**
- * The main thread's side of a simulated volume: orders go through a pipe, reports and answers come
- * back by messages, the lease through shared memory; as the daemon's volumes do it.
+ * The main thread's side of a simulated volume. As in the daemon, orders go through a pipe, reports
+ * and answers return as messages, and the lease is passed in shared memory.
  */
 import type { GroupRecord, VolumeRecord } from "../../cluster/protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
