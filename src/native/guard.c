@@ -1,14 +1,16 @@
 /*
- * The guard of a group, a part of launcher.c: a process beside the agent, which lets nothing of the
- * group run beyond its lease, whatever becomes of that agent.
+ * The guard of a group, compiled as part of launcher.c. It is a process that runs beside the agent
+ * and ensures that nothing of the group runs after the lease has expired, whatever happens to the
+ * agent.
  *
- *     bascule --guard CELL      its standard input is a pipe that ends with the agent
+ *     bascule --guard CELL      standard input is a pipe that closes when the agent exits
  *     bascule --guarded CELL "UID GID" DIRECTORY FILE NAME ARGUMENTS...
  *
- * When the lease ends it freezes the group, and thaws it when the lease is back. It fires, which
- * ends the group and then itself, if the agent is dead at that time, does not renew `end`, or says so.
- * SIGCONT makes it look at the cell. The guard of a dead agent makes way for that of one which has
- * adopted the group.
+ * The guard freezes the group when the lease expires, and thaws it when the lease is renewed. It
+ * fires, which means that it kills the group and exits, in three cases: the agent is dead when the
+ * lease expires, the agent does not renew `end`, or the agent requests it. SIGCONT makes the guard
+ * read the cell again. The guard of a dead agent yields to the guard of an agent that has adopted
+ * the group.
  */
 #include <linux/netlink.h>
 #include <linux/poll.h>
@@ -162,8 +164,8 @@ __attribute__((noreturn)) static void guard(const char *path) {
     uint64_t wake = 1UL << (SIGCONT - 1);
     struct pollfd waits[] = {
         [AGENT] = {0, POLLIN, 0},
-        [TIMER] = {must(CALL(timerfd_create, CLOCK_BOOTTIME, O_CLOEXEC), "no timer"), POLLIN, 0},
-        [WAKE] = {must(CALL(signalfd4, -1, &wake, sizeof wake, O_CLOEXEC | O_NONBLOCK), "no signals"), POLLIN, 0},
+        [TIMER] = {must(CALL(timerfd_create, CLOCK_BOOTTIME, O_CLOEXEC), "cannot create a timer"), POLLIN, 0},
+        [WAKE] = {must(CALL(signalfd4, -1, &wake, sizeof wake, O_CLOEXEC | O_NONBLOCK), "cannot create a signalfd"), POLLIN, 0},
     };
     if (!sleep_until(waits, 0)) record_lock(file, F_SETLK, F_RDLCK);
     /* One at a time: the next one goes on where a guard was killed, or has made way. */
@@ -205,14 +207,14 @@ __attribute__((noreturn)) static void run_guarded(char **words, char **environme
     /* Where that is refused the guard finds it by its mark. */
     EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
     while (LOAD(end) > DISMISSED && now() >= LOAD(until)) nap();
-    if (LOAD(end) <= DISMISSED) fail("not started, since its group has ended here", 0);
+    if (LOAD(end) <= DISMISSED) fail("not started because its group has been stopped", 0);
     if (*account != 0) {
         const char *refused = "cannot change the user; run the agent as root";
         if (CALL(getuid, 0) == 0) CALL(setgroups, 0, NULL);
         must(CALL(setgid, number(field(account, 1))), refused);
         must(CALL(setuid, number(account)), refused);
         /* It is there already, but by the agent's rights. */
-        if (*directory != 0) must(CALL(chdir, "."), "permission denied; let that user enter the directory");
+        if (*directory != 0) must(CALL(chdir, "."), "permission denied; give the user access to the directory");
     }
     long error = CALL(execve, file, words + 4, environment);
     if (error == -ENOEXEC) {

@@ -1,4 +1,7 @@
-/* What an agent shares with the guard of a group; src/resource/guard/cell.ts has the same layout. */
+/*
+ * The memory that the agent shares with the guard of a group. src/resource/guard/cell.ts must have
+ * the same layout.
+ */
 #include <linux/errno.h>
 #include <linux/time.h>
 
@@ -58,10 +61,10 @@ static const char *next_entry(enum entry kind, const char *after) {
 
 static long map_cell(const char *path) {
     long fd = must(CALL(openat, AT_FDCWD, path, O_RDWR | O_CLOEXEC), "cannot open the guard's cell");
-    if (CALL(lseek, fd, 0, 2) != CELL_BYTES) fail("that is no cell of a guard", 0);
+    if (CALL(lseek, fd, 0, 2) != CELL_BYTES) fail("the file is not a guard's cell", 0);
     cell = (void *)must(CALL(mmap, 0, CELL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd),
                         "cannot map the guard's cell");
-    if (cell->version != CELL_VERSION) fail("the guard's cell is of another version", 0);
+    if (cell->version != CELL_VERSION) fail("the guard's cell was written by a different version of bascule", 0);
     return fd;
 }
 

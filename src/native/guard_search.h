@@ -1,6 +1,7 @@
 /*
- * Finds a group's processes in /proc: by cgroup, by the mark in their environment, by pid, and by
- * their parents. It is all there is without cgroup v2, and reaches what has left its cgroup.
+ * Finds the processes of a group in /proc by cgroup, by the mark in their environment, by pid and
+ * by their parents. This is the only method without cgroup v2, and it also finds processes that
+ * have left their cgroup.
  */
 #include <linux/signal.h>
 

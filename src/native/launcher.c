@@ -3,15 +3,17 @@
  *
  *     this launcher | the deno executable | the bundled program | trailer
  *
- * The launcher maps the deno executable and its dynamic loader out of its own file, just as the kernel
- * would have for execve(2), puts the small bundle into a sealed memory file, and jumps to the loader
- * with the arguments that make deno run the bundle. So nothing is unpacked or copied at a start, every
- * agent on a machine shares one page cache, no file outside is trusted, the process stays the one
- * that was started (signals, exit status, standard streams), and ps shows the command as it was typed.
+ * The launcher maps the deno executable from its own file, and the dynamic loader, as the kernel
+ * would for execve(2). It copies the small bundle into a sealed memory file and jumps to the loader
+ * with the arguments that make deno run the bundle. As a result, nothing is unpacked to disk at
+ * startup, all agents on a machine share the page cache, and no external copy of the program is
+ * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
+ * the command as it was typed.
  *
- * With --guard or --guarded as first argument it loads nothing, and is what guard.c says.
+ * If the first argument is --guard or --guarded, the launcher loads nothing and runs guard.c.
  *
- * Freestanding: no libc, since deno's own libc is to be the only one that this process ever sets up.
+ * The launcher does not use libc, because deno's libc must be the only one that this process
+ * initializes.
  */
 #include <asm/unistd.h>
 #include <linux/auxvec.h>
@@ -130,7 +132,7 @@ static long must(long result, const char *what) {
     return result;
 }
 
-static const char CUT[] = "the executable file is damaged or cut short; install it again";
+static const char CUT[] = "the executable file is damaged or truncated; reinstall bascule";
 
 static void read_fully(long fd, void *to, uint64_t size, uint64_t offset) {
     for (uint64_t done = 0; done < size;) {
@@ -157,7 +159,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
     if (!equal((char *)elf.e_ident, ELFMAG, SELFMAG) || elf.e_ident[EI_CLASS] != ELFCLASS64 ||
         elf.e_machine != MACHINE || elf.e_type != ET_DYN || elf.e_phnum > MAX_SEGMENTS ||
         elf.e_phentsize != sizeof(Elf64_Phdr))
-        fail("the runtime or the system's loader is no position-independent program for this machine", 0);
+        fail("the runtime or the system's loader is not a position-independent executable for this architecture", 0);
     read_fully(fd, segments, elf.e_phnum * sizeof(Elf64_Phdr), file_offset + elf.e_phoff);
 
     uint64_t low = UINT64_MAX, high = 0, align = PAGE_MASK_LOW + 1;
@@ -202,7 +204,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
         if (memory_end > file_end) {
             /* The rest of the file's last page is to be zero, and what lies beyond it fresh memory. */
             if (mapped_end > file_end) {
-                if (!(s->p_flags & PF_W)) fail("the runtime has a read-only segment with a tail", 0);
+                if (!(s->p_flags & PF_W)) fail("the runtime has a read-only segment that needs zero filling", 0);
                 memset((void *)file_end, 0, mapped_end - file_end);
             }
             uintptr_t last = (memory_end + PAGE_MASK_LOW) & ~PAGE_MASK_LOW;

@@ -1,4 +1,6 @@
-/** What every kind of resource has in common, and what it is given. */
+/**
+ * The interface that every kind of resource implements, and the context that a resource receives.
+ */
 import type { Reach } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 

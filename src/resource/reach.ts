@@ -1,4 +1,4 @@
-/** How resources bring what they start within reach of the guard. */
+/** The interfaces through which a resource places the processes that it starts under the guard. */
 
 import type { KeptAddress } from "./service_address.ts";
 

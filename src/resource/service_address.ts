@@ -1,10 +1,11 @@
 /**
- * Whose an address is, and how one goes on and off a machine without touching others.
+ * Adds and removes virtual IP addresses without affecting a machine's other addresses.
  *
- * Agents give their addresses a lifetime of seconds. So the kernel itself tells what an agent that was killed
- * has left: whatever stands for longer was set by somebody else, and no agent's start takes it away. Once its
- * group has started here the address is the cluster's, though: that is written down, and a machine that puts it
- * up again at its boot, while another node may have it, loses it.
+ * The agent gives its addresses a lifetime of a few seconds, so the kernel's own data identifies
+ * the addresses that a killed agent left behind. An address with a longer lifetime was configured
+ * by something else, and the agent does not remove it at startup. However, once a group has used an
+ * address on this node, that address is recorded as the cluster's. If the machine adds it again at
+ * boot, when another node may have it, the agent removes it.
  */
 
 import { formatIp, parseIp } from "../os/net/address.ts";

@@ -1,4 +1,4 @@
-/** What an agent that was killed left behind, taken away before its successor takes part. */
+/** Cleans up what a killed agent left running, before the restarted agent starts any group. */
 
 import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup } from "../os/process/process.ts";
@@ -44,7 +44,10 @@ export async function sweepLeftovers(
       } else if (resource.kind === "process") {
         const pids = await endMarked(resource.id, instance);
         if (pids.length === 0) continue;
-        removed.push(`ended ${resource.id}, pid ${pids.join(", ")}, left by an earlier run`);
+        removed.push(
+          `killed ${resource.id} (pid ${pids.join(", ")}), which the previous agent process ` +
+            "left running",
+        );
       }
     } catch (error) {
       failed.push(`${resource.id}: ${error instanceof Error ? error.message : String(error)}`);
@@ -59,12 +62,14 @@ function sweepIp({ id, address }: IpResource, context: SweepContext): string[] {
   for (const name of strangePlaces(address, lifetime)) {
     context.log(
       "warning",
-      `${id}: this machine's own configuration has put ${address} on ${name}, where it stays: take it out ` +
-        "there, or two machines have it whenever the group runs on another",
+      `${id}: the operating system's network configuration has put ${address} on ${name}, ` +
+        "and bascule does not remove it. Remove it from that configuration, or the address " +
+        "will be duplicated whenever the group runs on another node",
     );
   }
   return removed.map((name) =>
-    `removed ${id}, left on ${name} by an earlier run or put there at boot`
+    `removed ${id} from ${name}, where it was left by the previous agent process or added at ` +
+    "boot"
   );
 }
 
@@ -92,7 +97,10 @@ export async function stopStrays(
       const pids = await leftOperations(resource, instance);
       if (pids.length === 0) continue;
       for (const pid of pids) await endGroup(pid);
-      removed.push(`ended a script of ${id}, pid ${pids.join(", ")}, left by an earlier run`);
+      removed.push(
+        `killed a script of ${id} (pid ${pids.join(", ")}), which the previous agent process ` +
+          "left running",
+      );
       // What it had got done by then.
       const again = await stopRunning([resource]);
       removed.push(...again.removed);
@@ -117,8 +125,9 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
       await stop(false).catch(() => stop(true));
       removed.push(
         state === "running"
-          ? `stopped ${id}, which ran already: started by hand, at boot or by an earlier agent`
-          : `stopped ${id}, since something of it might have run: ${reason}`,
+          ? `stopped ${id}, which was already running (started manually, at boot or by the ` +
+            "previous agent process)"
+          : `stopped ${id} because it may have been partly running: ${reason}`,
       );
     } catch (error) {
       failed.push(`${id}: ${error instanceof Error ? error.message : String(error)}`);

@@ -236,9 +236,9 @@ test("check warns of services that this node lacks, and of no other node's", asy
   assert.equal(code, 0, err);
   for (
     const finding of [
-      `groups.web: lsb:${directory}/none: on a, there is no executable ${directory}/none`,
-      "groups.web: heartbeat:None::1: on a, there is no executable None in /etc/ha.d",
-      "groups.web: ocf:None: on a, there is no agent ",
+      `groups.web: lsb:${directory}/none: on a, cannot find the executable ${directory}/none`,
+      "groups.web: heartbeat:None::1: on a, cannot find the executable None in /etc/ha.d",
+      "groups.web: ocf:None: on a, cannot find the resource agent ",
     ]
   ) assert.ok(err.includes(`warning: ${finding}`), err);
   assert.ok(!(await bascule("check", "-c", file, "--node", "w")).err.includes("groups.web:"));
@@ -258,11 +258,11 @@ test("check warns of programs and interfaces that this node lacks", async (direc
   assert.equal(code, 0, err);
   assert.match(
     err,
-    /groups\.web: ip:192\.0\.2\.3\/24: on a, there is no interface none7/,
+    /groups\.web: ip:192\.0\.2\.3\/24: on a, interface none7 does not exist/,
   );
   assert.match(
     err,
-    /groups\.web: command:c: on a, there is no executable \/usr\/bin\/none;/,
+    /groups\.web: command:c: on a, cannot find the executable \/usr\/bin\/none\./,
   );
   assert.doesNotMatch(err, /of-a-volume/);
 });

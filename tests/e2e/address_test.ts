@@ -21,7 +21,7 @@ e2eTest(
       for (const node of [alpha, beta, witness]) node.start();
       await cluster.until("the group has failed, and says what it waits for", async () => {
         const failed = (await witness.group())?.failed?.["alpha"] ?? "";
-        return /no interface br0 .*as soon as that has changed/.test(failed);
+        return /interface br0 does not exist .*as soon as this is fixed/.test(failed);
       });
       for (const { name } of [alpha, beta]) {
         await ip(cluster, name, "link", "add", "br0", "type", "bridge");
@@ -62,7 +62,8 @@ e2eTest(
       for (const node of cluster.nodes) node.start();
       await cluster.until(
         "alpha waits for the address, and beta says where it comes from",
-        () => / is in use by .*waiting/.test(alpha.log) && /put .* where it stays/.test(beta.log),
+        () =>
+          / is in use by .*waiting/.test(alpha.log) && /put .* does not remove it/.test(beta.log),
       );
       assert.deepEqual([await owns("alpha"), await owns("beta")], [false, true]);
 

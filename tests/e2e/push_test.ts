@@ -111,7 +111,7 @@ e2eTest(
       await shows(
         cluster,
         alpha,
-        /web WOULD FAIL ON beta: ip:fe80::1\/64: there is no interface ens3/,
+        /web WOULD FAIL ON beta: ip:fe80::1\/64: interface ens3 does not exist/,
       );
       const ip = (words: string) => must(network.on("beta", ["ip", ...words.split(" ")]));
       await ip("link add ens3 up type veth peer name ens4");

@@ -116,7 +116,7 @@ e2eTest(
       await say(alpha, "maintenance", "off");
       await cluster.until("app is started again", () => pidOf(alpha, "app") > 0);
       assert.ok(await cluster.sameData());
-      assert.doesNotMatch(alpha.log, /leftover|guard-ended|guard-lost|own configuration/);
+      assert.doesNotMatch(alpha.log, /leftover|guard-ended|guard-lost|network configuration/);
       assert.equal(await alpha.stop(), 0);
       await cluster.waitForOwner(beta);
       await cluster.until(
@@ -143,7 +143,10 @@ e2eTest(
       await refused(beta, /web is running on alpha\. Run this command on alpha/, "web");
       await refused(alpha, /Choose one of: ip:.*process:db/, "web", "volume:data");
       cluster.reconfigure([`"db", command = ["/bin/sh"`, `"db", command = ["/no/such"`]);
-      assert.match((await alpha.bascule("config", "push")).stderr, /nothing is pushed.*no\/such/);
+      assert.match(
+        (await alpha.bascule("config", "push")).stderr,
+        /configuration was not pushed.*no\/such/,
+      );
       cluster.reconfigure(["/no/such", "/bin/sh"]);
       const moved = [
         `, ${service("app")}`,
@@ -159,7 +162,7 @@ e2eTest(
         service("mail")
       }]\n[groups.web]`;
       cluster.reconfigure([service("app"), service("app", "two")], ["[groups.web]", mail]);
-      await refused(alpha, /was not pushed/);
+      await refused(alpha, /has not been pushed/);
       await keeps([true, true, false], "config", "push");
       await cluster.until("the new group runs", () => pidOf(beta, "mail") > 0);
       assert.equal(await cluster.epoch(alpha), 1);

@@ -124,7 +124,7 @@ Deno.test("exit codes of status: 0 running, 3 and 7 not running, the rest failed
   const killed = new CommandKind(config({ status: sh("kill -9 $$") }), testContext());
   const health = await killed.monitor(never());
   assert.equal(health.state, "failed");
-  assert.match(health.reason ?? "", /was ended by SIGKILL/);
+  assert.match(health.reason ?? "", /was terminated by SIGKILL/);
 });
 
 Deno.test("without a status command it is taken to run", async () => {
@@ -160,7 +160,7 @@ withDirectory(
     limit.abort();
     const said = await start;
     const killed =
-      / was killed after (\d+\.\d) s with its whole process group; its last words: in the middle$/;
+      / was killed after (\d+\.\d) s with its whole process group; last output: in the middle$/;
     const [, seconds] = killed.exec(said) ?? assert.fail(said);
     const took = (performance.now() - began) / 1000;
     assert.ok(Number(seconds) >= 0.4 && Number(seconds) <= took + 0.05, `${seconds} of ${took} s`);
@@ -233,7 +233,7 @@ withDirectory("a stop that finds a dead service with its pid file is done", asyn
     await eventually("its end", () => !lives(pid));
     assert.equal((await kind.monitor(never())).state, "failed", "it is to be started again");
     assert.deepEqual(await kind.stop(never(), forced), { clean: true });
-    assert.match(context.lines.at(-1) ?? "", /^warning .* but its status command says .* dead$/);
+    assert.match(context.lines.at(-1) ?? "", /^warning .* but its status command reports .* dead$/);
   }
 });
 
@@ -274,11 +274,11 @@ Deno.test("a command that is not there has nothing to stop, unless it was there 
   // Breaks when a mistyped path counts as a service that cannot be stopped.
   const gone = ["/nowhere"];
   const mistyped = new CommandKind(config({ start: gone, stop: gone }), testContext());
-  await assert.rejects(mistyped.start(never()), /there is no such program/);
+  await assert.rejects(mistyped.start(never()), /no such program/);
   assert.deepEqual(await mistyped.stop(never(), false), { clean: true });
   const lost = new CommandKind(config({ stop: gone }), testContext());
   await lost.start(never());
-  await assert.rejects(lost.stop(never(), false), /there is no such program/);
+  await assert.rejects(lost.stop(never(), false), /no such program/);
 });
 
 withDirectory("a forced stop KILLs also what runs under `su -`", async (dir, ends) => {

@@ -53,10 +53,10 @@ withDirectory(
       const [answer, why] of [
         [
           "echo Error: No such container: web >&2; exit 1",
-          /no container web; make it with .* create/,
+          /container web does not exist\. Create it with .* create/,
         ],
         ["is exited 0 always", /has --restart=always, .* --restart=no/],
-        ["echo Cannot connect >&2; exit 1", /does not say how it is: .*Cannot connect/],
+        ["echo Cannot connect >&2; exit 1", /state from its engine: .*Cannot connect/],
       ] as const
     ) {
       const config = engine(dir, `*) ${answer} ;;`);

@@ -98,7 +98,7 @@ withDirectory("a start that hangs is killed and reported; the stop cleans up", a
   const { runner, told } = stage([VOLUME, hanging]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
-  assert.match(told.at(-1)!, /command:slow did not start: no end after \d+\.\d s/);
+  assert.match(told.at(-1)!, /command:slow did not start: timed out after \d+\.\d s/);
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   assert.deepEqual(told.slice(-3), ["command:slow: down", "demote data", "stopped 1 clean"]);
@@ -113,7 +113,7 @@ withDirectory("what a start lacked is watched for, and its coming told once", as
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
   assert.match(
     told.at(-1)!,
-    /there is no directory .*; it may run here as soon as that has changed$/,
+    /directory .* does not exist.* can run the group again as soon as this is fixed$/,
   );
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
@@ -132,7 +132,7 @@ withDirectory("a user that the name service does not know yet is waited for", as
   ]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
-  assert.match(told.at(-1)!, /user .* does not exist .* as soon as that has changed$/);
+  assert.match(told.at(-1)!, /user .* does not exist.* as soon as this is fixed$/);
   runner.close();
 });
 
@@ -140,7 +140,7 @@ withDirectory("a start that fails by itself is watched by nobody", async () => {
   const { runner, told } = stage([speaker("one", { start: "exit 1" })]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
-  assert.doesNotMatch(told.at(-1)!, /as soon as that has changed/);
+  assert.doesNotMatch(told.at(-1)!, /as soon as this is fixed/);
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   runner.close();
@@ -190,7 +190,7 @@ withDirectory(
     assert.equal(lives(pid), false);
     assert.deepEqual(told.slice(-2), ["demote data", "stopped 1 clean"]);
     const warning = notes.find(({ rule }) => rule === "stop-failed");
-    assert.match(warning?.text ?? "", /process:stubborn did not stop: no end after \d+\.\d s/);
+    assert.match(warning?.text ?? "", /process:stubborn did not stop: timed out after \d+\.\d s/);
     assert.deepEqual([warning?.group, warning?.node, warning?.known], [
       "web",
       "a",
@@ -267,7 +267,7 @@ withDirectory(
       "started 1",
       "command:above: down",
       "command:above: up",
-      "failed: process:dying: exited with code 9; 1 restarts within 60 s did not help",
+      "failed: process:dying: exited with code 9; the restart limit (1 in 60 s) is reached",
     ]);
     runner.stop({ forced: false, epoch: 1 });
     await eventually("the stop", () => told.includes("stopped 1 clean"));
@@ -314,7 +314,7 @@ withDirectory("a group starts when what an earlier run left has stopped", async 
     "command:web: up",
     "started 4",
   ]);
-  assert.match((await sweep).removed.join(), /^stopped command:web, which ran already/);
+  assert.match((await sweep).removed.join(), /^stopped command:web, which was already running/);
 });
 
 withDirectory(

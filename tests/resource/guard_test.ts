@@ -113,7 +113,7 @@ guardTest(
     for (let turn = 0; turn < 1000 && lives(pid); turn++) Atomics.wait(cell, 0, 0, 10);
     assert.ok(!lives(pid));
     group.lease(true);
-    assert.match(await group.hears("guard-ended"), /2 processes.*the agent did nothing/);
+    assert.match(await group.hears("guard-ended"), /2 processes.*the agent was unresponsive/);
     await eventually("it runs again", async () => lives(await numberIn(`${dir}/pid`)));
     await seenPid(dir);
   },
@@ -201,7 +201,7 @@ for (const end of ["ends by an error", "is killed with its guard"]) {
     const next = make([daemon(dir)]);
     const { removed, failed } = await next.runner.sweep(dir);
     assert.deepEqual([removed.length, failed, lives(pid)], [1, [], false]);
-    assert.match(await next.hears("guard-ended"), /1 process.*the agent was dead/);
+    assert.match(await next.hears("guard-ended"), /1 process.*the agent was not running/);
     assert.match(Deno.readTextFileSync(`${dir}/stops`), /^7 0\n/);
     assert.deepEqual(await next.runner.sweep(dir), { removed: [], failed: [] });
   });

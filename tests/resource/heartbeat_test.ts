@@ -95,7 +95,7 @@ status) [ "$(wc -l <${dir}/stops)" -gt 1 ] || echo running ;; esac`,
 
 withDirectory("a script that is nowhere is told with where it was looked for", async (dir) => {
   const { directory: _, ...config } = { ...script(dir, ""), script: "Nowhere" };
-  const why = /no executable Nowhere in \/etc\/ha\.d\/resource\.d or \/etc\/init\.d; install it/;
+  const why = /executable Nowhere in \/etc\/ha\.d\/resource\.d or \/etc\/init\.d\. Install it/;
   await assert.rejects(new HeartbeatKind(config, testContext()).start(never()), why);
   assert.match((await findingsOf(config)).join(), why);
   assert.deepEqual(await findingsOf(script(dir, "")), []);

@@ -165,13 +165,16 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const resource = config("10.7.0.5", 24, { interface: "v1" });
     assert.match(
       (await findingsOf(resource)).join(),
-      /v1 has 10\.7\.0\.5 .* each boot brings it back/,
+      /has put 10\.7\.0\.5 on v1, so every boot adds it/,
     );
     const kind = new IpKind(resource, context);
     await kind.start(never());
     assert.match(where("10.7.0.5"), /^v1 [23]$/);
     assert.deepEqual(await findingsOf(resource), []);
-    assert.match(context.lines.join(), /was on (v0, v1|v1, v0) by the machine's own configuration/);
+    assert.match(
+      context.lines.join(),
+      /was already on (v0, v1|v1, v0) because of .* network configuration/,
+    );
     assert.ok(addresses.has("10.7.0.5"));
     await kind.stop(never(), false);
     assert.equal(where("10.7.0.5"), "");
@@ -375,7 +378,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     removeAddress("10.9.0.5");
     assert.match((await kind.monitor(never())).reason ?? "", /10\.9\.0\.5 is not on v0/);
     await eventually("the address", () => where("10.9.0.5") !== "");
-    assert.match(context.lines.join(), /was gone from v0, it is back/);
+    assert.match(context.lines.join(), /had disappeared from v0 and was added again/);
     await kind.stop(never(), false);
   },
 
@@ -383,15 +386,21 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const start = (change: Partial<IpResource>, address = "10.9.0.5") =>
       new IpKind(config(address, 24, change), testContext(), () => Infinity).start(never());
     await assert.rejects(start({}, "192.0.2.5"), /no interface .* in the network of 192\.0\.2\.5/);
-    await assert.rejects(start({ interface: "eth77" }), /no interface eth77 on this node/);
-    await assert.rejects(start({ interface: "down0" }), /down0 is down; bring it up/);
+    await assert.rejects(start({ interface: "eth77" }), /interface eth77 does not exist on a/);
+    await assert.rejects(
+      start({ interface: "down0" }),
+      /down0 is down\. Run "ip link set down0 up"/,
+    );
     // As clouds write it, and with direct routing beside it.
     set("10.9.0.7", 32, "lo");
     const single = new IpKind(config("10.9.0.7", 32), testContext());
     await single.start(never());
     assert.match(where("10.9.0.7", "v0"), /^v0/);
     await single.stop(never(), false);
-    assert.match((await findingsOf(config("127.0.0.1", 8))).join(), /no other machine reaches it/);
+    assert.match(
+      (await findingsOf(config("127.0.0.1", 8))).join(),
+      /no other machine can reach it/,
+    );
     const named = new IpKind(config("192.0.2.5", 32, { interface: "v1" }), testContext());
     await named.start(never());
     assert.match(where("192.0.2.5"), /^v1/);
@@ -436,12 +445,12 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       "/none",
       context,
     );
-    const by = "by an earlier run or put there at boot";
+    const by = "by the previous agent process or added at boot";
     assert.deepEqual(swept, {
       removed: [
-        `removed ip:10.9.0.5/24, left on v0 ${by}`,
-        `removed ip:fd00:9::5/64, left on v1 ${by}`,
-        `removed ip:10.9.0.7/24, left on v0 ${by}`,
+        `removed ip:10.9.0.5/24 from v0, where it was left ${by}`,
+        `removed ip:fd00:9::5/64 from v1, where it was left ${by}`,
+        `removed ip:10.9.0.7/24 from v0, where it was left ${by}`,
       ],
       failed: [],
     });
@@ -449,7 +458,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("10.9.0.1") + where("10.9.0.6"), "v0 Infinityv0 Infinity");
     assert.match(
       context.lines.join(),
-      /own configuration has put 10\.9\.0\.6 on v0, where it stays/,
+      /network configuration has put 10\.9\.0\.6 on v0, and bascule does not remove it/,
     );
   },
 };

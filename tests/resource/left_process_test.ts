@@ -34,7 +34,7 @@ for (const end of ["kill", "throw"] as const) {
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     assert.ok(lives(pid));
     await Deno.writeTextFile(`${dir}/end`, "");
-    assert.equal(await context.death(), "ended: no space");
+    assert.equal(await context.death(), "exited: no space");
     const said = ["to nobody", "aside", "no space"];
     assert.deepEqual(context.lines, said.map((line) => `output ${ID}: ${line}`));
     await kind.stop(never(), false);

@@ -61,7 +61,10 @@ withDirectory("an init script: start, status, stop, each also twice", async (dir
   await eventually("its end", () => !lives(pid));
   const { state, reason } = await kind.monitor(never());
   assert.equal(state, "failed");
-  assert.match(reason ?? "", /^it is dead, and its pid file is left: .* exited with code 1: dead/);
+  assert.match(
+    reason ?? "",
+    /^the service is dead but its pid file exists: .* exited with code 1: dead/,
+  );
 
   await kind.start(never());
   const second = ends(await numberIn(`${dir}/pid`));
@@ -90,7 +93,7 @@ withDirectory(
     Deno.kill(pid, "SIGKILL");
     await eventually("its end", () => !lives(pid));
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
-    assert.match(context.lines.at(-1) ?? "", /^warning .* but its status says that it is dead$/);
+    assert.match(context.lines.at(-1) ?? "", /^warning .* but its status reports that it is dead$/);
     // An agent that did not start it cannot know.
     const other = new LsbKind(config, context);
     await assert.rejects(other.stop(never(), false), /stop exited with code 1/);
@@ -101,8 +104,8 @@ withDirectory("status codes: 0 running, 3 stopped, all others failed", async (di
   for (
     const [code, state, why] of [
       [0, "running", undefined],
-      [1, "failed", /pid file is left/],
-      [2, "failed", /lock file is left/],
+      [1, "failed", /pid file exists/],
+      [2, "failed", /lock file exists/],
       [3, "stopped", /not running/],
       [4, "failed", /unknown/],
       [5, "failed", /exited with code 5$/],
@@ -122,7 +125,7 @@ withDirectory("a start that fails says what its exit code means", async (dir) =>
     /^Error: the program is not installed: .*nap start exited with code 5: no binary$/,
   );
   const { kind: unknown } = script(dir, "status) exit 3 ;;");
-  await assert.rejects(unknown.start(never()), /does not know this action: .*Usage/);
+  await assert.rejects(unknown.start(never()), /does not implement this action: .*Usage/);
 });
 
 withDirectory("scripts that fail when nothing is left to do", async (dir) => {
@@ -134,23 +137,28 @@ stop) rm $dir/up ;; status) [ -e $dir/up ] || exit 3 ;;`,
   await kind.start(never());
   assert.match(
     context.lines.at(-1) ?? "",
-    /^warning .*: already, but its status says that it runs/,
+    /^warning .*: already, but its status reports that it is running/,
   );
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.match(context.lines.at(-1) ?? "", /^warning .* but its status says that it is stopped/);
+  assert.match(context.lines.at(-1) ?? "", /^warning .* but its status reports that it is stopped/);
 });
 
 withDirectory("scripts that say that they did what they did not do", async (dir) => {
   const idle = script(dir, "start) ;; status) exit 3 ;;").kind;
-  await assert.rejects(idle.start(never()), /start said that it is done, but it is not running/);
+  await assert.rejects(
+    idle.start(never()),
+    /start action succeeded, but the service is not running/,
+  );
 
   const { kind, context } = script(dir, "stop) ;; status) ;;");
   const limit = abortAfter(2_500);
   await assert.rejects(kind.stop(limit.signal, false), /was (not run|killed)/);
   limit.clear();
   assert.ok(
-    context.lines.some((line) => /says that it runs; waiting\. Mend the script/.test(line)),
+    context.lines.some((line) =>
+      /reports that it is running\. Waiting .* Fix the script/.test(line)
+    ),
   );
 
   // Who knows that the status lies says so.
@@ -185,9 +193,9 @@ withDirectory("a script that is not there", async (dir) => {
   const absent = config(`${dir}/absent`);
   await assert.rejects(
     new LsbKind(absent, testContext()).start(never()),
-    /absent cannot be run in \/: there is no such program/,
+    /absent cannot be run in \/: no such program/,
   );
-  assert.match((await findingsOf(absent)).join(), /^there is no executable .*absent; install/);
+  assert.match((await findingsOf(absent)).join(), /^cannot find the executable .*absent\. Install/);
   assert.deepEqual(await findingsOf(script(dir, GOOD).config), []);
   // Where nothing could be started nothing has to be stopped, and the group is free to go elsewhere.
   for (const forced of [false, true]) {
@@ -241,7 +249,7 @@ withDirectory("what may run is stopped before its group does, not only what does
     });
     const { removed, failed } = await stopStrays([one], "");
     assert.deepEqual(failed, []);
-    assert.match(removed.join(), /^stopped lsb:.*, since something of it might have run: /);
+    assert.match(removed.join(), /^stopped lsb:.* because it may have been partly running: /);
   }
   assert.equal(await Deno.readTextFile(`${dir}/stops`), "x\nx\n");
 });
@@ -271,5 +279,5 @@ withDirectory("a forced stop KILLs what the script does not stop", async (dir, e
   assert.deepEqual(await kind.stop(never(), true), { clean: true });
   assert.ok(!lives(pid));
   assert.equal((await kind.monitor(never())).state, "stopped");
-  assert.match(context.lines.join("\n"), new RegExp(`busy; so pid ${pid} got KILL`));
+  assert.match(context.lines.join("\n"), new RegExp(`busy. Sent SIGKILL to pid ${pid}`));
 });

@@ -79,7 +79,7 @@ Deno.test("a check names a missing mount point, unless another mount may bring i
   const outer = configOf({ device: "/dev/nbd0", path, directory: "" });
   const inner = configOf({ device: "/dev/nbd1", path: `${path}/www`, directory: "" });
   assert.deepEqual(await findingsOf(outer), [
-    "there is no directory /absent/srv; make it with mkdir -p /absent/srv",
+    'directory /absent/srv does not exist. Create it with "mkdir -p /absent/srv"',
   ]);
   assert.equal((await findingsOf(inner)).length, 1);
   assert.deepEqual(await findingsOf(inner, [outer]), []);
@@ -118,12 +118,15 @@ await deviceTest("ext4", "a busy mount names its users; by force they are ended"
   try {
     await assert.rejects(
       kind.stop(never(), false),
-      new RegExp(`target is busy.*; it is used by .*pid ${polite.pid} \\(sh\\)`),
+      new RegExp(`target is busy.*; it is in use by .*pid ${polite.pid} \\(sh\\)`),
     );
     assert.ok(lives(polite.pid));
     assert.deepEqual(await kind.stop(never(), true), { clean: true });
     await eventually("its user is gone", () => !lives(polite.pid));
-    assert.match(context.lines.join("\n"), /warning mount:\/srv: SIGTERM to .*\(sh\)/);
+    assert.match(
+      context.lines.join("\n"),
+      /warning mount:\/srv is busy: sending SIGTERM to .*\(sh\)/,
+    );
     assert.doesNotMatch(context.lines.join("\n"), /SIGKILL/);
     await kind.start(never());
     const deaf = await user(loop.path, true);
@@ -148,11 +151,11 @@ await deviceTest(
     // This very process, which is never signalled.
     const held = await Deno.create(`${loop.path}/held`);
     try {
-      await assert.rejects(kind.stop(never(), false), /busy.*; no process has files of it open/);
+      await assert.rejects(kind.stop(never(), false), /busy.*; no process has files open on it/);
       assert.deepEqual(await kind.stop(never(), true), { clean: false });
       assert.equal((await kind.monitor(never())).state, "stopped");
       assert.equal(await isClaimed(loop.device), true);
-      assert.match(context.lines.join("\n"), /its last writes may be lost/);
+      assert.match(context.lines.join("\n"), /Its last writes may be lost/);
     } finally {
       held.close();
     }
@@ -171,7 +174,7 @@ await deviceTest("ext4", "mounts below it, and further ones, go first by force",
   await must(["mount", "--bind", loop.path, beside]);
   await assert.rejects(
     kind.stop(never(), false),
-    (error: Error) => error.message.includes(`mounted on ${below}, ${beside}; unmount that first`),
+    (error: Error) => error.message.includes(`exist on ${below}, ${beside}. Unmount them first`),
   );
   assert.deepEqual(await kind.stop(never(), true), { clean: true });
   const left = (await mountTable()).filter(({ path }) => path.startsWith(`${loop.directory}/`));
@@ -196,7 +199,7 @@ await deviceTest("xfs", "a file system that has shut itself down has failed", as
   await must(["xfs_io", "-x", "-c", "shutdown", loop.path]);
   const health = await kind.monitor(never());
   assert.equal(health.state, "failed");
-  assert.match(health.reason ?? "", /gives nothing but errors/);
+  assert.match(health.reason ?? "", /returns I\/O errors/);
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
   await kind.start(never());
   assert.deepEqual(await kind.monitor(never()), { state: "running" });
@@ -217,14 +220,14 @@ await deviceTest("ext4", "nothing is mounted over, twice, or nowhere", async (lo
   const start = (change: Partial<MountResource>) =>
     new MountKind(configOf(loop, change), testContext()).start(never());
   const absent = `${loop.directory}/absent`;
-  await assert.rejects(start({ path: absent }), /there is no directory .*; make it with mkdir -p/);
-  await assert.rejects(start({ path: `${loop.directory}/image` }), /is no directory/);
-  await assert.rejects(start({ device: absent }), /there is no device .* on a; see lsblk/);
-  await assert.rejects(start({ device: `${loop.directory}/image` }), /is no block device/);
+  await assert.rejects(start({ path: absent }), /does not exist\. Create it with "mkdir -p/);
+  await assert.rejects(start({ path: `${loop.directory}/image` }), /is not a directory/);
+  await assert.rejects(start({ device: absent }), /device .* does not exist on a\. .*lsblk/);
+  await assert.rejects(start({ device: `${loop.directory}/image` }), /is not a block device/);
   await Deno.symlink(loop.path, `${loop.directory}/link`);
-  await assert.rejects(start({ path: `${loop.directory}/link` }), /leads to .*mnt; write that/);
+  await assert.rejects(start({ path: `${loop.directory}/link` }), /resolves to .*mnt\. Use /);
   await must(["mount", "-t", "tmpfs", "stranger", loop.path]);
-  await assert.rejects(start({}), /^Error: stranger is mounted on .*mnt; unmount it/);
+  await assert.rejects(start({}), /^Error: stranger is mounted on .*mnt\. Unmount it/);
   const kind = new MountKind(configOf(loop), testContext());
   assert.match((await kind.monitor(never())).reason ?? "", /^stranger is mounted on/);
   // It is not ours, and stays.
@@ -234,17 +237,20 @@ await deviceTest("ext4", "nothing is mounted over, twice, or nowhere", async (lo
   await kind.start(never());
   const other = `${loop.directory}/other`;
   await Deno.mkdir(other);
-  await assert.rejects(start({ path: other }), /is mounted on .*mnt already; umount/);
+  await assert.rejects(start({ path: other }), /is already mounted on .*mnt\. Run "umount/);
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
 });
 
 await deviceTest("ext4", "a wrong or missing file system is told, with the mend", async (loop) => {
   const start = (change: Partial<MountResource>) =>
     new MountKind(configOf(loop, change), testContext()).start(never());
-  await assert.rejects(start({ type: "xfs" }), /blkid sees ext4 on .*; mend type$/);
+  await assert.rejects(
+    start({ type: "xfs" }),
+    /blkid finds ext4 on .*\. Correct the type setting$/,
+  );
   await assert.rejects(
     start({ options: "nonsense=1" }),
-    /blkid sees ext4 on .*; dmesg may say more/,
+    /blkid finds ext4 on .*\. For details, run "dmesg"/,
   );
   await assert.rejects(
     start({ options: "nonsense=1" }),
@@ -253,7 +259,7 @@ await deviceTest("ext4", "a wrong or missing file system is told, with the mend"
   await must(["wipefs", "--quiet", "--all", loop.device]);
   await assert.rejects(
     start({}),
-    /blkid sees no file system on .*mkfs\.ext4 \/dev\/loop\d+ on its node/,
+    /blkid finds no file system on .*mkfs\.ext4 \/dev\/loop\d+" on a/,
   );
 });
 
@@ -262,7 +268,7 @@ await deviceTest("xfs", "a damaged file system is told, with what mends it", asy
   await must(["dd", ...superblock, "status=none"]);
   await assert.rejects(
     new MountKind(configOf(loop), testContext()).start(never()),
-    /^Error: mount: .*blkid sees xfs .* if it is damaged, .* xfs_repair \/dev\/loop\d+ on its node$/,
+    /^Error: mount: .*blkid finds xfs .* If the file system is damaged, run "xfs_repair \/dev\/loop\d+" on a$/,
   );
 });
 
@@ -276,7 +282,7 @@ await deviceTest("ext4", "what a killed agent left is unmounted, its users ended
   try {
     const { removed, failed } = await stopStrays(strays, "");
     assert.deepEqual(failed, []);
-    assert.match(removed.join("\n"), /^stopped mount:\/srv, which ran already/);
+    assert.match(removed.join("\n"), /^stopped mount:\/srv, which was already running/);
     assert.match(context.lines.join("\n"), /SIGTERM to .*\(sh\)/);
     assert.ok(!(await mountTable()).some(({ path }) => path === loop.path));
   } finally {
@@ -339,7 +345,7 @@ await deviceTest(
         });
         if (held) {
           await eventually("the file is held open", () => exists(`${loop.path}/held`));
-          await assert.rejects(kind.stop(never(), false), /busy.*used by pid \d+ \(sleep\)/);
+          await assert.rejects(kind.stop(never(), false), /busy.*in use by pid \d+ \(sleep\)/);
           assert.equal((await kind.leftover()).state, "running");
         }
         assert.deepEqual(await kind.stop(never(), held), { clean: true });

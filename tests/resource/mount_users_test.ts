@@ -71,7 +71,7 @@ await deviceTest(
         beside(container, "sleep", async (pid) => {
           await assert.rejects(
             kind.stop(never(), false),
-            new RegExp(`; it is used by pid ${pid} \\(sleep\\)$`),
+            new RegExp(`; it is in use by pid ${pid} \\(sleep\\)$`),
           );
         }),
     );
@@ -87,7 +87,7 @@ await deviceTest("ext4", "who has its root on it uses it", async (loop) => {
   await beside(["perl", "-e", script, root], "jailed", async (pid) => {
     await assert.rejects(
       kind.stop(never(), false),
-      new RegExp(`; it is used by pid ${pid} \\(jailed\\)$`),
+      new RegExp(`; it is in use by pid ${pid} \\(jailed\\)$`),
     );
   });
 });
@@ -98,7 +98,7 @@ await deviceTest("ext4", "who has a socket on it uses it", async (loop) => {
   await beside(listening(`${loop.path}/socket`), "listening", async (pid) => {
     await assert.rejects(
       kind.stop(never(), false),
-      new RegExp(`; it is used by pid ${pid} \\(listening\\)$`),
+      new RegExp(`; it is in use by pid ${pid} \\(listening\\)$`),
     );
   });
 });
@@ -202,7 +202,7 @@ await deviceTest("ext4", "a part of the machine's own file system is not taken",
     assert.equal((await kind.leftover()).state, "stopped");
     await assert.rejects(
       kind.start(never()),
-      /is mounted on .*home already, as this machine's own/,
+      /is already mounted on .*home outside the cluster/,
     );
     assert.deepEqual(await kind.stop(never(), true), { clean: true });
     assert.ok(lives(pid));
@@ -262,7 +262,7 @@ await deviceTest(
       const kind = kindOf(loop);
       await freeze("freeze");
       const limit = new AbortController();
-      const start = assert.rejects(kind.start(limit.signal), /withstands KILL/);
+      const start = assert.rejects(kind.start(limit.signal), /did not exit within .* of SIGKILL/);
       await untilItHangs("mount", loop.device);
       limit.abort();
       await start;
@@ -284,7 +284,7 @@ await deviceTest(
       await freeze("freeze");
       await assert.rejects(
         kind.stop(AbortSignal.timeout(500), false),
-        /^Error: what was written to it is still on its way to the disk; a longer stop_timeout/,
+        /^Error: its data is still being written to the disk; increase stop_timeout/,
       );
       await freeze("unfreeze");
       assert.deepEqual(await kind.stop(never(), false), { clean: true });

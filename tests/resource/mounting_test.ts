@@ -48,7 +48,7 @@ await deviceTest("ext4", "a file system is checked as its policy says", async (l
   assert.doesNotMatch(log, /: \d \d+ \d+ /);
 
   await damage(loop, "clri <2>");
-  await assert.rejects(cycle(loop, { fsck: "always" }), /is damaged .*; say e2fsck -f \/dev\/loop/);
+  await assert.rejects(cycle(loop, { fsck: "always" }), /is damaged .* run "e2fsck -f \/dev\/loop/);
   assert.equal(await mountOn(loop), undefined);
 });
 
@@ -92,7 +92,10 @@ await deviceTest("ext4", "a start waits while a command holds the mount", async 
   const context = testContext({ volumes, runtimeDir: loop.directory });
   const kind = new MountKind(configOf(loop, { volume: "data" }), context);
   await must(["wipefs", "--quiet", "--all", loop.device]);
-  await assert.rejects(kind.start(never()), /if it is new, say bascule volume format data, else/);
+  await assert.rejects(
+    kind.start(never()),
+    /If it is new.*"bascule volume format data"\. Otherwise/,
+  );
   let started;
   {
     using hold = holdMount(loop.directory, "data")!;
@@ -126,7 +129,7 @@ await deviceTest("ext4", "a forced stop fails the device first, if it is frozen"
     assert.deepEqual(await kind.stop(never(), true), { clean: holds });
     assert.equal(fails, holds ? 0 : 1);
     const steps = context.lines.flatMap((line) => /: (.*) took [\d.]+ s/.exec(line)?.[1] ?? []);
-    assert.equal(steps[0], holds ? "umount" : "failing its device");
+    assert.equal(steps[0], holds ? "umount" : "disconnecting its device");
   }
 });
 
@@ -135,7 +138,7 @@ await deviceTest("ext4", "a device that the machine has mounted elsewhere stays"
   await must(["mount", loop.device, loop.path]);
   const kind = new MountKind(configOf(loop, { path: "/mnt" }), testContext());
   assert.equal((await kind.leftover()).state, "stopped");
-  await assert.rejects(kind.start(never()), /is mounted on/);
+  await assert.rejects(kind.start(never()), /is already mounted on/);
   await kind.stop(never(), true);
   assert.ok(await mountOn(loop));
 });
@@ -146,7 +149,7 @@ await deviceTest("ext4", "what was detached is not mounted again; its users end"
   await kind.start(never());
   await using user = new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
   await must(["umount", "--lazy", loop.path]);
-  await assert.rejects(cycle(loop), /is still in use, as by a file system that was detached/);
+  await assert.rejects(cycle(loop), /is still in use on a, .* that was unmounted lazily/);
   assert.deepEqual(await kind.stop(never(), true), { clean: true });
   assert.equal((await user.status).signal, "SIGTERM");
 });
@@ -179,8 +182,11 @@ await deviceTest("ext4", "a check is not left out in silence when blkid fails", 
   const path = Deno.env.get("PATH")!;
   Deno.env.set("PATH", `${loop.directory}:${path}`);
   try {
-    await assert.rejects(cycle(loop, { fsck: "always" }), /its type is not known: .*ambivalent/);
-    assert.match(await cycle(loop), /mounted without a check: its type is not known/);
+    await assert.rejects(
+      cycle(loop, { fsck: "always" }),
+      /cannot determine the file system type: .*ambivalent/,
+    );
+    assert.match(await cycle(loop), /without a file system check: cannot determine the .* type/);
   } finally {
     Deno.env.set("PATH", path);
   }

@@ -94,14 +94,14 @@ packageTest("the meta-data of agents that are installed can be read", async () =
 packageTest("what the meta-data of an agent says against a configuration", async () => {
   const address = config("IPaddr2", { startTimeout: 20_000, stopTimeout: 20_000 });
   const [unknown, ...rest] = await findingsOf({ ...address, parameters: { ipp: "192.0.2.3" } });
-  assert.match(unknown ?? "", /^its agent has no parameter ipp; it has ip, nic, /);
+  assert.match(unknown ?? "", /^the resource agent has no parameter ipp \(available: ip, nic, /);
   assert.deepEqual(rest, [
-    "its agent needs the parameter ip",
-    'its agent advises monitor_timeout = "20s" or more',
+    "the resource agent requires the parameter ip",
+    'the resource agent recommends monitor_timeout = "20s" or more',
   ]);
   assert.match(
     (await findingsOf(config("Nothing"))).join(),
-    /^there is no agent \/usr\/lib\/ocf\/resource\.d\/heartbeat\/Nothing; install/,
+    /^cannot find the resource agent \/usr\/lib\/ocf\/resource\.d\/heartbeat\/Nothing\. Install/,
   );
 });
 
@@ -162,11 +162,11 @@ withAgent("what exit codes of monitor mean", 'exit "$OCF_RESKEY_code"', async ()
     const [code, state, why] of [
       [0, "running", /^$/],
       [1, "failed", /^failed: /],
-      [2, "failed", /parameters do not fit this node/],
-      [3, "failed", /does not know this action/],
-      [4, "failed", /not allowed/],
-      [5, "failed", /is not installed here/],
-      [6, "failed", /parameters are wrong/],
+      [2, "failed", /parameters are invalid on the node/],
+      [3, "failed", /does not implement this action/],
+      [4, "failed", /insufficient privileges/],
+      [5, "failed", /component is not installed/],
+      [6, "failed", /parameters are invalid:/],
       [7, "stopped", /^not running/],
       [8, "running", /running as promoted/],
       [9, "failed", /failed as promoted/],
@@ -196,7 +196,7 @@ withAgent(
   "echo ocf-exit-reason:no port >&2; echo other words; exit 6",
   async () => {
     const kind = new OcfKind(config("Thing", THING), testContext());
-    const why = "its parameters are wrong: no port (exit code 6 of start)";
+    const why = "the parameters are invalid: no port (exit code 6 of start)";
     await assert.rejects(kind.start(never()), { message: why });
     // It did not start anything.
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
@@ -232,7 +232,7 @@ withAgent(
   validate-all) echo ocf-exit-reason:no port >&2; exit 6 ;; start) [ -e $dir/well ] ;; esac`,
   async (dir) => {
     const thing = config("Thing", THING);
-    const why = /its parameters are wrong: no port \(exit code 6 of validate-all\)$/;
+    const why = /the parameters are invalid: no port \(exit code 6 of validate-all\)$/;
     assert.match((await findingsOf(thing)).join(), why);
     assert.deepEqual(await findingsOf(thing, [config("Filesystem")]), []);
     await assert.rejects(new OcfKind(thing, testContext()).start(never()), why);
@@ -243,7 +243,7 @@ withAgent(
 
 packageTest("agents that serve only where they are promoted are refused", async (dir) => {
   const stateful = config("Stateful", { parameters: { state: `${dir}/state` } });
-  const why = /is promotable: .* promotes nothing; run the plain service/;
+  const why = /is promotable: .* never promotes a resource\. Run the plain service/;
   await assert.rejects(new OcfKind(stateful, testContext()).start(never()), why);
   const said = async (each: OcfResource) => (await findingsOf(each, [stateful])).join();
   assert.match(await said(stateful), why);

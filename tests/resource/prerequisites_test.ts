@@ -15,7 +15,7 @@ function lack(...resources: string[]): Promise<string | null> {
 const APP = '{ kind = "process", name = "app", command = ["/srv/none/app"] }';
 
 Deno.test("a program or a user that is not there is lacking", async () => {
-  assert.match(await lack(APP) ?? "", /^process:app: there is no executable \/srv\/none\/app/);
+  assert.match(await lack(APP) ?? "", /^process:app: cannot find the executable \/srv\/none\/app/);
   const asNobody = '{ kind = "process", name = "app", command = ["/bin/true"], user = "no-such" }';
   assert.match(await lack(asNobody) ?? "", /user no-such does not exist/);
 });

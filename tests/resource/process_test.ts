@@ -112,7 +112,7 @@ withDirectory(
     await kind.start(never());
     const pid = ends(await numberIn(`${dir}/pid`));
     const limit = abortAfter(150);
-    await assert.rejects(kind.stop(limit.signal, false), /still run after TERM/);
+    await assert.rejects(kind.stop(limit.signal, false), /still running after TERM/);
     limit.clear();
     assert.ok(lives(pid));
     assert.deepEqual(await kind.stop(never(), true), { clean: true });
@@ -184,14 +184,14 @@ Deno.test("a process that ends at once did not start", async () => {
     await whyNotStarted("echo port in use; exit 1"),
     /exited with code 1: port in use/,
   );
-  assert.match(await whyNotStarted("exit 0"), /has to stay in the foreground/);
+  assert.match(await whyNotStarted("exit 0"), /must stay in the foreground/);
 });
 
 Deno.test("a program that cannot be run says what to mend", async () => {
   const start = (change: Partial<ProcessResource>, command = ["/nowhere/web"]) =>
     new ProcessKind(config(command, change), testContext()).start(never());
-  await assert.rejects(start({}), /\/nowhere\/web cannot be run: .*install it or mend its path/);
-  await assert.rejects(start({}, ["/etc/passwd"]), /make it executable/);
+  await assert.rejects(start({}), /\/nowhere\/web cannot be run: .*Install it or correct its path/);
+  await assert.rejects(start({}, ["/etc/passwd"]), /Make it executable/);
   await assert.rejects(start({ directory: "/nowhere" }, sh("true")), /in \/nowhere/);
   await assert.rejects(start({ user: "no-such-user" }, sh("true")), /no-such-user does not exist/);
 });
@@ -218,7 +218,7 @@ withDirectory("a start that is given up leaves nothing running", async (dir, end
   const web = config(sh(`echo $$ > ${dir}/pid; sleep 300`), { health: sh("sleep 300") });
   const kind = new ProcessKind(web, testContext());
   const limit = new AbortController();
-  const start = assert.rejects(kind.start(limit.signal), /did not get healthy/);
+  const start = assert.rejects(kind.start(limit.signal), /health check did not pass/);
   const pid = ends(await numberIn(`${dir}/pid`));
   limit.abort("no end in time");
   await start;
@@ -267,7 +267,7 @@ withDirectory(
       Deno.chdir(`${dir}/closed`);
       assert.deepEqual(await start({}), ["debug process:web health: /", "output process:web: /"]);
       const shut = start({ directory: `${dir}/closed` });
-      await assert.rejects(shut, /permission denied; .* let that user enter \/.*closed$/);
+      await assert.rejects(shut, /permission denied\. .* give that user access to \/.*closed$/);
     } finally {
       Deno.chdir(before);
     }

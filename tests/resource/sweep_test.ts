@@ -30,7 +30,10 @@ withDirectory(
     assert.ok(mine.every(lives));
     const { removed, failed } = await sweepLeftovers([config], dir, testContext());
     assert.deepEqual(failed, []);
-    assert.match(removed.join(), /^ended process:web, pid [\d, ]+, left by an earlier run$/);
+    assert.match(
+      removed.join(),
+      /^killed process:web \(pid [\d, ]+\), which the previous agent process left running$/,
+    );
     assert.deepEqual(mine.map(lives), [false, false]);
     assert.deepEqual(others.map(lives), [true, true]);
     assert.deepEqual(await sweepLeftovers([config], dir, testContext()), {
@@ -64,7 +67,9 @@ esac
     assert.ok(lives(orphan));
     const { removed, failed } = await stopStrays([{ config, kind }], dir);
     assert.deepEqual(failed, []);
-    assert.deepEqual(removed, [`ended a script of lsb:web, pid ${orphan}, left by an earlier run`]);
+    assert.deepEqual(removed, [
+      `killed a script of lsb:web (pid ${orphan}), which the previous agent process left running`,
+    ]);
     assert.ok(!lives(orphan));
     await mine;
   },

@@ -85,7 +85,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     for (let time = 0; time < 8; time++) {
       await assert.rejects(
         kind.start(never()),
-        /web\.service is failed \(failed\), result exit-code.*last words: no such disk/,
+        /web\.service is failed \(failed\), result exit-code.*last output: no such disk/,
       );
     }
 
@@ -128,7 +128,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       "StartLimitIntervalSec=0",
     ], { startTimeout: 1_000 });
     await kind.start(never());
-    assert.match(await untilDown(kind), /^systemd restarts it again and again: web\.service is a/);
+    assert.match(await untilDown(kind), /^systemd keeps restarting it: web\.service is a/);
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },
 
@@ -178,16 +178,16 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
 
   async "what is missing, masked or enabled is told"() {
     const missing = config("nothing.service");
-    const why = /nothing\.service does not exist on this node; install/;
+    const why = /nothing\.service does not exist\. Install/;
     await assert.rejects(new SystemdKind(missing, testContext()).start(never()), why);
     assert.deepEqual(await new SystemdKind(missing, testContext()).stop(never(), false), {
       clean: true,
     });
-    assert.match((await findingsOf(missing)).join(), /^there is no unit nothing\.service/);
+    assert.match((await findingsOf(missing)).join(), /^unit nothing\.service does not exist/);
 
     const masked = config("masked.service");
     await systemctl("mask", "masked.service");
-    const unmask = /run systemctl unmask masked\.service/;
+    const unmask = /Run "systemctl unmask masked\.service/;
     await assert.rejects(new SystemdKind(masked, testContext()).start(never()), unmask);
     assert.match((await findingsOf(masked)).join(), unmask);
 
@@ -199,7 +199,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await findingsOf(web.config), []);
     await systemctl("enable", "web.service");
     const [finding] = await findingsOf(web.config);
-    assert.match(finding ?? "", /each boot starts it.*run systemctl disable web\.service$/);
+    assert.match(finding ?? "", /starts at boot.*Run "systemctl disable web\.service"$/);
   },
 
   async "what runs before its group does is stopped"() {
@@ -208,7 +208,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await systemctl("start", "web.service");
     const { removed, failed } = await stopStrays([web, other], "");
     assert.deepEqual(failed, []);
-    assert.match(removed.join(), /^stopped systemd:web\.service, which ran already/);
+    assert.match(removed.join(), /^stopped systemd:web\.service, which was already running/);
     assert.equal(await activeState("web.service"), "inactive");
   },
 
@@ -244,7 +244,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("part.service"), "active");
     assert.match(
       (await findingsOf(all.config)).join(),
-      /only stands for part\.service.* name "systemd:part\.service"/,
+      /only a wrapper for part\.service.* Use "systemd:part\.service"/,
     );
     assert.deepEqual(await all.kind.stop(never(), false), { clean: true });
     assert.equal(await activeState("part.service"), "inactive");
@@ -274,8 +274,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     ]);
     await systemctl("enable", "mariadb.service");
     const [alias, enabled] = await findingsOf(config("mysql.service"));
-    assert.match(alias ?? "", /^mysql\.service is another name .*name "systemd:mariadb\.service"$/);
-    assert.match(enabled ?? "", /run systemctl disable mariadb\.service$/);
+    assert.match(
+      alias ?? "",
+      /^mysql\.service is an alias .*Use "systemd:mariadb\.service" instead$/,
+    );
+    assert.match(enabled ?? "", /Run "systemctl disable mariadb\.service"$/);
   },
 
   async "a unit made of an init script boots by that script's links"() {
@@ -304,7 +307,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await systemctl("enable", "--now", "web.socket");
     assert.match(
       (await findingsOf(web.config)).join(),
-      /^web\.socket is enabled and starts web\.service on demand.*disable --now web\.socket$/,
+      /^web\.socket is enabled and starts web\.service on demand.*disable --now web\.socket"$/,
     );
   },
 
@@ -345,7 +348,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await numberIn("/run/stopped");
     const next = new GuardedGroup(dir, [config]);
     assert.deepEqual((await next.runner.sweep(dir)).failed, []);
-    assert.match(await next.hears("guard-ended"), /web.service, part@one.service.*was dead/);
+    assert.match(await next.hears("guard-ended"), /web.service, part@one.service.*was not running/);
     assert.equal(Deno.readTextFileSync("/run/pids"), `${pid}\n`);
   },
 
@@ -354,12 +357,12 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const web = config("web.service");
     await assert.rejects(
       new SystemdKind(web, testContext()).start(never()),
-      /this machine does not run systemd/,
+      /systemd is not running/,
     );
     assert.deepEqual(await new SystemdKind(web, testContext()).stop(never(), false), {
       clean: true,
     });
-    assert.match((await findingsOf(web)).join(), /this machine does not run systemd/);
+    assert.match((await findingsOf(web)).join(), /systemd is not running/);
   },
 };
 

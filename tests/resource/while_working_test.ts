@@ -15,7 +15,7 @@ await deviceTest("ext4", "a disk is waited for as long as it writes", async ({ d
       assert.ok(!signal.aborted, `given up after ${writes} writes`);
     }
     await pause(60_000, signal);
-    assert.equal(signal.reason, "its disk does nothing");
+    assert.equal(signal.reason, "its disk is making no progress");
   }, 2_000);
   assert.equal(writes, 30);
 });

@@ -134,7 +134,7 @@ testWith("cc")("the single-file executable is the program, whole", async (t) => 
       await Deno.truncate(probe, whole.size - 100);
       const { code, stderr } = await new Deno.Command(probe, { stdin: "null" }).output();
       assert.equal(code, 126);
-      assert.match(new TextDecoder().decode(stderr), /damaged or cut short; install it again\n$/);
+      assert.match(new TextDecoder().decode(stderr), /damaged or truncated; reinstall bascule\n$/);
     });
   });
 });

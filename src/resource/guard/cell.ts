@@ -1,4 +1,7 @@
-/** The file that an agent and the guard of a group both map; src/native/guard_cell.h says what its words mean. */
+/**
+ * The cell: a file that the agent and a group's guard both map into memory. Its fields are
+ * described in src/native/guard_cell.h.
+ */
 
 import { Buffer } from "node:buffer";
 import { removeCgroup } from "../../os/process/cgroup.ts";
@@ -70,7 +73,7 @@ export class Cell {
     this.#plan = new Uint8Array(buffer, PLAN_AT);
     if (this.get("version") === VERSION) return;
     this.close();
-    throw new Error(`${path} is of another version of this program`);
+    throw new Error(`${path} was written by a different version of bascule`);
   }
 
   /** Makes one without a lease. All is written, since a store to a hole of a full disk would be fatal. Throws. */

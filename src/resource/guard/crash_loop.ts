@@ -1,4 +1,4 @@
-/** When an agent's deaths are a loop. */
+/** The limits that define a crash loop of the agent. */
 
 /** So many deaths in a row give the group away: three were survived in place. */
 export const CRASH_LOOP = 4;

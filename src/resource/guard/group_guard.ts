@@ -1,9 +1,10 @@
 /**
- * The agent's side of the guard, which lets nothing of a group run beyond its lease: src/native/guard.c.
+ * The agent's side of the guard (src/native/guard.c), which ensures that no program of a group runs
+ * after the lease has expired.
  *
- * Each life of a group has a guard, a cell (`cell.ts`), a cgroup and a mark of its own, from its first start to
- * its stop or until the guard fires: so no guard can end what is started later. Only starts are guarded. What
- * stops, looks, mounts or unmounts has to run without a lease, too.
+ * A life of a group lasts from its first start until it stops or the guard fires. Each life has its
+ * own guard, cell (`cell.ts`), cgroup and mark, so a guard cannot kill anything started later. Only
+ * starts are guarded: stops, health checks, mounts and unmounts must also work without a lease.
  *
  * @module
  */
@@ -164,7 +165,7 @@ export class GroupGuard implements Reach {
     while (!signal.aborted && (!this.#isLeased || this.#hasFired)) {
       await pause(LOOK_INTERVAL, signal);
     }
-    if (signal.aborted) throw new Error("it was not started without a lease");
+    if (signal.aborted) throw new Error("it was not started because the group has no lease");
     this.#life ??= this.#begin();
   }
 
@@ -275,9 +276,8 @@ export class GroupGuard implements Reach {
     try {
       cell = Cell.create(cellPath(runtimeDir, group, id), deadtime);
     } catch (error) {
-      const text = `${group} has no guard, and would outlive this agent: ${
-        (error as Error).message
-      }`;
+      const why = (error as Error).message;
+      const text = `${group} has no guard and would keep running if the agent died: ${why}`;
       this.#note("warning", "guard-absent", text);
       this.#saidAbsent = true;
       return null;
@@ -305,8 +305,9 @@ export class GroupGuard implements Reach {
       cell.add("cgroup", directory);
       cell.add("cgroupName", name);
     } catch (error) {
-      const text = `${group} gets no cgroup (${(error as Error).message}): its guard does not ` +
-        "find a daemon that overwrites its environment";
+      const text =
+        `Cannot create a cgroup for ${group} (${(error as Error).message}), so its guard ` +
+        "cannot find a daemon that overwrites its environment";
       if (!this.#saidLimit) this.#note("info", "guard-limited", text);
       this.#saidLimit = true;
     }
@@ -323,7 +324,7 @@ export class GroupGuard implements Reach {
       const lost = await life.process.ended;
       life.process = null;
       if (lost === null || wasFired) break;
-      const text = `The guard of ${group} ${lost}: another one is started`;
+      const text = `The guard of ${group} ${lost} and is being restarted`;
       if (boottimeMs() - lostAt < RESPAWN_PAUSE) await pause(RESPAWN_PAUSE);
       else this.#note("warning", "guard-lost", text);
     }
@@ -375,13 +376,13 @@ export class GroupGuard implements Reach {
       this.#note(
         "warning",
         "guard-froze",
-        `The guard froze the programs of ${group} when its lease ended`,
+        `The guard froze the programs of ${group} because its lease expired`,
       );
     }
     life.freezes = freezes;
     if (!life.frozen || cell.get("frozenAt") !== 0) return;
     life.frozen = false;
-    this.#note("info", "guard-thawed", `The programs of ${group} go on where they were`);
+    this.#note("info", "guard-thawed", `The programs of ${group} have resumed`);
   }
 
   #note(level: GuardNote["level"], rule: GuardNote["rule"], text: string): void {

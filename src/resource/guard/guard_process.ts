@@ -1,4 +1,4 @@
-/** The process of a guard, as its agent sees it. */
+/** Starts and watches a guard process on behalf of the agent. */
 
 import { type Cell, DISMISSED } from "./cell.ts";
 
@@ -57,6 +57,6 @@ export class GuardProcess {
     const { code, signal } = await child.status.finally(() => clearInterval(waiting));
     if (!orphan) await child.stdin.close().catch(() => {});
     if (code === 0 || cell.get("end") === DISMISSED) return null;
-    return signal === null ? `exited with code ${code}` : `was ended by ${signal}`;
+    return signal === null ? `exited with code ${code}` : `was terminated by ${signal}`;
   }
 }

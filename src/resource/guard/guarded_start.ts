@@ -1,4 +1,4 @@
-/** The start of what runs programs, in step with the guard. */
+/** Starts a resource that runs programs, in coordination with the guard. */
 
 import type { ResourceConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";

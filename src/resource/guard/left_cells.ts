@@ -1,4 +1,7 @@
-/** The cells of earlier runs. Their guards go on by themselves, and have to be over before the group starts anew, unless it is adopted. */
+/**
+ * Handles the cells of previous agent processes. Their guards keep running independently. Unless
+ * the group is adopted, they must have exited before the group is started again.
+ */
 
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { Cell, DISMISSED, FIRED, removeFile } from "./cell.ts";

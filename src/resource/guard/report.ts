@@ -1,4 +1,4 @@
-/** What a guard did, for the journal. */
+/** Describes for the event log what a guard did. */
 
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -12,12 +12,12 @@ export function reportOf(group: string, cell: Cell, stopping = false): GuardNote
   const [cause, processes] = [cell.get("cause"), cell.get("killed")];
   if (cell.get("done") === 0 || (cause !== CAUSE.agentDied && processes === 0)) return null;
   const why = cause === CAUSE.agentDied
-    ? "the agent was dead when the lease ended"
+    ? "the agent was not running when the lease expired"
     : cause === CAUSE.ordered
-    ? "nothing of it may go on here"
+    ? "the group had to be stopped by force"
     : stopping
-    ? "it was frozen without a lease, and had to stop"
-    : "the lease had ended, and the agent did nothing any more";
+    ? "the group had to stop while it was frozen without a lease"
+    : "the lease had expired and the agent was unresponsive";
   const timeOf = (word: "frozenAt" | "firedAt") =>
     new Date(Date.now() - boottimeMs() + cell.get(word)).toISOString();
   const units = cell.entries("unit").map((unit) => `, ${unit}`).join("");
@@ -25,7 +25,7 @@ export function reportOf(group: string, cell: Cell, stopping = false): GuardNote
   return {
     level: "warning",
     rule: "guard-ended",
-    text: `The guard ended ${group} (${what}) at ${timeOf("firedAt")}: ${why}`,
+    text: `The guard killed ${group} (${what}) at ${timeOf("firedAt")} because ${why}`,
     known: { processes, ranUntil: timeOf("frozenAt") },
   };
 }

@@ -1,4 +1,4 @@
-/** Where systemd keeps processes. */
+/** Finds the cgroups in which systemd keeps the processes of a unit. */
 
 import { cgroupDirectory, cgroupNameOf } from "../../os/process/cgroup.ts";
 import { hasSystemd } from "../kinds/systemctl.ts";

@@ -1,4 +1,4 @@
-/** What `bascule check` can say of services on the machine that it runs on. */
+/** The checks that `bascule check` performs on the services of the local machine. */
 
 import type {
   IpResource,
@@ -95,11 +95,15 @@ export function missingAddresses(hosts: readonly string[]): string[] {
 function ofAddress(resource: IpResource, node: string): string[] {
   const { address } = resource;
   if (interfaceOf(resource, node).loopback && resource.interface === undefined) {
-    return [`${address} is on the loopback, where no other machine reaches it; choose another one`];
+    return [
+      `${address} would be on the loopback interface, where no other machine can reach it. ` +
+      "Choose a different address",
+    ];
   }
   return strangePlaces(address, BY_NO_AGENT).map((name) =>
-    `${name} has ${address} by the machine's own configuration, so that each boot brings it back, wherever ` +
-    "the group runs; take it out there"
+    `the operating system's network configuration has put ${address} on ${name}, so every ` +
+    "boot adds it, even while the group runs on another node. Remove it from that " +
+    "configuration"
   );
 }
 
@@ -111,7 +115,8 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
   const findings: string[] = [];
   if (Id !== unit) {
     findings.push(
-      `${unit} is another name of ${Id}, and is gone when that is disabled; name "systemd:${Id}"`,
+      `${unit} is an alias of ${Id} and disappears when that unit is disabled. Use ` +
+        `"systemd:${Id}" instead`,
     );
   }
   if (UnitFileState === "generated") {
@@ -119,30 +124,32 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
     findings.push(...ofRunlevels(unit.replace(/\.service$/, "")));
   } else if (UnitFileState.startsWith("enabled")) {
     findings.push(
-      `${unit} is enabled, so that each boot starts it, wherever the group runs; ` +
-        `run systemctl disable ${Id}`,
+      `${unit} is enabled, so it starts at boot even while the group runs on another node. ` +
+        `Run "systemctl disable ${Id}"`,
     );
   }
   for (const trigger of unitsIn(TriggeredBy)) {
     if (!(await show(trigger)).UnitFileState.startsWith("enabled")) continue;
     findings.push(
-      `${trigger} is enabled and starts ${unit} on demand, wherever the group runs; ` +
-        `run systemctl disable --now ${trigger}`,
+      `${trigger} is enabled and starts ${unit} on demand, even while the group runs on ` +
+        `another node. Run "systemctl disable --now ${trigger}"`,
     );
   }
   const parts = unitsIn(ConsistsOf);
   // postgresql.service starts nothing itself. nfs-server.service also has parts, but is the service.
   if (/path=\S*\/true /.test(ExecStart) && parts.length > 0) {
     findings.push(
-      `${unit} only stands for ${parts.join(", ")}, whose failure nobody would notice; ` +
-        `name "systemd:${parts[0]}" in its place`,
+      `${unit} is only a wrapper for ${parts.join(", ")}, whose failure would not be ` +
+        `detected. Use "systemd:${parts[0]}" instead`,
     );
   }
   return findings;
 }
 
 function ofInitScript({ script }: LsbResource): string[] {
-  if (!isProgram(script)) return [`there is no executable ${script}; install what brings it`];
+  if (!isProgram(script)) {
+    return [`cannot find the executable ${script}. Install the package that provides it`];
+  }
   return ofRunlevels(script.slice(script.lastIndexOf("/") + 1));
 }
 
@@ -151,8 +158,8 @@ function ofRunlevels(name: string): string[] {
   const link = findLink(name);
   if (link === undefined) return [];
   return [
-    `${link} starts it at boot, wherever the group runs; run update-rc.d ${name} disable, or ` +
-    `chkconfig ${name} off`,
+    `${link} starts it at boot, even while the group runs on another node. Run ` +
+    `"update-rc.d ${name} disable" or "chkconfig ${name} off"`,
   ];
 }
 
@@ -174,23 +181,29 @@ function findLink(name: string): string | undefined {
 /** `isFirst`: it stands on nothing, so that all which its validate-all looks for has to be there now. */
 async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): Promise<string[]> {
   const path = agentPath(resource);
-  if (!isProgram(path)) return [`there is no agent ${path}; install what brings it`];
+  if (!isProgram(path)) {
+    return [`cannot find the resource agent ${path}. Install the package that provides it`];
+  }
   const metadata = await within(PATIENCE, (signal) => readMetadata(resource, signal));
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];
   const known = metadata.parameters.map(({ name }) => name);
   const given = Object.keys({ ...requiredDefaults(metadata), ...resource.parameters });
   const findings = given.filter((name) => !known.includes(name))
-    .map((name) => `its agent has no parameter ${name}; it has ${known.join(", ") || "none"}`);
+    .map((name) =>
+      `the resource agent has no parameter ${name} (available: ${known.join(", ") || "none"})`
+    );
   for (const { name, required } of metadata.parameters) {
-    if (required && !given.includes(name)) findings.push(`its agent needs the parameter ${name}`);
+    if (required && !given.includes(name)) {
+      findings.push(`the resource agent requires the parameter ${name}`);
+    }
   }
   if (isFirst && findings.length === 0) findings.push(...await validate(resource, node));
   for (const action of ["start", "stop", "monitor"] as const) {
     const advised = metadata.timeouts[action] ?? 0;
     if (advised <= resource[`${action}Timeout`]) continue;
     const key = `${action}_timeout`;
-    findings.push(`its agent advises ${key} = "${formatDuration(advised)}" or more`);
+    findings.push(`the resource agent recommends ${key} = "${formatDuration(advised)}" or more`);
   }
   return findings;
 }
@@ -202,7 +215,7 @@ async function validate(resource: OcfResource, node: string): Promise<string[]> 
     log() {},
     output() {},
     volumes(name) {
-      throw new Error(`a check starts no volume ${name}`);
+      throw new Error(`volume ${name} cannot be started during a check`);
     },
   });
   const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));

@@ -1,4 +1,6 @@
-/** Which scripts and certificates a configuration names, and which node needs each. */
+/**
+ * Lists the scripts and certificates that a configuration refers to, and the nodes that need each.
+ */
 import { basename, isAbsolute, resolve } from "node:path";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";

@@ -1,4 +1,4 @@
-/** What a machine must have before a group can start there, as far as that shows without a start. */
+/** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
 import type { ContainerResource, ResourceConfig } from "../../config/types.ts";
 import { findAccount } from "../process/account.ts";
 import { findEngine, inspect, whyUnfit } from "../kinds/container_engine.ts";
@@ -80,7 +80,7 @@ export async function missingPrograms(
     );
     if (comes || !program.startsWith("/")) continue;
     await locateProgram(program, "").catch(() =>
-      missing.push(`there is no executable ${program}; install it, or name the right one`)
+      missing.push(`cannot find the executable ${program}. Install it or correct its path`)
     );
   }
   return missing;
@@ -93,8 +93,10 @@ async function checkPrograms(...asked: Parameters<typeof missingPrograms>): Prom
 
 /** Why a unit with this LoadState cannot be started; null: it can. */
 export function whyNoUnit(unit: string, loadState: string): string | null {
-  if (loadState === "not-found") return `there is no unit ${unit}; install what brings it`;
-  return loadState === "masked" ? `${unit} is masked; run systemctl unmask ${unit}` : null;
+  if (loadState === "not-found") {
+    return `unit ${unit} does not exist. Install the package that provides it`;
+  }
+  return loadState === "masked" ? `${unit} is masked. Run "systemctl unmask ${unit}"` : null;
 }
 
 async function checkUnit(unit: string): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * Keeps one address on one interface: puts it there with a lifetime, renews that, tells the
- * neighbours, and takes it away at once when asked. The kernel removes an address whose agent no
- * longer renews it, so an address dies with its agent.
+ * Maintains one virtual IP address on one interface. It adds the address with a lifetime, renews
+ * the lifetime, announces the address to the neighbours, and removes it immediately on request. The
+ * kernel removes an address that is no longer renewed, so the address disappears when the agent
+ * dies.
  */
 
 import { formatMac } from "../../os/net/address.ts";
@@ -95,8 +96,10 @@ export class AddressKeeper {
       const where = before.adopted.join(", ");
       this.#log(
         "warning",
-        `${address}/${prefix} was on ${where} by the machine's own configuration; it is the cluster's ` +
-          "from now on: take it out there, or each boot brings it back wherever the group runs",
+        `${address}/${prefix} was already on ${where} because of the operating system's ` +
+          "network configuration. The cluster now manages it. Remove it from that " +
+          "configuration, or every boot will add it again, even while the group runs on " +
+          "another node",
       );
     }
     return before;
@@ -115,14 +118,17 @@ export class AddressKeeper {
     try {
       const { present } = this.#put();
       if (!present) {
-        this.#log("warning", `${address}/${prefix} was gone from ${on.name}, it is back`);
+        this.#log(
+          "warning",
+          `${address}/${prefix} had disappeared from ${on.name} and was added again`,
+        );
       }
       if (!present || macOf(this.#interfaceNow()) !== this.#toldMac) {
         clearTimeout(this.#announcement);
         this.#announce(0);
       }
     } catch (error) {
-      this.#log("warning", `${address}/${prefix} on ${on.name} was not renewed: ${text(error)}`);
+      this.#log("warning", `cannot renew ${address}/${prefix} on ${on.name}: ${text(error)}`);
     }
     this.#renewLater(this.#interval);
   }
@@ -139,9 +145,9 @@ export class AddressKeeper {
         this.#toldMac = macOf(now);
         if (!announceAddress(now, address)) return;
       }
-      if (nth === 0) this.#log("info", `${address} is announced on ${on.name}, ${this.#toldMac}`);
+      if (nth === 0) this.#log("info", `announced ${address} on ${on.name} (${this.#toldMac})`);
     } catch (error) {
-      const why = `${address} was not announced on ${on.name}: ${text(error)}`;
+      const why = `cannot announce ${address} on ${on.name}: ${text(error)}`;
       this.#log(nth === 0 ? "warning" : "debug", why);
     }
     const next = ANNOUNCE_AT[nth + 1];

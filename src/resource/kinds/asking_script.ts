@@ -1,4 +1,4 @@
-/** Scripts whose status is asked before their start. */
+/** The base class for scripts whose status is checked before they are started. */
 
 import type { ResourceBase } from "../../config/types.ts";
 import { AskFirst } from "../process/ask_first.ts";
@@ -37,7 +37,7 @@ export abstract class AskingScriptKind extends ScriptKind {
   override async leftover(signal: AbortSignal): Promise<Health> {
     const health = await super.leftover(signal);
     if (health.state !== "stopped" || this.asks || !this.#starts.isOpen) return health;
-    return { state: "failed", reason: "an earlier run started it, and did not stop it" };
+    return { state: "failed", reason: "the previous agent process started it and did not stop it" };
   }
 
   /** It was found running. */

@@ -1,4 +1,6 @@
-/** Start, stop and status commands in the manner of a resource script. */
+/**
+ * The `command` resource: separate start, stop and status commands that act as a resource script.
+ */
 
 import { signalText } from "../../config/values/signals.ts";
 import type { CommandResource } from "../../config/types.ts";
@@ -57,7 +59,10 @@ export class CommandKind implements ResourceKind {
   async #probe(signal: AbortSignal): Promise<Health> {
     const health = await this.leftover(signal);
     if (health.state !== "running" || this.#processes.epoch !== null) return health;
-    return { state: "failed", reason: "its status says so, and the agent has not started it" };
+    return {
+      state: "failed",
+      reason: "its status command reports that it is running, but the agent did not start it",
+    };
   }
 
   async #start(signal: AbortSignal): Promise<void> {
@@ -122,7 +127,10 @@ export class CommandKind implements ResourceKind {
   async leftover(signal: AbortSignal): Promise<Health> {
     if (this.#config.status === undefined) {
       if (this.#processes.epoch === null) return { state: "stopped" };
-      return { state: "failed", reason: "an earlier run started it, and did not stop it" };
+      return {
+        state: "failed",
+        reason: "the previous agent process started it and did not stop it",
+      };
     }
     return await this.monitor(signal).catch((error): Health => {
       if (wasNotRun(error)) return { state: "stopped" };
@@ -143,7 +151,7 @@ export class CommandKind implements ResourceKind {
     if (forced) return void await endMarked(id, instance);
     const left = await askMarked(id, instance, stopSignal, signal);
     if (left.length === 0) return;
-    throw new Error(`pid ${left.join(", ")} still run after ${signalText(stopSignal)}`);
+    throw new Error(`still running after ${signalText(stopSignal)}: pid ${left.join(", ")}`);
   }
 
   async #isStopped(signal: AbortSignal): Promise<boolean> {
@@ -163,13 +171,16 @@ export class CommandKind implements ResourceKind {
     if (this.#config.status === undefined) {
       // As good as if they had got their KILL now: the guard may have been first.
       if (!forced || !await this.#processes.areGone()) throw new Error(text);
-      return this.#context.log("warning", `${text}, but all that its start left has ended`);
+      return this.#context.log(
+        "warning",
+        `${text}, but all processes that its start command created have exited`,
+      );
     }
     const { state, dead } = await this.monitor(signal);
     const isStopped = state === "stopped";
     if (!isStopped && !(dead === true && await this.#processes.areGone())) throw new Error(text);
     const what = isStopped ? "stopped" : "dead";
-    this.#context.log("warning", `${text}, but its status command says that it is ${what}`);
+    this.#context.log("warning", `${text}, but its status command reports that it is ${what}`);
   }
 
   #run(

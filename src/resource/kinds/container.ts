@@ -1,4 +1,4 @@
-/** Containers of podman or docker. */
+/** The `container` resource: a Podman or Docker container. */
 
 import type { ContainerResource } from "../../config/types.ts";
 import {
@@ -68,7 +68,7 @@ export class ContainerKind implements ResourceKind {
     await guard?.admit(signal);
     this.#announce(state);
     if (this.#healthOf(state).state === "running") {
-      log("info", `${this.#config.id} runs already, and is not started again`);
+      log("info", `${this.#config.id} is already running and is not started again`);
     } else {
       if (!isDown(state)) await this.stop(signal, true);
       this.#first = undefined;
@@ -141,7 +141,7 @@ export class ContainerKind implements ResourceKind {
 
   #healthOf(state: ContainerState | null): Health {
     const { name } = this.#config;
-    if (state === null) return { state: "stopped", reason: `there is no container ${name}` };
+    if (state === null) return { state: "stopped", reason: `container ${name} does not exist` };
     const { status, health, exitCode } = state;
     if (status === "running" && health !== "unhealthy") return { state: "running" };
     const how = isDown(state)
@@ -151,7 +151,8 @@ export class ContainerKind implements ResourceKind {
       : status;
     return {
       state: isDown(state) ? "stopped" : "failed",
-      reason: `container ${name} is ${how}; see ${findEngine(this.#config)} logs ${name}`,
+      reason: `container ${name} is ${how}. For details, run ` +
+        `"${findEngine(this.#config)} logs ${name}"`,
     };
   }
 
@@ -175,7 +176,9 @@ export class ContainerKind implements ResourceKind {
   async #stop(signal: AbortSignal): Promise<void> {
     const seconds = Math.floor(SHARES.container * this.#config.stopTimeout / 1000);
     const why = await this.#tell(["stop", "-t", String(seconds)], signal);
-    if (!isDown(await this.#look(signal))) throw new Error(why ?? "it runs on after its stop");
+    if (!isDown(await this.#look(signal))) {
+      throw new Error(why ?? "the container is still running after the stop command");
+    }
   }
 
   /** An engine that fails or hangs is no reason to let it run: another node may do so soon. */
@@ -198,7 +201,7 @@ export class ContainerKind implements ResourceKind {
       if (isRunning(first)) throw error;
       this.#context.log(
         "warning",
-        `${id}: ${(error as Error).message}; so pid ${first.pid} got KILL`,
+        `${id}: ${(error as Error).message}. Sent SIGKILL to pid ${first.pid}`,
       );
     }
   }

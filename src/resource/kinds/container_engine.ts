@@ -1,4 +1,4 @@
-/** Talks to podman or docker by the commands that both have. */
+/** Controls Podman or Docker through the commands that both support. */
 
 import type { ContainerResource } from "../../config/types.ts";
 import { runCommand } from "../process/child.ts";
@@ -35,7 +35,9 @@ export function findEngine({ engine }: ContainerResource): string {
       cause = error;
     }
   }
-  const text = `there is no executable ${names.join(" or ")}; install it, or name it by engine`;
+  const text = `cannot find the executable ${
+    names.join(" or ")
+  }. Install it, or set engine to its path`;
   throw new Error(text, { cause });
 }
 
@@ -59,7 +61,9 @@ export async function inspect(
   }, signal);
   if (code !== 0 && isUnknown) return null;
   const [, id, status = "", pid, exitCode, restart = "", health = ""] = answer;
-  if (code !== 0 || id === undefined) throw new Error(`its engine does not say how it is: ${text}`);
+  if (code !== 0 || id === undefined) {
+    throw new Error(`cannot get the container's state from its engine: ${text}`);
+  }
   return { id, status, pid: Number(pid), exitCode: Number(exitCode), restart, health };
 }
 
@@ -67,10 +71,10 @@ export async function inspect(
 export function whyUnfit(config: ContainerResource, state: ContainerState | null): string | null {
   const { name } = config;
   const create = `${findEngine(config)} create --name ${name}`;
-  if (state === null) return `there is no container ${name}; make it with ${create} IMAGE`;
+  if (state === null) return `container ${name} does not exist. Create it with "${create} IMAGE"`;
   if (["", "no", "never"].includes(state.restart)) return null;
-  return `container ${name} has --restart=${state.restart}, so that its engine starts it wherever ` +
-    `the group runs; make it anew with ${create} --restart=no IMAGE`;
+  return `container ${name} has --restart=${state.restart}, so its engine starts it even while the ` +
+    `group runs on another node. Recreate it with "${create} --restart=no IMAGE"`;
 }
 
 /**

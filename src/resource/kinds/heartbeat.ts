@@ -1,4 +1,7 @@
-/** Scripts of Heartbeat, run and judged as its own ResourceManager does. */
+/**
+ * The `heartbeat` resource: a Heartbeat resource script, run and evaluated as Heartbeat's
+ * ResourceManager does.
+ */
 
 import type { HeartbeatResource } from "../../config/types.ts";
 import { AskingScriptKind } from "./asking_script.ts";
@@ -59,7 +62,7 @@ export class HeartbeatKind extends AskingScriptKind {
       if (from === "stdout") said.push(line);
     });
     if (this.#meansRunning(said.join("\n"), code)) return { state: "running" };
-    return { state: "stopped", reason: `its status does not say that it is running: ${text}` };
+    return { state: "stopped", reason: `its status does not report that it is running: ${text}` };
   }
 
   /**
@@ -99,9 +102,8 @@ export function findHeartbeatScript({ script, directory }: HeartbeatResource): s
     return findProgram(script, directories.join(":"));
   } catch (error) {
     throw new Error(
-      `there is no executable ${script} in ${
-        directories.join(" or ")
-      }; install it, or name its directory`,
+      `cannot find the executable ${script} in ${directories.join(" or ")}. Install it, or ` +
+        "set directory to its location",
       { cause: error },
     );
   }

@@ -1,4 +1,4 @@
-/** An address that moves: IPv4 or IPv6, on the interface of its network. */
+/** The `ip` resource: a virtual IP address (IPv4 or IPv6) on the interface of its network. */
 
 import type { IpResource } from "../../config/types.ts";
 import { formatMac } from "../../os/net/address.ts";
@@ -88,7 +88,7 @@ export class IpKind implements ResourceKind {
       this.#context.log("warning", `${this.#config.id}: interface ${on.name} has no carrier`);
     }
     await this.#untilFree(on, signal);
-    if (signal.aborted) throw new Error(`given up: ${signal.reason}`);
+    if (signal.aborted) throw new Error(`aborted: ${signal.reason}`);
     this.#keep(on);
   }
 
@@ -148,7 +148,9 @@ export class IpKind implements ResourceKind {
       return { state: "stopped", reason: "it was not started" };
     }
     const on = listInterfaces().find(({ index }) => index === known.index);
-    if (on === undefined) return { state: "failed", reason: `interface ${known.name} is gone` };
+    if (on === undefined) {
+      return { state: "failed", reason: `interface ${known.name} no longer exists` };
+    }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
     if (!addressPresent(address, on.index)) {
       return { state: "stopped", reason: `${address} is not on ${on.name}` };
@@ -169,7 +171,9 @@ export class IpKind implements ResourceKind {
         const isLate = this.#sinceBoot() > BOOTING || performance.now() > end;
         if (signal.aborted || isLate) throw error;
         const reason = error instanceof Error ? error.message : String(error);
-        const text = `${this.#config.id}: waiting, as this machine has just booted: ${reason}`;
+        const text =
+          `${this.#config.id}: waiting for the network because ${this.#context.node} has just ` +
+          `booted: ${reason}`;
         if (round === 0) this.#context.log("warning", text);
         await pause(INTERFACE_PAUSE, signal);
       }
@@ -190,7 +194,7 @@ export class IpKind implements ResourceKind {
       if (round === 0) {
         this.#context.log(
           "warning",
-          `${id}: ${address} is in use by ${owner}, waiting for it to go`,
+          `${id}: ${address} is in use by ${owner}; waiting for it to be released`,
         );
       }
       // An answer that comes at once must not keep the event loop from everything else.
@@ -209,8 +213,8 @@ export class IpKind implements ResourceKind {
 
   #conflict(holder: string, on: NetworkInterface): Lacking {
     return new Lacking(
-      `${this.#config.address} is in use by ${holder} on the network of ${on.name}; remove the ` +
-        "address from that machine",
+      `${this.#config.address} is in use by ${holder} on the network of ${on.name}. Remove ` +
+        "the address from that machine",
     );
   }
 
@@ -229,9 +233,9 @@ export function interfaceOf(resource: IpResource, node: string): NetworkInterfac
   if (found !== undefined) return found;
   throw new Lacking(
     name === undefined
-      ? `no interface of this node has an address in the network of ${address}/${prefix}; ` +
-        `name one with { kind = "ip", address = …, interface = … }`
-      : `there is no interface ${name} on this node; see ip link`,
+      ? `no interface of ${node} has an address in the network of ${address}/${prefix}. ` +
+        'Specify an interface with { kind = "ip", address = …, interface = … }'
+      : `interface ${name} does not exist on ${node}. To list the interfaces, run "ip link"`,
   );
 }
 
@@ -240,7 +244,7 @@ export function usableInterface(resource: IpResource, node: string): NetworkInte
   const found = interfaceOf(resource, node);
   if (!found.up) {
     throw new Lacking(
-      `interface ${found.name} is down; bring it up with ip link set ${found.name} up`,
+      `interface ${found.name} is down. Run "ip link set ${found.name} up" on ${node}`,
     );
   }
   return found;

@@ -1,4 +1,4 @@
-/** Init scripts, as the Linux Standard Base wants them. */
+/** The `lsb` resource: an init script that follows the Linux Standard Base. */
 
 import type { LsbResource } from "../../config/types.ts";
 import { AskingScriptKind } from "./asking_script.ts";
@@ -8,18 +8,18 @@ import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 
 /** What the exit codes of `status` mean. */
 const STATUS: Readonly<Record<number, string>> = {
-  1: "it is dead, and its pid file is left",
-  2: "it is dead, and its lock file is left",
-  3: "it is not running",
-  4: "its state is unknown",
+  1: "the service is dead but its pid file exists",
+  2: "the service is dead but its lock file exists",
+  3: "the service is not running",
+  4: "the service's status is unknown",
 };
 
 /** What the exit codes of all other actions mean. */
 const FAILURE: Readonly<Record<number, string>> = {
   1: "failed",
-  2: "wrong arguments",
-  3: "the script does not know this action",
-  4: "not allowed for this user",
+  2: "invalid arguments",
+  3: "the script does not implement this action",
+  4: "insufficient privileges",
   5: "the program is not installed",
   6: "the program is not configured",
   7: "the program is not running",

@@ -1,4 +1,4 @@
-/** Resource agents of the Open Cluster Framework, version 1.1. */
+/** The `ocf` resource: a resource agent of the Open Cluster Framework, version 1.1. */
 
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
@@ -23,11 +23,11 @@ const REASON_PREFIX = "ocf-exit-reason:";
 /** What the exit codes mean; 0, 8, 190 and 191 are kinds of running. */
 const MEANING: Readonly<Record<number, string>> = {
   1: "failed",
-  2: "its parameters do not fit this node",
-  3: "the agent does not know this action",
-  4: "not allowed for this user",
-  5: "something that it needs is not installed here",
-  6: "its parameters are wrong",
+  2: "the parameters are invalid on the node",
+  3: "the resource agent does not implement this action",
+  4: "insufficient privileges",
+  5: "a required component is not installed",
+  6: "the parameters are invalid",
   7: "not running",
   8: "running as promoted",
   9: "failed as promoted",

@@ -1,4 +1,4 @@
-/** Where an OCF agent is, and what it says of itself: its parameters, and the timeouts that it advises. */
+/** Locates an OCF resource agent and reads its metadata: parameters and recommended timeouts. */
 
 import type { OcfResource } from "../../config/types.ts";
 import { runCommand } from "../process/child.ts";
@@ -69,9 +69,10 @@ export function whyPromotable(config: OcfResource, { actions }: AgentMetadata): 
   const isPlain = provider === "heartbeat" && SERVE_UNPROMOTED.includes(agent) &&
     (parameters["rep_mode"] ?? "none") === "none";
   if (!actions.includes("promote") || isPlain || unpromoted) return null;
-  return `${provider}:${agent} is promotable: it wants to run on several nodes and serves where it is promoted, ` +
-    "but a group runs on one node and promotes nothing; run the plain service on a volume, or set " +
-    "unpromoted = true if it serves as it starts";
+  return `${provider}:${agent} is promotable: it expects to run on several nodes and to serve only ` +
+    "where it is promoted. bascule runs a group on one node and never promotes a resource. Run " +
+    "the plain service on a volume, or set unpromoted = true if it serves without being " +
+    "promoted";
 }
 
 /** Agents fill in the defaults of the other parameters themselves, often better than their meta-data say. */

@@ -1,4 +1,4 @@
-/** A child that the agent supervises itself. */
+/** The `process` resource: a child process that the agent supervises itself. */
 
 import { SIGNAL, signalText } from "../../config/values/signals.ts";
 import type { ProcessResource } from "../../config/types.ts";
@@ -74,7 +74,7 @@ export class ProcessKind implements ResourceKind {
       const { stopSignal = SIGNAL.SIGTERM } = this.#config;
       const left = await this.#ask(stopSignal, signal);
       if (left.length > 0) {
-        throw new Error(`pid ${left.join(", ")} still run after ${signalText(stopSignal)}`);
+        throw new Error(`still running after ${signalText(stopSignal)}: pid ${left.join(", ")}`);
       }
     }
     await this.#finish();
@@ -97,7 +97,7 @@ export class ProcessKind implements ResourceKind {
     const child = left === "unknown" ? null : Child.adopt(left, outlets);
     if (child === null) return;
     void this.#watch(child);
-    if (child.identity === undefined || !isRunning(child.identity)) this.#end = "ended";
+    if (child.identity === undefined || !isRunning(child.identity)) this.#end = "exited";
   }
 
   async #spawn(): Promise<void> {
@@ -125,7 +125,7 @@ export class ProcessKind implements ResourceKind {
     await child.outputEnded();
     if (this.#child !== child) return;
     const said = child.lastLine === "" ? "" : `: ${child.lastLine}`;
-    const hint = code === 0 ? "; a supervised process has to stay in the foreground" : "";
+    const hint = code === 0 ? "; a supervised process must stay in the foreground" : "";
     this.#end = `${text}${said}${hint}`;
     if (!this.#watched) return;
     this.#watched = false;
@@ -142,7 +142,7 @@ export class ProcessKind implements ResourceKind {
     for (;;) {
       const why = await this.#askHealth(signal);
       if (this.#end !== null) throw new Error(this.#end);
-      if (signal.aborted) throw new Error(`it did not get healthy: ${why ?? signal.reason}`);
+      if (signal.aborted) throw new Error(`its health check did not pass: ${why ?? signal.reason}`);
       if (why === null) return;
       await pause(HEALTH_INTERVAL, signal);
     }

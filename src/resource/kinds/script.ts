@@ -1,4 +1,6 @@
-/** What the scripts of LSB, Heartbeat and OCF have in common: when their word is taken for it. */
+/**
+ * The common base of LSB, Heartbeat and OCF scripts. It decides when their exit codes are trusted.
+ */
 
 import type { ResourceBase } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
@@ -82,7 +84,7 @@ export abstract class ScriptKind implements ResourceKind {
     this.#begun = begun || !refused;
     if (why === null) return this.confirms ? await this.#untilRunning(signal, limit) : undefined;
     if (refused || !this.confirms || !await this.#runs(signal)) throw absence ?? new Error(why);
-    this.#warn(`${why}, but its status says that it runs`);
+    this.#warn(`${why}, but its status reports that it is running`);
   }
 
   async ready(): Promise<void> {
@@ -162,9 +164,12 @@ export abstract class ScriptKind implements ResourceKind {
       const health = await this.look(signal, true);
       const isStopped = health.state === "stopped";
       if (!isStopped && !await this.isOver(health)) throw new Error(why);
-      this.#warn(`${why}, but its status says that it is ${isStopped ? "stopped" : "dead"}`);
+      this.#warn(`${why}, but its status reports that it is ${isStopped ? "stopped" : "dead"}`);
     } else if (this.confirms && await this.#runs(signal)) {
-      this.#warn(`stop said that it is done, but its status says that it runs; waiting. ${MEND}`);
+      this.#warn(
+        "the stop action succeeded, but the status still reports that it is running. Waiting " +
+          `for it to stop. ${FIX}`,
+      );
       do await pause(ASK_INTERVAL, signal); while (await this.#runs(signal));
     }
   }
@@ -175,7 +180,7 @@ export abstract class ScriptKind implements ResourceKind {
       const { state, reason } = await this.look(signal, true);
       if (state === "running") return;
       if (performance.now() > limit) {
-        throw new Error(`start said that it is done, but ${reason}. ${MEND}`);
+        throw new Error(`the start action succeeded, but ${reason}. ${FIX}`);
       }
       await pause(ASK_INTERVAL, signal);
     }
@@ -204,4 +209,4 @@ export abstract class ScriptKind implements ResourceKind {
   }
 }
 
-const MEND = `Mend the script, or set monitor_interval = "0s" if its status cannot be trusted`;
+const FIX = 'Fix the script, or set monitor_interval = "0s" if its status is unreliable';

@@ -1,4 +1,4 @@
-/** Talks to systemd by its own command. */
+/** Controls systemd through the systemctl command. */
 
 import { type CommandResult, runCommand } from "../process/child.ts";
 import { within } from "../process/process_group.ts";
@@ -66,7 +66,7 @@ export function systemctl(
 ): Promise<CommandResult> {
   if (!hasSystemd()) {
     return Promise.reject(
-      new Error("this machine does not run systemd; use another kind of resource"),
+      new Error("systemd is not running. Use a different kind of resource"),
     );
   }
   const command = ["systemctl", "--no-pager", "--no-ask-password", ...args];

@@ -1,4 +1,4 @@
-/** Units of systemd. */
+/** The `systemd` resource: a systemd unit. */
 
 import type { SystemdResource } from "../../config/types.ts";
 import { EndWatch } from "../process/end_watch.ts";
@@ -49,7 +49,7 @@ export class SystemdKind implements ResourceKind {
     if (guard !== undefined) await this.#tellGuard(state, signal);
     // A job that waits may be a stop.
     if (UP.includes(state.ActiveState) && !(Number(state.Job) > 0)) {
-      log("info", `${id} runs already, and is not started again`);
+      log("info", `${id} is already running and is not started again`);
     } else state = await this.#start(signal);
     this.#unsteady = null;
     this.#restarts = state.NRestarts;
@@ -110,7 +110,7 @@ export class SystemdKind implements ResourceKind {
       this.#restarts = state.NRestarts;
       this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
       if (now - this.#unsteady.since < limit) return { state: "running" };
-      const reason = `systemd restarts it again and again: ${await describe(unit, state)}`;
+      const reason = `systemd keeps restarting it: ${await describe(unit, state)}`;
       return { state: "failed", reason };
     }
     if (isUp) return { state: "running" };
@@ -166,11 +166,11 @@ async function describe(unit: string, state: UnitState): Promise<string> {
   const { LoadState, ActiveState, SubState, Result, ExecMainCode, ExecMainStatus } = state;
   const down = DOWN.includes(ActiveState);
   if (down && LoadState === "not-found") {
-    return `unit ${unit} does not exist on this node; install what brings it`;
+    return `unit ${unit} does not exist. Install the package that provides it`;
   }
-  if (down && LoadState === "masked") return `${unit} is masked; run systemctl unmask ${unit}`;
+  if (down && LoadState === "masked") return `${unit} is masked. Run "systemctl unmask ${unit}"`;
   if (down && LoadState !== "loaded") {
-    return `${unit} cannot be loaded; see systemctl status ${unit}`;
+    return `${unit} cannot be loaded. For details, run "systemctl status ${unit}"`;
   }
   const parts = [`${unit} is ${ActiveState} (${SubState})`];
   if (!["", "success"].includes(Result)) parts.push(`result ${Result}`);
@@ -178,8 +178,8 @@ async function describe(unit: string, state: UnitState): Promise<string> {
   if (ExecMainCode === "1" && ExecMainStatus !== "0") parts.push(`exit code ${ExecMainStatus}`);
   else if (!["", "0", "1"].includes(ExecMainCode)) parts.push(`signal ${ExecMainStatus}`);
   if (ActiveState === "inactive" && state.Type === "oneshot" && state.RemainAfterExit === "no") {
-    parts.push("a oneshot that is to count as running needs RemainAfterExit=yes");
+    parts.push("a oneshot unit needs RemainAfterExit=yes to count as running");
   }
   const words = await lastWords(state);
-  return parts.join(", ") + (words === "" ? "" : `; its last words: ${words}`);
+  return parts.join(", ") + (words === "" ? "" : `; last output: ${words}`);
 }

@@ -1,4 +1,7 @@
-/** A volume as a resource: started means Primary and served, stopped means Secondary. */
+/**
+ * The `volume` resource. Starting it makes the replica Primary and serves it, and stopping it makes
+ * the replica Secondary.
+ */
 import type { VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
 
@@ -34,7 +37,7 @@ export class VolumeKind implements ResourceKind {
 /** The promise, or a rejection as soon as the signal is aborted, whatever the promise does. */
 function orAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const abort = () => reject(new Error(`given up: ${signal.reason}`));
+    const abort = () => reject(new Error(`aborted: ${signal.reason}`));
     if (signal.aborted) abort();
     signal.addEventListener("abort", abort, { once: true });
     promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));

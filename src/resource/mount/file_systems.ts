@@ -1,4 +1,4 @@
-/** The programs that make, check, repair and enlarge each kind of file system. */
+/** The programs that create, check, repair and grow each type of file system. */
 
 /** What `volume format` makes. */
 export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs"] as const;

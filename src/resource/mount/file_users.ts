@@ -1,6 +1,6 @@
 /**
- * Who has files open: what fuser(1) finds. A child looks, for a process in the middle of I/O to a dead disk
- * holds up whoever asks for its memory mappings.
+ * Finds the processes that have files open, as fuser(1) does. The search runs in a child process,
+ * because reading the memory mappings of a process that is blocked on a dead disk can block too.
  */
 
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
@@ -100,7 +100,10 @@ async function search(
   try {
     await within(PATIENCE, (signal) => runCommand({ command, environment: {}, onLine }, signal));
   } catch (error) {
-    complain(`who uses ${where} is not known: ${error instanceof Error ? error.message : error}`);
+    complain(
+      `cannot determine which processes use ${where}: ` +
+        `${error instanceof Error ? error.message : error}`,
+    );
   }
 }
 
@@ -192,6 +195,6 @@ function programOf(pid: number): string {
   try {
     return Deno.readTextFileSync(`/proc/${pid}/comm`).trim();
   } catch {
-    return "ended";
+    return "exited";
   }
 }

@@ -1,4 +1,4 @@
-/** A file system of a block device on its mount point. */
+/** The `mount` resource: the file system of a block device on its mount point. */
 
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
@@ -73,7 +73,8 @@ export class MountKind implements ResourceKind {
     const { id, path, device, volume } = this.#config;
     const { runtimeDir, log } = this.#context;
     if (volume !== undefined && runtimeDir !== undefined) {
-      const tell = () => log("info", `${id}: waits for bascule volume format or fsck`);
+      const tell = () =>
+        log("info", `${id}: waiting for "bascule volume format" or "bascule volume fsck"`);
       await whenNotHeld(runtimeDir, volume, signal, tell);
     }
     // A restart in place leaves the volume as it is, whatever has become of its device.
@@ -83,17 +84,16 @@ export class MountKind implements ResourceKind {
     const there = table.findLast((mount) => mount.path === path);
     const home = this.#homeElsewhere(table, isOurs);
     if (home !== undefined) {
-      throw new Error(
-        `${device} is mounted on ${home} already, as this machine's own; mend device, or umount it`,
-      );
+      const fix = "Correct the device setting, or unmount it";
+      throw new Error(`${device} is already mounted on ${home} outside the cluster. ${fix}`);
     }
     if (there !== undefined && isOurs(there)) return this.#mounted(there);
     if (there !== undefined) {
-      throw new Error(`${there.source} is mounted on ${path}; unmount it, or take another path`);
+      throw new Error(`${there.source} is mounted on ${path}. Unmount it or use another path`);
     }
     const elsewhere = table.find(isOurs)?.path;
     if (elsewhere) {
-      throw new Error(`${device} is mounted on ${elsewhere} already; umount ${elsewhere}`);
+      throw new Error(`${device} is already mounted on ${elsewhere}. Run "umount ${elsewhere}"`);
     }
     await this.ready();
     const mounting = new Mounting(this.#config, this.#context, signal);
@@ -136,10 +136,8 @@ export class MountKind implements ResourceKind {
       if (forced) return await this.#force(patience);
       const why = await this.#unmount(patience, BUSY_PATIENCE);
       if (why === null) return { clean: true };
-      const mend = signal.aborted
-        ? "a longer stop_timeout gives it more time"
-        : "which takes nothing any more";
-      throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : mend}`);
+      const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
+      throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : hint}`);
     }, forced ? undefined : patienceWith(this.#config, this.#context));
   }
 
@@ -163,7 +161,7 @@ export class MountKind implements ResourceKind {
     const there = (await mountTable()).findLast((mount) => mount.path === path);
     if (there === undefined) return { state: "stopped", reason: `nothing is mounted on ${path}` };
     if (!(await this.#device())(there)) {
-      const reason = `${there.source} is mounted on ${path}, and not ${device}`;
+      const reason = `${there.source} is mounted on ${path} instead of ${device}`;
       return { state: "failed", reason };
     }
     const reason = await this.#health.fault(there);
@@ -188,7 +186,7 @@ export class MountKind implements ResourceKind {
     if (device === null) return () => false;
     try {
       const info = await Deno.stat(device);
-      if (!info.isBlockDevice) throw new Error(`${device} is no block device; mend device`);
+      if (!info.isBlockDevice) throw new Error(`${device} is not a block device`);
       const number = deviceNumber(info);
       return (mount) => deviceOf(mount) === number || mount.source === device;
     } catch (error) {
@@ -224,7 +222,7 @@ export class MountKind implements ResourceKind {
       const [mount, ...others] = await this.#mounts();
       if (others.length > 0 && !all) {
         const paths = others.map((other) => other.path).join(", ");
-        return `what belongs to it is mounted on ${paths}; unmount that first`;
+        return `dependent mounts exist on ${paths}. Unmount them first`;
       }
       // Until it is mounted nowhere, it may have something to write.
       const foreign = mount === undefined && this.#taken
@@ -236,7 +234,7 @@ export class MountKind implements ResourceKind {
           return null;
         }
         if (signal.aborted) {
-          return `${device} is mounted nowhere, but the kernel still has it in use`;
+          return `${device} is not mounted, but the kernel is still using it`;
         }
         await pause(RETRY, signal);
         return await this.#tryUnmount(signal, all);
@@ -252,7 +250,7 @@ export class MountKind implements ResourceKind {
     }
     const child = this.#unmounting;
     const ended = await Promise.race([child.exited, aborted(signal)]);
-    if (ended === null) return "what was written to it is still on its way to the disk";
+    if (ended === null) return "its data is still being written to the disk";
     this.#unmounting = null;
     await child.outputEnded();
     if (ended.code !== 0) return child.lastLine.replace(/\.$/, "") || `umount ${ended.text}`;
@@ -284,7 +282,7 @@ export class MountKind implements ResourceKind {
     const device = this.#volumeDevice;
     const isFrozen = this.#context.leaseHolds?.() === false;
     const fails = isFrozen && Boolean(device?.path);
-    if (fails) await this.#timed("failing its device", device!.fail());
+    if (fails) await this.#timed("disconnecting its device", device!.fail());
     const limit = new AbortController();
     // Any other device may stand on a frozen volume, and cannot be failed from here.
     const timer = isFrozen && device === undefined
@@ -295,7 +293,7 @@ export class MountKind implements ResourceKind {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
         // Of a detached file system there is only the wait for its users.
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
-        const ends = how !== null && await this.#timed("looking for its users", this.#end(how));
+        const ends = how !== null && await this.#timed("searching for processes", this.#end(how));
         const unmount = this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
         if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
@@ -314,7 +312,7 @@ export class MountKind implements ResourceKind {
       (await this.#foreign()).find(isOurs),
     ];
     const path = here?.path ?? (there && `/proc/${there.pid}/root${there.path}`);
-    if (path === undefined) return "it is mounted nowhere";
+    if (path === undefined) return "it is not mounted";
     const sync = { command: ["sync", "-f", path], environment: {}, onLine: () => {} };
     return await runCommand(sync, signal)
       .then(({ code, text }) => code === 0 ? null : text, (error) => error.message);
@@ -325,7 +323,7 @@ export class MountKind implements ResourceKind {
     const began = performance.now();
     const result = await work;
     const seconds = ((performance.now() - began) / 1000).toFixed(1);
-    const why = typeof result === "string" ? `, in vain: ${result}` : "";
+    const why = typeof result === "string" ? ` and failed: ${result}` : "";
     this.#context.log("info", `${this.#config.id}: ${step} took ${seconds} s${why}`);
     return result;
   }
@@ -338,7 +336,7 @@ export class MountKind implements ResourceKind {
     // First of all: nobody could tell where the files of a detached mount are.
     const users = await this.#findUsers();
     if (users.length > 0) {
-      this.#context.log("warning", `${id}: ${how} to ${nameUsers(users)}, which use it`);
+      this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(users)}`);
       // The first process may listen for a service that is started on demand.
       for (const user of users) if (user.pid !== 1) killProcess(user, how);
     }
@@ -352,8 +350,8 @@ export class MountKind implements ResourceKind {
   async #detach(): Promise<StopResult> {
     const { id, path } = this.#config;
     for (const mount of (await this.#mounts()).toReversed()) await this.#detachPath(mount.path);
-    if ((await this.#mounts()).length > 0) throw new Error(`${path} cannot even be detached`);
-    this.#context.log("warning", `${id}: it was detached; its last writes may be lost`);
+    if ((await this.#mounts()).length > 0) throw new Error(`even a lazy unmount of ${path} failed`);
+    this.#context.log("warning", `${id} was unmounted lazily. Its last writes may be lost`);
     return { clean: false };
   }
 
@@ -372,12 +370,12 @@ export class MountKind implements ResourceKind {
 
   async #users(): Promise<string> {
     const users = await this.#findUsers();
-    if (users.length > 0) return `it is used by ${nameUsers(users)}`;
+    if (users.length > 0) return `it is in use by ${nameUsers(users)}`;
     const [copy] = await this.#foreign();
     if (copy && (await this.#mounts()).length === 0) {
-      return `pid ${copy.pid}, as in a container, keeps it on ${copy.path}`;
+      return `pid ${copy.pid} has it mounted on ${copy.path} in another mount namespace`;
     }
-    return "no process has files of it open: a loop device, swap, an NFS export or this agent may";
+    return "no process has files open on it. Check for loop devices, swap and NFS exports";
   }
 
   async #findUsers(): Promise<FileUser[]> {

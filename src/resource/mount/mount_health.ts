@@ -1,4 +1,7 @@
-/** Whether the kernel has given up on a mounted file system. Its table of mounts does not always say so. */
+/**
+ * Detects that the kernel has shut down a mounted file system after an error, which the mount table
+ * does not always show.
+ */
 import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
 import type { Mount } from "./mount_table.ts";
@@ -45,17 +48,17 @@ export class MountHealth {
     const { path } = this.#config;
     const readOnly = mount.options.includes("ro") && !this.#wasReadOnly;
     if (readOnly || BROKEN.some((mark) => mount.options.includes(mark))) {
-      return `${path} has become read-only, as after an error; dmesg says why`;
+      return `${path} has become read-only, probably after an error. For the cause, run "dmesg"`;
     }
     if (await this.#givesErrors()) {
-      return `${path} gives nothing but errors, as after one of its disk; dmesg says why`;
+      return `${path} returns I/O errors, probably after a disk error. For the cause, run "dmesg"`;
     }
     // With errors=continue ext4 works on after most errors: only a write tells.
     this.#counted = await ext4Errors(mount);
     if (this.#counted === this.#sound || mount.options.includes("ro")) return null;
     await this.#tryWrite();
     if (!this.#aborted) return null;
-    return `${path} takes no writes any more, its journal was aborted; dmesg says why`;
+    return `${path} rejects writes because its journal was aborted. For the cause, run "dmesg"`;
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * How a command gets a volume's device to itself, to format or repair it: it locks a file, and the group's
- * start waits before the mount for as long as that is locked. The lock ends with the command, however that ends.
+ * Gives a command exclusive use of a volume's device in order to format or repair it. The command
+ * locks a file, and the group's start waits before the mount while that file is locked. The lock is
+ * released when the command exits for any reason.
  */
 import { pause } from "../process/process_group.ts";
 
@@ -42,7 +43,9 @@ export async function whenNotHeld(
   for (let look = 0; file !== null && !file.tryLockSync(true); look++) {
     if (look === 0) waits();
     file.truncateSync(signal.aborted ? 0 : 1);
-    if (signal.aborted) throw new Error("bascule volume format or fsck still works on it");
+    if (signal.aborted) {
+      throw new Error('"bascule volume format" or "bascule volume fsck" is still running');
+    }
     await pause(LOOK, signal);
   }
 }

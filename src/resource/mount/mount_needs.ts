@@ -1,4 +1,4 @@
-/** What has to be there before a mount. */
+/** Checks the prerequisites of a mount: the mount point and the device. */
 import { isClaimed } from "../../os/disk/claimed.ts";
 import { Lacking } from "../process/lacking.ts";
 
@@ -6,11 +6,11 @@ import { Lacking } from "../process/lacking.ts";
 export async function checkMountPoint(path: string): Promise<void> {
   try {
     const real = await Deno.realPath(path);
-    if (real !== path) throw new Error(`${path} leads to ${real}; write that as the path`);
-    if (!(await Deno.stat(path)).isDirectory) throw new Error(`${path} is no directory`);
+    if (real !== path) throw new Error(`${path} resolves to ${real}. Use ${real} as the path`);
+    if (!(await Deno.stat(path)).isDirectory) throw new Error(`${path} is not a directory`);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Lacking(`there is no directory ${path}; make it with mkdir -p ${path}`);
+    throw new Lacking(`directory ${path} does not exist. Create it with "mkdir -p ${path}"`);
   }
 }
 
@@ -21,13 +21,14 @@ export async function checkDevice(device: string, node: string): Promise<void> {
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new Lacking(
-      `there is no device ${device} on ${node}; see lsblk, and mend device`,
+      `device ${device} does not exist on ${node}. Check with "lsblk", and correct the ` +
+        "device setting",
     );
   }
   // The kernel would go on with what it remembers of the file system, whatever was written since.
   if (!await isClaimed(device)) return;
   throw new Lacking(
-    `${device} is still in use, as by a file system that was detached or lives on in a ` +
-      "container; end its last user",
+    `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
+      "lazily or is mounted in a container. Stop the processes that use it",
   );
 }

@@ -1,6 +1,6 @@
 /**
- * What is mounted, as the kernel's own table says (proc_pid_mountinfo(5)). To read it touches no file
- * system, so that one whose disk does not answer holds up nobody.
+ * Reads the kernel's mount table (proc_pid_mountinfo(5)). This does not access any mounted file
+ * system, so an unresponsive disk cannot block it.
  */
 
 /** One mount, a bind mount included. */

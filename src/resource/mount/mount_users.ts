@@ -1,4 +1,4 @@
-/** Who keeps a mounted file system busy, in this mount namespace or another. */
+/** Finds the processes that keep a mounted file system busy, in any mount namespace. */
 
 import { dirname } from "node:path";
 import { type FileUser, usersOf } from "./file_users.ts";

@@ -1,4 +1,4 @@
-/** From a device to its mounted file system: the check that the policy asks for, then mount(8). */
+/** Mounts a device: runs the configured file system check, and then mount(8). */
 import type { MountResource } from "../../config/types.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./file_systems.ts";
@@ -37,12 +37,18 @@ export class Mounting {
     const { fsck, options = "", path, id } = this.#config;
     if (fsck === "never" || fsck === undefined && options.split(",").includes("ro")) return;
     const type = await this.#probe().catch((error) =>
-      this.#config.type ?? void this.#unchecked(`its type is not known: ${error.message}`)
+      this.#config.type ??
+        void this.#unchecked(`cannot determine the file system type: ${error.message}`)
     );
     const tools = toolsOf(type);
     if (fsck === undefined) return tools?.preen && await this.#checkWith(tools.preen, tools);
     if (tools === undefined) {
-      if (type) this.#context.log("warning", `${id}: no check of ${type} is known; none is made`);
+      if (type) {
+        this.#context.log(
+          "warning",
+          `${id}: skipping the check because bascule has no checker for ${type}`,
+        );
+      }
       return;
     }
     if (tools.preen === undefined) {
@@ -85,13 +91,14 @@ export class Mounting {
       else this.#progress = progress;
     }).catch((error) => isAbsence(error) ? null : Promise.reject(error));
     if (ended === null) {
-      return this.#unchecked(`there is no ${command[0]}; install ${tools.package}`);
+      return this.#unchecked(`cannot find ${command[0]}. Install ${tools.package}`);
     }
     const isTooOld = ended.text.includes("newer version");
     if (ended.code === NOT_CHECKED || isTooOld) return this.#unchecked(ended.text);
     if (ended.code <= tools.sound) return;
     throw new Error(
-      `its file system is damaged (${command[0]} exited with code ${ended.code}); ` +
+      `its file system is damaged (${command[0]} exited with code ${ended.code}). To repair ` +
+        "it, " +
         this.#repairAdvice(tools.repair),
     );
   }
@@ -99,8 +106,8 @@ export class Mounting {
   /** A check that cannot be made is no reason to stay down, unless it was asked for. */
   #unchecked(why: string): void {
     const { id, fsck } = this.#config;
-    if (fsck === "always") throw new Error(`${why}; mend that, or leave fsck out`);
-    this.#context.log("warning", `${id}: it is mounted without a check: ${why}`);
+    if (fsck === "always") throw new Error(`${why}. Fix that, or remove fsck = "always"`);
+    this.#context.log("warning", `${id}: mounting without a file system check: ${why}`);
   }
 
   async #probe(): Promise<string | undefined> {
@@ -119,25 +126,27 @@ export class Mounting {
       seen = await this.#probe();
     } catch (error) {
       const reason = error instanceof Error ? error.message : error;
-      return `${why}; what is on it is not known: ${reason}`;
+      return `${why}; cannot determine what the device contains: ${reason}`;
     }
     const disk = volume === undefined ? device : `volume ${volume}`;
     if (seen === undefined) {
       const make = volume === undefined
-        ? `mkfs.${type ?? "ext4"} ${device} on its node`
-        : `bascule volume format ${volume}, else bascule volume fsck ${volume}`;
-      return `blkid sees no file system on ${disk}; if it is new, say ${make}`;
+        ? `"mkfs.${type ?? "ext4"} ${device}" on ${this.#context.node}`
+        : `"bascule volume format ${volume}"`;
+      const repair = volume === undefined ? "" : `. Otherwise, run "bascule volume fsck ${volume}"`;
+      return `blkid finds no file system on ${disk}. If it is new and holds no data, run ` +
+        `${make}${repair}`;
     }
-    const sees = `${why}; blkid sees ${seen} on ${disk}`;
-    if (type !== undefined && type !== seen) return `${sees}; mend type`;
+    const sees = `${why}; blkid finds ${seen} on ${disk}`;
+    if (type !== undefined && type !== seen) return `${sees}. Correct the type setting`;
     const advice = this.#repairAdvice(toolsOf(seen)?.repair ?? [`fsck.${seen}`]);
-    return `${sees}; dmesg may say more; if it is damaged, ${advice}`;
+    return `${sees}. For details, run "dmesg". If the file system is damaged, ${advice}`;
   }
 
   #repairAdvice(repair: readonly string[]): string {
     const { device, volume } = this.#config;
-    if (volume !== undefined) return `say bascule volume fsck ${volume}`;
-    return `say ${repair.join(" ")} ${device} on its node`;
+    if (volume !== undefined) return `run "bascule volume fsck ${volume}"`;
+    return `run "${repair.join(" ")} ${device}" on ${this.#context.node}`;
   }
 
   /** Runs what does nothing but wait for the disk. */
@@ -159,7 +168,10 @@ export class Mounting {
     const timer = setInterval(() => {
       const seconds = Math.round((performance.now() - began) / 1000);
       const progress = this.#progress === null ? "" : `: ${this.#progress}`;
-      this.#context.log("info", `${id}: ${command[0]} has worked for ${seconds} s${progress}`);
+      this.#context.log(
+        "info",
+        `${id}: ${command[0]} has been running for ${seconds} s${progress}`,
+      );
     }, PROGRESS);
     try {
       const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };

@@ -1,4 +1,4 @@
-/** Patience with a disk for as long as it has something to do. */
+/** Waits for a disk operation for as long as the disk is making progress. */
 
 import type { MountResource } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -38,7 +38,7 @@ export async function whileWorking<T>(
     const now = sectorsMoved(statistics);
     if (now !== moved || isExcused()) since = performance.now();
     moved = now;
-    if (performance.now() - since >= patience) stalled.abort("its disk does nothing");
+    if (performance.now() - since >= patience) stalled.abort("its disk is making no progress");
   }, patience / LOOKS);
   try {
     return await action(AbortSignal.any([signal, stalled.signal]));

@@ -19,7 +19,7 @@ export async function findAccount(user: string): Promise<Account> {
   if (local !== undefined) return local;
   const named = parsePasswd(await ask("getent", "passwd", user), user);
   if (named !== undefined) return named;
-  throw new Lacking(`user ${user} does not exist on this node; create it or change user`);
+  throw new Lacking(`user ${user} does not exist. Create the user or change the user setting`);
 }
 
 /**
@@ -31,7 +31,9 @@ export async function withGroups(user: string, { uid, gid }: Account): Promise<s
   const groups = (await ask("id", "-G", "--", user)).match(/\d+/g) ?? [];
   if (groups.every((each) => Number(each) === gid)) return [];
   const setpriv = await locateProgram("setpriv", "/usr/bin:/bin").catch(() => {
-    throw new Error(`user ${user} is in further groups, which takes setpriv; install util-linux`);
+    throw new Error(
+      `user ${user} has supplementary groups, which requires setpriv. Install util-linux`,
+    );
   });
   return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`, "--"];
 }
@@ -43,7 +45,7 @@ export async function findGroup(group: string): Promise<number> {
   const gid = numberIn(await Deno.readTextFile("/etc/group")) ??
     numberIn(await ask("getent", "group", group));
   if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
-  throw new Lacking(`group ${group} does not exist on this node; create it or change group`);
+  throw new Lacking(`group ${group} does not exist. Create the group or change the group setting`);
 }
 
 /** Whether an account may enter a directory, by the modes of all directories on the way. */

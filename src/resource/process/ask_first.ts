@@ -1,4 +1,7 @@
-/** What comes before the start of a service that scripts start: few of them bear being started twice. */
+/**
+ * Checks the status of a scripted service before starting it, because few scripts tolerate being
+ * started twice.
+ */
 
 import type { ResourceBase } from "../../config/types.ts";
 import type { Health, ResourceContext } from "../kind.ts";
@@ -46,12 +49,12 @@ export class AskFirst {
     const own = this.isOpen;
     // 1 is also how test and pgrep say no.
     if (state === "failed" && (own || dead !== true)) {
-      log("info", `${id} may run, and has to be stopped before its start: ${reason}`);
+      log("info", `${id} may be running and is stopped before it is started: ${reason}`);
       // Its script may still be at work.
       if (this.#last === "cut" && instance !== undefined) await endMarked(id, instance);
       await steps.clear(own);
     }
-    if (state === "running") log("info", `${id} runs already, and is not started again`);
+    if (state === "running") log("info", `${id} is already running and is not started again`);
     else {
       this.#note("begun");
       await steps.start();
@@ -70,7 +73,7 @@ export class AskFirst {
 
   async #ask({ look }: Steps, signal: AbortSignal): Promise<Health> {
     if (this.#last === "cut" || this.#last === "begun" && look === undefined) {
-      return { state: "failed", reason: "an earlier start or stop did not come to its end" };
+      return { state: "failed", reason: "an earlier start or stop did not finish" };
     }
     if (look === undefined) return { state: this.#last === "done" ? "running" : "stopped" };
     const { monitorTimeout } = this.#config;

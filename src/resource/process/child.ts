@@ -1,4 +1,4 @@
-/** Children of the agent, each the leader of its own process group, their output line by line. */
+/** Runs the agent's child processes, each in its own process group, and reads their output. */
 
 import { signalText } from "../../config/values/signals.ts";
 import {
@@ -199,7 +199,10 @@ async function exitOf(process: Deno.ChildProcess, outlives: boolean): Promise<Co
   // The runtime must not take the wait for one that nothing will end.
   const waiting = outlives ? setInterval(() => {}, 2 ** 30) : undefined;
   const { code, signal } = await process.status.finally(() => clearInterval(waiting));
-  return { code, text: signal === null ? `exited with code ${code}` : `was ended by ${signal}` };
+  return {
+    code,
+    text: signal === null ? `exited with code ${code}` : `was terminated by ${signal}`,
+  };
 }
 
 /** The runtime throws for one that has just ended, and whose status it has not told yet. */
@@ -212,9 +215,9 @@ export function letOutlive(process: Deno.ChildProcess): void {
 }
 
 function resultOf(end: ProcessEnd): CommandResult {
-  if (end === null) return { code: -1, text: "ended" };
+  if (end === null) return { code: -1, text: "exited" };
   if ("code" in end) return { code: end.code, text: `exited with code ${end.code}` };
-  return { code: 128 + end.signal, text: `was ended by ${signalText(end.signal)}` };
+  return { code: 128 + end.signal, text: `was terminated by ${signalText(end.signal)}` };
 }
 
 function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): Voice {
@@ -222,7 +225,7 @@ function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): V
   const read = (from: Output) =>
     forEachLine(process[from], (line) => onLine(voice.lastLine = line, from));
   const ended: Promise<unknown> = Promise.all([read("stdout"), read("stderr")])
-    .catch((error) => onLine(`its output cannot be read any more: ${error}`, "stderr"));
+    .catch((error) => onLine(`cannot read its output any more: ${error}`, "stderr"));
   return voice;
 }
 
@@ -257,7 +260,7 @@ export async function runCommand(
       const seconds = ((performance.now() - began) / 1000).toFixed(1);
       throw new Error(
         `${name} was killed after ${seconds} s with its whole process group` +
-          (child.lastLine === "" ? "" : `; its last words: ${child.lastLine}`),
+          (child.lastLine === "" ? "" : `; last output: ${child.lastLine}`),
       );
     }
     await child.outputEnded();
@@ -284,14 +287,15 @@ async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<v
 function cannotRun(program: string, directory: string | undefined, error: unknown): string {
   const where = directory === undefined ? "" : ` in ${directory}`;
   if (error instanceof Deno.errors.NotFound || error instanceof Missing) {
-    return `${program} cannot be run${where}: there is no such program or directory; ` +
-      "install it or mend its path";
+    return `${program} cannot be run${where}: no such program or directory. Install it or correct ` +
+      "its path";
   }
   if (error instanceof Deno.errors.PermissionDenied) {
     const entry = directory === undefined || directory === "/"
       ? ""
-      : `, and let that user enter ${directory}`;
-    return `${program} cannot be run${where}: permission denied; make it executable for this user` +
+      : `, and give that user access to ${directory}`;
+    return `${program} cannot be run${where}: permission denied. Make it executable for the user ` +
+      "that runs it" +
       entry;
   }
   return `${program} cannot be run${where}: ${

@@ -1,4 +1,4 @@
-/** Sees the end of a service whose main process is the child of systemd, or of a container engine. */
+/** Detects the exit of a service whose main process is a child of systemd or a container engine. */
 
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning } from "../../os/process/process.ts";
@@ -51,7 +51,7 @@ export class EndWatch {
   /** It is about to be stopped. */
   end(): void {
     clearInterval(this.#timer);
-    this.#life?.abort("it is stopped");
+    this.#life?.abort("it is being stopped");
     this.#life = null;
   }
 

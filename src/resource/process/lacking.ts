@@ -1,4 +1,7 @@
-/** What a start lacks though nobody has broken anything: it may come by itself, and is looked for until then. */
+/**
+ * Tracks missing prerequisites of a start that may appear without intervention, such as a network
+ * interface, and polls until they do.
+ */
 
 import type { ResourceKind } from "../kind.ts";
 import { isAbsence } from "./program.ts";

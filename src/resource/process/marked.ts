@@ -1,4 +1,7 @@
-/** Finds what was started for a resource, in whatever process group it is, by the environment that it inherited. */
+/**
+ * Finds the processes that were started for a resource, in any process group, by the environment
+ * variables that they inherited.
+ */
 
 import {
   findMarked,
@@ -37,7 +40,7 @@ export function markedProcesses(
   const path = instance.replace(/ \d+:\d+$/, "");
   return findMarked({
     ...(id !== null && { BASCULE_RESOURCE: id }),
-    // Agents of commit 4ba41b5 noted only the path: it has to lead to the same directory.
+    // Older versions recorded only the path, which must lead to the same directory.
     BASCULE_INSTANCE: (mark, pid) =>
       mark === instance || mark === path && instanceOf(path, `/proc/${pid}/root`) === instance,
   });
@@ -94,7 +97,7 @@ export async function stopOrKill(
     const pids = instance === undefined ? [] : await endMarked(id, instance);
     if (pids.length === 0) throw error;
     const why = error instanceof Error ? error.message : String(error);
-    log("warning", `${id}: ${why}; so pid ${pids.join(", ")} got KILL`);
+    log("warning", `${id}: ${why}. Sent SIGKILL to pid ${pids.join(", ")}`);
     return true;
   }
 }

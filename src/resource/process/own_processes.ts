@@ -1,4 +1,4 @@
-/** Whether a service that its status calls dead has really left nobody running. */
+/** Checks that a service whose status is "dead" really has no processes left. */
 
 import { isRunning, type ProcessIdentity, withDescendants } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";

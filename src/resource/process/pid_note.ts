@@ -1,4 +1,4 @@
-/** Which process a `process` resource is, for the next run of the agent. */
+/** Records the pid of a `process` resource so that a restarted agent can find it. */
 
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";

@@ -1,4 +1,4 @@
-/** Ends process groups and waits until they are gone, bounded. */
+/** Kills process groups and waits, with a time limit, until they have exited. */
 
 import { groupMembers, killGroup } from "../../os/process/process.ts";
 
@@ -22,10 +22,8 @@ export async function endAll<T>(
   for (let members = await left(); members.length > 0; members = await left()) {
     if (performance.now() > end) {
       throw new Error(
-        `pid ${members.map(pidOf).join(", ")} withstands KILL for ${
-          KILL_PATIENCE / 1000
-        } s, probably in the ` +
-          "middle of I/O to a dead disk",
+        `pid ${members.map(pidOf).join(", ")} did not exit within ${KILL_PATIENCE / 1000} s ` +
+          "of SIGKILL, and is probably blocked in I/O to an unresponsive disk",
       );
     }
     kill(members);
@@ -40,7 +38,7 @@ export async function within<T>(
 ): Promise<T> {
   const limit = new AbortController();
   const timer = setTimeout(
-    () => limit.abort(`no end after ${milliseconds / 1000} s`),
+    () => limit.abort(`timed out after ${milliseconds / 1000} s`),
     milliseconds,
   );
   try {

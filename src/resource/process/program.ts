@@ -1,4 +1,4 @@
-/** Where a program is, as execvp(3) looks for it. */
+/** Finds a program in the same way as execvp(3). */
 
 /** There is no such program. */
 export class Missing extends Error {
@@ -29,7 +29,7 @@ export async function checkPresence(
   const comes = (path: string) => mounts.some((mount) => `${path}/`.startsWith(`${mount}/`));
   if (directory !== undefined && !comes(directory)) {
     const { isDirectory } = await Deno.stat(directory);
-    if (!isDirectory) throw new Missing(`${directory} is no directory`);
+    if (!isDirectory) throw new Missing(`${directory} is not a directory`);
   }
   const from = program.startsWith("/") ? program : directory ?? "/";
   if (program.includes("/") && comes(from)) return;
@@ -79,7 +79,7 @@ function* searchProgram(
     refused = true;
   }
   if (refused) throw new Deno.errors.PermissionDenied(`${program} is not executable`);
-  throw new Missing(`${program} is not there`);
+  throw new Missing(`${program} was not found`);
 }
 
 function statOf(path: string): Deno.FileInfo | null {

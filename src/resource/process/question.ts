@@ -1,4 +1,4 @@
-/** Questions that a disk may not answer. */
+/** Puts a time limit on queries that an unresponsive disk could block. */
 
 import { pause } from "./process_group.ts";
 

@@ -1,7 +1,7 @@
 /**
- * Starts programs through setsid(1), each the leader of a session and process group of its own. Deno could
- * make the group by itself, but has to fork for that: in a process as large as the agent this takes
- * five milliseconds in which it does nothing else.
+ * Starts programs through setsid(1), so that each leads its own session and process group. Deno
+ * could create the group itself, but it must fork to do so, which blocks a process as large as the
+ * agent for five milliseconds.
  */
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
@@ -48,7 +48,7 @@ export async function startSession(
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
     if (performance.now() > limit) {
       process.kill("SIGKILL");
-      throw new Error(`${setsid} made no process group within ${LEAD_PATIENCE / 1000} s`);
+      throw new Error(`${setsid} did not create a process group within ${LEAD_PATIENCE / 1000} s`);
     }
     await pause(interval);
     interval = Math.min(2 * interval, LEAD_INTERVALS.most);

@@ -1,4 +1,7 @@
-/** That a resource was started and not stopped since, for the next run of the agent. A boot begins anew. */
+/**
+ * Records for a restarted agent that a resource was started and has not been stopped. The record is
+ * ignored after a reboot.
+ */
 
 import { bootId } from "../../os/clock.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";

@@ -1,4 +1,6 @@
-/** What the runner of a group is given by the agent, and tells it. */
+/**
+ * The context that a group's runner receives from the agent, and the callbacks that it reports to.
+ */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";

@@ -1,4 +1,6 @@
-/** Runs the resources of one group on this node: the pure runner with real resources and timers. */
+/**
+ * Runs one group's resources on this node by connecting the pure runner to resources and timers.
+ */
 import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { runsPrograms } from "../guard/guarded_start.ts";
@@ -235,7 +237,9 @@ export class GroupRunner {
     this.#lacks.forget();
     clearTimeout(this.#timer);
     this.#retry.cancel();
-    for (const { controller } of this.#running.values()) controller.abort("the agent ends");
+    for (const { controller } of this.#running.values()) {
+      controller.abort("the agent is shutting down");
+    }
   }
 
   #feed(event: RunnerEvent): void {
@@ -329,7 +333,9 @@ export class GroupRunner {
   /** Why the group failed; what may mend itself is watched. */
   #awaitMend(reason: string): string {
     const isAwaited = this.#lacks.watch(() => this.isIdle, () => this.#callbacks.mended());
-    return isAwaited ? `${reason}; it may run here as soon as that has changed` : reason;
+    return isAwaited
+      ? `${reason}. ${this.#context.node} can run the group again as soon as this is fixed`
+      : reason;
   }
 
   /** Others may start the group then: nothing of it may run here any more. */

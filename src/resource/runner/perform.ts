@@ -1,4 +1,4 @@
-/** One operation of the runner at a real resource. */
+/** Performs one operation of the runner on a real resource. */
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";

@@ -1,15 +1,14 @@
 /**
- * Resources: what a group consists of, and how each kind is started, stopped and watched.
+ * Resources, which make up a group, and how each kind is started, stopped and monitored.
  *
- * - `runner.ts` is the pure order of things in a group: start one after the other, stop in reverse,
- *   deadlines, restarts, the ladder of a stop that fails;
- * - `group_runner.ts` carries its wishes out at the resources of one group and tells the agent;
- * - `ip.ts`, `mount.ts`, `process.ts`, `command.ts`, `volume.ts`, `systemd.ts`, `lsb.ts`,
- *   `heartbeat.ts`, `ocf.ts`, `container.ts`: one file a kind, behind {@linkcode ResourceKind};
- * - `guard/` lets nothing that they start run beyond the lease;
- * - `findings.ts` says what this machine lacks for them;
- * - `mount_table.ts`, `file_users.ts`: what is mounted, and who uses it;
- * - `child.ts`, `process_group.ts`, `account.ts`: children in process groups of their own.
+ * - `runner/runner.ts` is the pure state machine of a group: start and stop order, timeouts,
+ *   restarts and the escalation of a failed stop.
+ * - `runner/group_runner.ts` carries out its operations and reports the results to the agent.
+ * - `kinds/` has one implementation of {@linkcode ResourceKind} for each kind, and `mount/` has the
+ *   one for file systems.
+ * - `guard/` ensures that nothing they start keeps running after the lease expires.
+ * - `host/` checks whether a machine has what the resources need.
+ * - `process/` runs child processes in their own process groups.
  *
  * @module
  */

@@ -1,12 +1,13 @@
 /**
- * The order of things in one group, as a pure state machine: resources start one after the other and
- * stop in reverse; each operation has a deadline; what fails is restarted in place, with all that
- * stands on it, up to its limit; then the group fails on this node.
+ * The pure state machine of one group. Resources start in order and stop in reverse order, and each
+ * operation has a deadline. A failed resource is restarted in place, together with all later
+ * resources, up to its restart limit. After that, the group fails on this node. Events are passed
+ * in with the time (monotonic milliseconds), and `group_runner.ts` carries out the effects in
+ * order.
  *
- * Events go in with the time (monotonic milliseconds), effects come out and are carried out in order
- * by `group_runner.ts`. A stop climbs a ladder: orderly; then, when it fails or takes too long,
- * forced (KILL of the process group, demotion that does not ask); a resource that withstands both is
- * `unclean`, and the group is reported as not cleanly stopped.
+ * A stop that fails or times out is followed by a forced stop (SIGKILL to the process group, or a
+ * forced demotion). A resource that survives both is `unclean`, and the group is reported as not
+ * cleanly stopped.
  */
 
 import {
@@ -95,7 +96,7 @@ export class Runner {
         return this.#slots.forEach((slot) => slot.state = "left");
       case "replace":
         this.#replacement = event;
-        return this.#rewindTo(now, event.from, "it is replaced");
+        return this.#rewindTo(now, event.from, "it is being replaced");
       case "suspend":
         return this.#handleSuspend();
       case "resume":
@@ -147,11 +148,11 @@ export class Runner {
     }
     this.#goal = "down";
     for (const slot of this.#slots) {
-      this.#do.dropMonitor(slot, "the group stops");
+      this.#do.dropMonitor(slot, "the group is stopping");
       const running = slot.operation;
-      if (running?.action === "start") this.#do.abort(now, running, "the group stops");
+      if (running?.action === "start") this.#do.abort(now, running, "the group is stopping");
       if (running?.action === "stop" && forced && !this.#forced) {
-        this.#do.abort(now, running, "the group has to stop at once");
+        this.#do.abort(now, running, "the group must stop immediately");
       }
     }
     this.#forced ||= forced;
@@ -199,7 +200,7 @@ export class Runner {
     const slot = this.#slots[resource];
     if (slot?.state !== "running" || slot.operation !== null) return;
     slot.state = "failed";
-    this.#do.dropMonitor(slot, "it ended");
+    this.#do.dropMonitor(slot, "it exited");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
   }
@@ -210,9 +211,9 @@ export class Runner {
     for (const slot of resources.map((resource) => this.#slots[resource]!)) {
       if (slot.state === "running" || slot.state === "left") slot.state = "failed";
       slot.pending = null;
-      this.#do.dropMonitor(slot, "it ended");
+      this.#do.dropMonitor(slot, "it exited");
     }
-    this.#rewindTo(now, Math.min(...resources), "the lease ended");
+    this.#rewindTo(now, Math.min(...resources), "the lease expired");
   }
 
   #handleFinished(now: number, id: number, { failure, unclean, hard }: Finished): void {
@@ -252,7 +253,7 @@ export class Runner {
     if (slot.state !== "failed") return;
     slot.state = "running";
     slot.pending = null;
-    this.#do.note("info", "resource-back", resource, `${slot.config.id} runs again`);
+    this.#do.note("info", "resource-back", resource, `${slot.config.id} is running again`);
   }
 
   #startEnded(
@@ -315,7 +316,7 @@ export class Runner {
     slot.givenUp = true;
     this.#clean = false;
     const why = operation.aborted ?? failure;
-    const reason = `${slot.config.id} withstood the forced stop, it may still run: ${why}`;
+    const reason = `${slot.config.id} survived a forced stop and may still be running: ${why}`;
     this.#do.note("error", "stop-unclean", resource, reason);
     if (this.#goal === "up") this.#halt(reason);
   }
@@ -328,23 +329,23 @@ export class Runner {
     const restarts = hard ? 0 : slot.config.restarts;
     if (this.#held) {
       slot.pending = reason;
-      const text = `${id}: ${reason}; it is left as it is until maintenance ends`;
+      const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
       return this.#do.note("error", "failed-held", resource, text);
     }
     slot.restarts = slot.restarts.filter((at) => at > now - restartWindow);
     if (slot.restarts.length >= restarts) {
       const limit = restarts === 0
-        ? "no restart is allowed"
-        : `${restarts} restarts within ${restartWindow / 1000} s did not help`;
+        ? "it is not restarted in place"
+        : `the restart limit (${restarts} in ${restartWindow / 1000} s) is reached`;
       this.#do.note("error", "restarts-used-up", resource, `${id}: ${reason}; ${limit}`);
       return this.#halt(`${id}: ${reason}; ${limit}`);
     }
     slot.restarts.push(now);
     const nth = slot.restarts.length;
     this.#retryAt = Math.max(this.#retryAt, now + backoff(nth));
-    const text = `${id}: ${reason}; restarting it in place, ${nth} of ${restarts}`;
+    const text = `${id}: ${reason}; restarting it in place (attempt ${nth} of ${restarts})`;
     this.#do.note("warning", "restart", resource, text);
-    this.#rewindTo(now, resource, `${id} below it failed`);
+    this.#rewindTo(now, resource, `${id}, which it depends on, failed`);
   }
 
   #rewindTo(now: number, resource: number, reason: string): void {
@@ -367,9 +368,9 @@ export class Runner {
         if (operation === null || now < operation.deadline) continue;
         if (operation.aborted === null) {
           const seconds = (now - operation.began) / 1000;
-          this.#do.abort(now, operation, `no end after ${seconds.toFixed(1)} s`);
+          this.#do.abort(now, operation, `timed out after ${seconds.toFixed(1)} s`);
         } else {
-          operation.aborted += ", and it did not let go";
+          operation.aborted += " and could not be aborted";
           this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });
         }
       }

@@ -1,4 +1,4 @@
-/** What one step of the runner orders: operations with their deadlines, aborts, notes. */
+/** Collects the effects of one step of the runner: operations with deadlines, aborts and notes. */
 
 import {
   ABORT_GRACE,
@@ -40,7 +40,7 @@ export class Orders {
     if (action === "monitor") {
       slot.monitor = operation;
     } else {
-      this.dropMonitor(slot, `${action} comes first`);
+      this.dropMonitor(slot, `superseded by ${action}`);
       slot.operation = operation;
     }
     const left = slot.state === "left";

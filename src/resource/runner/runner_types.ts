@@ -1,4 +1,4 @@
-/** The events and effects of the runner of a group, and the words for the states of a resource. */
+/** The events and effects of a group's runner, and the states of a resource. */
 
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";

@@ -1,4 +1,7 @@
-/** Which resources of a group run, for the next run of the agent: its file may name others. */
+/**
+ * Records which resources of a group are running, because a restarted agent may read a
+ * configuration file that lists different ones.
+ */
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 

@@ -70,7 +70,7 @@ async function reinstall(lab: Lab): Promise<void> {
   const [before, log] = [await pids(), await lab.logFromNow(owner)];
   await owner.must("dpkg --install /usr/local/bin/bascule_*.deb");
   await lab.waitForOwner(owner);
-  assert.match(await log(), /systemd:nginx runs already/);
+  assert.match(await log(), /systemd:nginx is already running/);
   assert.equal(await pids(), before);
 }
 

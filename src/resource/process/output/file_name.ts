@@ -1,4 +1,4 @@
-/** Files that belong to one resource. */
+/** Derives file names from resource ids. */
 
 import { createHash } from "node:crypto";
 

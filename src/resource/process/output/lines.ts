@@ -1,4 +1,4 @@
-/** Bytes that a program prints, as lines of plain text. */
+/** Converts the output of a program to lines of plain text. */
 
 import { pause } from "../process_group.ts";
 

@@ -1,6 +1,7 @@
 /**
- * What services print. It has to go somewhere while there is no agent, or the next line would end them: so each
- * start gets a named pipe in the runtime directory, an outlet, which any later run can read on.
+ * Collects the output of services. A service that writes to a closed pipe would be terminated, so
+ * its output needs a destination even while no agent is running. Each start therefore gets an
+ * outlet: a named pipe in the runtime directory, which a restarted agent can continue to read.
  *
  * @module
  */
@@ -70,7 +71,10 @@ export function makeOutlet(place: OutletPlace): { outlet: Outlet; inlet: Fifo } 
     return { outlet: new Outlet(path, place.onLine), inlet };
   } catch (error) {
     inlet?.close();
-    place.onLine(`(if it prints after this agent has ended, that ends it: ${error})`);
+    place.onLine(
+      "(cannot create an output pipe, so the program may be terminated if it prints after the " +
+        `agent has exited: ${error})`,
+    );
     return null;
   }
 }
