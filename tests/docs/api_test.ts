@@ -1,0 +1,69 @@
+/** Checks that the API reference lists exactly the routes, keys and metrics that the code has. */
+import assert from "node:assert/strict";
+import { ROUTES } from "../../src/status/api.ts";
+import { METRICS } from "../../src/status/metrics.ts";
+import { VOLUME_OPERATIONS } from "../../src/volume/types.ts";
+import { codeOf, textOf } from "../../tools/source_tree.ts";
+
+const PAGE = textOf("docs/reference/api.md");
+
+function matches(text: string, pattern: RegExp): string[] {
+  return [...text.matchAll(pattern)].map(([, found]) => found!).sort();
+}
+
+function section(title: string): string {
+  return PAGE.split(/^#+ /m).find((text) => text.startsWith(`${title}\n`)) ?? assert.fail(title);
+}
+
+/** The names in the first column of a section's tables. */
+function rows(title: string): string[] {
+  return matches(section(title), /^\| `([^`]+)` \|/gm);
+}
+
+Deno.test("the API reference lists the routes and commands of the unix socket", () => {
+  const routes = [...ROUTES].map(([path, { method }]) => `${method} ${path}`);
+  assert.deepEqual(rows("Unix socket API"), routes.sort());
+  assert.deepEqual(rows("Commands"), matches(textOf("src/status/api.ts"), /case "(\w+)":/g));
+  for (const what of VOLUME_OPERATIONS) {
+    assert.ok(section("Commands").includes(`\`${what}\``), what);
+  }
+});
+
+Deno.test("the API reference lists the paths of the status port", () => {
+  const source = textOf("src/status/web/routes.ts");
+  const named = matches(source, /kind === "(\w+)"/g).map((kind) => `/health/${kind}/NAME`);
+  assert.deepEqual(rows("Status port"), [...matches(source, /case "(\/.*)":/g), ...named].sort());
+});
+
+Deno.test("the API reference lists every metric with its type", () => {
+  assert.deepEqual(
+    matches(section("Metrics"), /^\| (`\w+` \| \w+) \|/gm),
+    Object.entries(METRICS).map(([name, [type]]) => `\`bascule_${name}\` | ${type}`).sort(),
+  );
+});
+
+/** By section: the interface whose keys are its rows, then those that it describes in the text. */
+const SECTIONS: Readonly<Record<string, readonly string[]>> = {
+  "Events": ["JournalEntry"],
+  "Status document": ["StatusDocument", "FileStatus", "RemovedKey"],
+  "Quorum": ["QuorumStatus"],
+  "Nodes": ["NodeStatus", "LinkStatus"],
+  "Groups": ["GroupStatus", "DecisionStatus", "CandidateStatus"],
+  "Volumes": ["VolumeStatus"],
+  "Volume peers": ["PeerStatus"],
+  "I/O statistics": ["IoStatus", "LatencyStatus"],
+  "Configuration state": ["ConfigStatus"],
+  "Watchdog": ["WatchdogStatus"],
+};
+
+Deno.test("the API reference lists every key of the status document and of an event", () => {
+  const source = codeOf(textOf("src/status/types.ts") + textOf("src/status/journal_entries.ts"));
+  const interfaces = source.matchAll(/^export interface (\w+) \{(.*?)^\}/gms);
+  const bodies = new Map([...interfaces].map(([, name, body]) => [name!, body!]));
+  assert.deepEqual(Object.values(SECTIONS).flat().sort(), [...bodies.keys()].sort());
+  for (const [title, names] of Object.entries(SECTIONS)) {
+    assert.deepEqual(rows(title), matches(bodies.get(names[0]!)!, /^ {2}readonly (\w+)\??:/gm));
+    const keys = names.flatMap((name) => matches(bodies.get(name)!, /readonly (\w+)\??:/g));
+    assert.deepEqual(keys.filter((key) => !section(title).includes(`\`${key}\``)), [], title);
+  }
+});
