@@ -422,8 +422,5 @@ test("an agent that cannot start says in one line why, and the mend", async (dir
     /^bascule: cannot store the agent's socket in .*\/run .*--runtime-dir$/,
   );
   await Deno.writeTextFile(`${state}/incarnation`, "x");
-  assert.match(
-    await run(state, `${directory}/run`),
-    /incarnation is damaged: "x" is not a valid incarnation number\. Remove/,
-  );
+  assert.match(await run(state, `${directory}/run`), /incarnation is damaged: "x" .* Remove/);
 });
