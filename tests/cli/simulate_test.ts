@@ -52,7 +52,7 @@ Deno.test("simulate: a timeline of one's own configuration, and how it ends", as
   assert.match(out, /node2 +take +web: The lease of node1 has expired, so node2 is taking over/);
   assert.match(out, /\nnode +node1 +agent not running\n/);
   assert.match(out, /\ngroup +web +running on node2\n/);
-  const [, outage] = /\noutage +web +(\d\.\d+) s in all: .*\(node1 → node2\)\n$/.exec(out)!;
+  const [, outage] = /\noutage +web +(\d\.\d+) s in total: .*\(node1 → node2\)\n$/.exec(out)!;
   // Dead a second after its last heartbeat, which is up to 200 ms old; then the take and the start.
   assert.ok(Number(outage) > 0.8 && Number(outage) < 1.3, `an outage of ${outage} s`);
 });
