@@ -46,7 +46,7 @@ export async function namespaceStage(): Promise<Stage> {
   hosts.push({ name: "client", addresses: ["10.77.0.100/24", null] });
   const namespaces = await Namespaces.create(hosts, 2);
   return {
-    description: "Each node and the client has its own network namespace.",
+    description: "The nodes and the client run in separate network namespaces.",
     links: (node) => [`udp://10.77.0.${NUMBER[node]}:6940`, `udp://10.77.1.${NUMBER[node]}:6940`],
     replicaAddress: (node) => `10.77.1.${NUMBER[node]}:6941`,
     virtualAddress: "10.77.0.10/24",

@@ -98,7 +98,7 @@ withApi("maintenance and config push reach the agent", async ({ dir, commands })
   assert.equal((await tell("maintenance", "status"))[1], "maintenance is off\n");
   const [code, out, err] = await tell("config", "push");
   assert.deepEqual([code, err], [0, ""]);
-  assert.match(out, /in force/);
+  assert.match(out, /is applied/);
   const { hash } = configOf(SAMPLE);
   assert.deepEqual(commands, [
     { type: "maintenance", on: true },

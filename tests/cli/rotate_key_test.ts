@@ -32,7 +32,9 @@ Deno.test("an agent that does not take the new key is named, and the former one 
       (held) => held.includes(2),
       "lacks it",
     );
-    await assert.rejects(waiting, { message: /^b: its agent lacks it\n.*former key still opens/ });
+    await assert.rejects(waiting, {
+      message: /^b: the agent lacks it\n.*old key is still accepted/,
+    });
   }
 });
 

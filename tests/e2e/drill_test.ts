@@ -106,7 +106,7 @@ e2eTest(
       ]);
       await cluster.until("it moves the group", () => said.includes("alpha → beta …"));
       drill.kill("SIGINT");
-      await cluster.until("it knows", () => errors.includes("interrupted: "));
+      await cluster.until("it knows", () => errors.includes("Interrupted. "));
       await Deno.writeTextFile(`${alpha.directory}/run/go`, "");
       await heard;
       assert.equal((await drill.status).code, 1);

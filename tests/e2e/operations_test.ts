@@ -237,7 +237,7 @@ e2eTest(
         assert.ok((failure?.againIn ?? 0) > 0 && failure!.againIn! <= 15_000);
         assert.match(
           await say(beta, "explain"),
-          /failed +on alpha once: it may try again in \d+ s/,
+          /failed +on alpha once: banned for another \d+ s/,
         );
         await cluster.waitForOwner(alpha);
         assert.ok(alpha.journal().some(({ rule }) => rule === "failure-aged"));

@@ -16,7 +16,7 @@ e2eTest(
       const standby = await beta.bascule("standby", "alpha");
       assert.deepEqual(
         [standby.code, standby.stdout],
-        [0, "alpha is in standby\n"],
+        [0, "alpha is in standby mode\n"],
         standby.stderr,
       );
       await cluster.waitForOwner(beta);
@@ -31,7 +31,7 @@ e2eTest(
       const last = await witness.bascule("standby", "beta");
       assert.match(
         last.stdout,
-        /^beta is in standby\nweb runs nowhere now: No node can run .*alpha is in standby/,
+        /^beta is in standby mode\nweb is not running on any node: No node can run .*alpha is in standby/,
       );
       assert.equal((await witness.bascule("unstandby", "beta")).code, 0);
       await cluster.waitForOwner(beta);

@@ -65,7 +65,7 @@ e2eTest(
         [network.address("beta", 0), network.address("spare", 0)],
         [network.address("beta", 1), network.address("spare", 1)],
       );
-      assert.match(await push(alpha), /it waits for spare to come online/);
+      assert.match(await push(alpha), /The push is still waiting for spare to come online/);
       await must(spare.command("volume", "create", "data"));
       spare.start();
       await shows(cluster, alpha, /3 of 3 votes[^]*Connected +spare +UpToDate/);
