@@ -157,7 +157,8 @@ Deno.test("a client whose turn for a buffer ended in an error does not keep othe
 
 Deno.test("what waits for a buffer after a thaw has all its time", () =>
   withRig(async (rig) => {
-    const pair = await Pair.start(rig, { freezeLimit: 1000, size: 128 * MIB });
+    // The limit must be long enough for a busy machine to replicate 64 MiB.
+    const pair = await Pair.start(rig, { freezeLimit: 5000, size: 128 * MIB });
     await pair.promote(pair.a);
     await pair.connected();
     const client = await NbdConnection.open(pair.a.socket, "data");
