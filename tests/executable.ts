@@ -1,6 +1,7 @@
 /**
- * The executable that tests of the whole program run: dist/bascule, made when it is missing or older
- * than what it is made of, and once only however many test files ask for it at the same time.
+ * Provides dist/bascule for tests of the whole program. The executable is built if it is missing or
+ * older than its sources, and is built only once even if several test files request it
+ * concurrently.
  *
  * @module
  */

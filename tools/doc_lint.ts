@@ -1,11 +1,13 @@
 /**
- * `deno task doc`: every exported symbol is documented.
+ * `deno task doc` checks that every exported symbol is documented.
  *
- * Reads what `deno doc --json` found rather than `deno doc --lint`, which also asks for a comment on
- * each field and a written type on each constant; here a name and its type may speak for a field.
- * What must be documented: exported symbols, and the public methods of exported classes and
- * interfaces, unless a class takes them from an interface or base class that documents them.
- * Each folder under src needs one file that opens with an `@module` comment.
+ * It reads the output of `deno doc --json`. It does not use `deno doc --lint`, which also requires
+ * a comment on each field and an explicit type on each constant. In this project, the name and type
+ * of a field may be sufficient.
+ *
+ * Exported symbols must be documented. So must the public methods of exported classes and
+ * interfaces, unless a class inherits them from an interface or base class that documents them.
+ * Each folder under src needs one file that begins with an `@module` comment.
  *
  * @module
  */

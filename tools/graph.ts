@@ -1,7 +1,7 @@
 /**
- * Draws who imports whom: `deno task graph [FOLDER]`. Folders and files of FOLDER (default: src) stand on floors,
- * each above all that it imports, types included. What imports each other in a circle is named, and ends the
- * task with exit code 1.
+ * `deno task graph [FOLDER]` prints the import graph of FOLDER, which is src by default. Files and
+ * subfolders are arranged in layers, each above everything that it imports, including types. If
+ * there is an import cycle, the task reports it and exits with code 1.
  */
 import { filesUnder, importsOf, textOf } from "./source_tree.ts";
 

@@ -1,8 +1,8 @@
 /**
- * `deno task hunt [MINUTES [THEME…]]`: simulates fresh worlds on all cores, by default for ten minutes,
- * of every theme and without one. Each world that breaks a promise is saved with its faults to
- * `tests/sim/worlds`, whose worlds the tests replay. The report lists the journal rules that no world
- * reached: no checker has seen the code behind them.
+ * `deno task hunt [MINUTES [THEME…]]` simulates new worlds on all cores. By default it runs for ten
+ * minutes, with every theme and also without a theme. Each world that violates a guarantee is saved
+ * with its faults in `tests/sim/worlds`, from where the tests replay it. The report lists the event
+ * rules that no world reached, because no checker has exercised the code that logs them.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The repository's files as text, for the tests that look after its order.
+ * Reads the repository's files as text, for the tests that check its structure.
  *
  * @module
  */

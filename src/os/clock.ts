@@ -1,5 +1,5 @@
 /**
- * Clocks that no one can set: for intervals, leases and deadlines.
+ * Clocks that cannot be set, for measuring intervals, leases and deadlines.
  *
  * @module
  */

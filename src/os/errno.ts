@@ -1,6 +1,6 @@
 /**
- * Error numbers of Linux (asm-generic/errno.h: the same on x86_64 and aarch64), their names and the
- * texts of glibc's strerror(3).
+ * Linux error numbers (asm-generic/errno.h, which is the same on x86_64 and aarch64), with their
+ * names and the messages of glibc's strerror(3).
  *
  * @module
  */

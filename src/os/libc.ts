@@ -1,14 +1,15 @@
 /**
- * The C library, as far as this program calls it: glibc's `libc.so.6` on x86_64 and aarch64 Linux.
+ * Bindings to the parts of the C library that bascule uses: glibc's `libc.so.6` on Linux for x86_64
+ * and aarch64.
  *
- * Rules of the house:
- * - Calls are synchronous; a `nonblocking` call would cost a thread hand-over of about 100 µs.
- * - Addresses and lengths are plain numbers (user-space addresses stay below 2^48). V8's direct calls
- *   take 64-bit arguments as BigInts only: see {@link wide}. Parameters typed `buffer` take a typed
- *   array that the call uses and forgets.
- * - Results are 32-bit: transfers are limited to 2^31 - 4096 bytes anyway, and -1 stays -1.
- * - A negative result is not an exception. {@link negErrno} turns it into `-errno` without
- *   allocating; {@link throwErrno} makes the {@link OsError} where failing is exceptional.
+ * Conventions:
+ * - Calls are synchronous. A `nonblocking` call would cost a thread switch of about 100 µs.
+ * - Addresses and lengths are plain numbers, because user-space addresses stay below 2^48. V8's
+ *   direct calls accept 64-bit arguments only as BigInts (see {@link wide}). A parameter of type
+ *   `buffer` takes a typed array, which the call must not retain.
+ * - Results are 32-bit. Transfers are limited to 2^31 - 4096 bytes anyway, and -1 remains -1.
+ * - A negative result does not throw. {@link negErrno} converts it to `-errno` without allocating.
+ *   Where a failure is exceptional, {@link throwErrno} throws an {@link OsError}.
  *
  * @module
  */
@@ -16,7 +17,7 @@ import { errnoName, errnoText } from "./errno.ts";
 
 if (Deno.build.os !== "linux" || !["x86_64", "aarch64"].includes(Deno.build.arch)) {
   throw new Error(
-    `this part runs on Linux on x86_64 or aarch64, not ${Deno.build.os} on ${Deno.build.arch}`,
+    `this command requires Linux on x86_64 or aarch64, not ${Deno.build.os} on ${Deno.build.arch}`,
   );
 }
 

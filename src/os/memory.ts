@@ -1,9 +1,10 @@
 /**
- * Memory that the kernel may write into while JavaScript does something else.
+ * Memory that the kernel may write to while JavaScript code is running.
  *
- * A V8 typed array may be moved or freed by the garbage collector, so nothing that outlives one
- * system call may live in it. A {@link Slab} is an anonymous mapping: page-aligned (as `O_DIRECT`
- * wants), at a fixed address, seen by JavaScript as an ordinary `Uint8Array` and `DataView`.
+ * The garbage collector may move or free a V8 typed array, so such an array must not hold data that
+ * the kernel uses beyond one system call. A {@link Slab} is an anonymous mapping at a fixed
+ * address. It is page-aligned, as `O_DIRECT` requires, and JavaScript accesses it as an ordinary
+ * `Uint8Array` and `DataView`.
  *
  * @module
  */
@@ -83,7 +84,7 @@ export class Slab {
     if (!(offset >= 0 && length >= 0 && offset + length <= this.length) || this.#freed) {
       throw new RangeError(
         `Slab: ${length} bytes at ${offset} ${
-          this.#freed ? "of a freed area" : `reach outside ${this.length} bytes`
+          this.#freed ? "were already freed" : `are outside its ${this.length} bytes`
         }`,
       );
     }

@@ -1,22 +1,21 @@
 /**
- * Everything that Linux offers and Deno does not: the only folder that calls the C library.
+ * Linux features that Deno does not provide. This is the only folder that calls C libraries.
  *
- * - `engine.ts`: asynchronous disk and socket I/O of the data plane, one interface over io_uring
- *   (`io_uring_engine.ts` on `io_uring.ts`) or epoll (`epoll_engine.ts` on `epoll.ts`). Both share
- *   `engine_base.ts`, `op_table.ts` and `descriptor.ts`. `create_engine.ts` chooses.
- * - `memory.ts`: memory at fixed addresses that the kernel may fill. `eventfd.ts`: wake a blocked
- *   thread.
- * - `sockets.ts`, `address.ts`: listeners, connections, and addresses as bytes.
- * - `packet.ts`, `frames.ts`: gratuitous ARP and neighbour discovery. `netlink.ts`: interfaces and
- *   their addresses.
- * - `tls.ts` on `openssl.ts`: TLS for exports. `aes_gcm.ts`: the same library's cipher.
- * - `files.ts`: disks, files that survive a power loss, the lock on the state directory. `claimed.ts`: who has a disk.
- * - `scheduling.ts`: real time. `process.ts`: process groups and leftovers. `notify.ts`: systemd. `clock.ts`: clocks nobody sets.
- * - `watchdog.ts`: what resets a machine whose agent is dead. `log_output.ts`: a log nobody waits for.
- * - `libc.ts`, `errno.ts`: the calls themselves and their errors.
+ * - `io`: asynchronous disk and socket I/O for the data plane. `io/engine.ts` is the interface, and
+ *   `io/create_engine.ts` chooses between the io_uring and epoll implementations. `io/eventfd.ts`
+ *   wakes a blocked thread.
+ * - `net`: sockets, interfaces and their addresses, gratuitous ARP, neighbour discovery and ping.
+ * - `disk`: disks, durable files, mapped files and the lock on the state directory.
+ * - `process`: process groups, cgroups, real-time scheduling, notifications to systemd and
+ *   non-blocking log output.
+ * - `crypto`: TLS for exports and AES-GCM, through OpenSSL.
+ * - `device`: kernel NBD devices, serial lines and watchdogs.
+ * - `memory.ts`: memory at fixed addresses that the kernel may fill.
+ * - `clock.ts`: clocks that cannot be set.
+ * - `libc.ts` and `errno.ts`: the C library bindings and their errors.
  *
- * Import the files one by one: loading `libc.ts` needs `--allow-ffi` and Linux. What is repeated here
- * is what nearly every user needs.
+ * Import the files individually, because loading `libc.ts` requires `--allow-ffi` and Linux. This
+ * module re-exports only the symbols that nearly every caller needs.
  *
  * @module
  */

@@ -17,7 +17,7 @@ withDirectory(
     await grantAccess(config);
     assert.equal(Deno.statSync(path).mode! & 0o777, 0o660);
     Deno.symlinkSync(path, `${dir}/link`);
-    await assert.rejects(grantAccess({ ...config, path: `${dir}/link` }), /is no socket/);
+    await assert.rejects(grantAccess({ ...config, path: `${dir}/link` }), /is not a socket/);
   },
 );
 

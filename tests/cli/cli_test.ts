@@ -115,7 +115,7 @@ test("without OpenSSL a node that would need it is told by check, and not starte
   await Deno.writeTextFile(`${directory}/libssl.so.3`, "");
   const without = { LD_LIBRARY_PATH: directory };
   const told =
-    "volumes.logs.export: TLS needs OpenSSL 3, and libssl.so.3 is not here; install the " +
+    "volumes.logs.export: TLS requires OpenSSL 3, but libssl.so.3 was not found. Install the " +
     "package libssl3 (Fedora: openssl-libs)\n";
 
   const checked = await basculeIn(without, "check", "-c", file, "--node", "a");

@@ -1,5 +1,5 @@
 /**
- * A configuration without problems, and edits that break it in one place.
+ * A valid configuration, and edits that each introduce one error.
  *
  * @module
  */

@@ -142,6 +142,6 @@ Deno.test("a path for the export that is no socket stays what it is", () =>
       record: { generation: "g", upToDate: ["r"] },
     });
     await replica.until("a refusal", () => replica.fatal !== null);
-    assert.match(replica.fatal!, /a\.sock.*no socket/);
+    assert.match(replica.fatal!, /a\.sock.*not a socket/);
     assert.equal(Deno.readTextFileSync(`${rig.directory}/a.sock`), text("mine").toHex());
   }));

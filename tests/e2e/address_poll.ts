@@ -1,8 +1,9 @@
 /**
- * Asks by ARP broadcast, forty times a second, who has the moving address, and writes a line of JSON
- * whenever others answer than before. Run on the client: what it sees is what a client would see.
+ * Sends an ARP broadcast for the virtual IP address forty times a second, and writes a line of JSON
+ * whenever the set of responding hosts changes. It runs on the client host, so it observes what a
+ * client would observe.
  *
- * Arguments: interface, own address, address asked for.
+ * The arguments are the interface, the local address and the address to ask for.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
- * What a client on the LAN sees of the moving address: everybody who claims it by ARP, in order.
+ * Records, in order, every host that claims the virtual IP address by ARP, as a client on the LAN
+ * sees it.
  *
- * One `arping` asks all the time by broadcast, so that a second owner could not keep silent; one
- * `tcpdump` records who answers and who announces the address unasked.
+ * One `arping` broadcasts requests continuously, so that a second holder of the address would have
+ * to respond. One `tcpdump` records the replies and the gratuitous announcements.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Clients of other makes that write and verify without a pause, each in its own part of the volume, set up
- * as docs/clients.md advises.
+ * Third-party NBD clients that write and verify continuously, each in its own part of the volume.
+ * They are configured as docs/clients.md recommends.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * A whole cluster for a test: two nodes, a witness and a client, made of the compiled `dist/bascule`
- * in network namespaces, with one volume `data` and one group `web`.
+ * A complete test cluster of two data nodes, a witness and a client. It runs the compiled
+ * `dist/bascule` in network namespaces, with one volume `data` and one group `web`.
  *
- * A test says what happens and waits for conditions, never for a time:
+ * A test triggers events and waits for conditions, never for a fixed time:
  *
  * ```ts
  * e2eTest("the other node takes over", [], () =>
@@ -13,7 +13,7 @@
  *   }));
  * ```
  *
- * When a test fails, its error carries the last lines of every agent's log.
+ * When a test fails, its error includes the last lines of every agent's log.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A service that outlives its agent, as an init script starts it.
+ * A service that outlives its agent, like a daemon that an init script starts.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Sends what it is told to on its standard input: JSON of {@linkcode Message}s. For hosts of a test.
+ * Runs on a test host and sends the {@linkcode Message}s that it reads as JSON from standard input.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A client that remembers, block by block, what it wrote and what was acknowledged, so that it can
- * tell later whether anything acknowledged was lost.
+ * A client that records, for each block, which data it wrote and which writes were acknowledged. It
+ * can later determine whether an acknowledged write was lost.
  *
  * @module
  */

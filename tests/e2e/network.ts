@@ -1,9 +1,10 @@
 /**
- * Hosts of one test: network namespaces with unique names, joined by two bridges.
+ * The hosts of one test: network namespaces with unique names, connected by two bridges.
  *
- * The bridges live in a namespace of their own, so nothing of a test shows on the machine itself. A
- * guardian, a small shell that waits for the end of its standard input, ends every process and takes
- * every namespace away however the test ends, `kill -9` included; the orderly way is the same one.
+ * The bridges are in a separate namespace, so a test leaves the machine's own network unchanged. A
+ * small shell process, the guardian, waits for the end of its standard input. It then stops every
+ * process and removes every namespace. This works however the test ends, including by `kill -9`,
+ * and a normal cleanup uses the same mechanism.
  *
  * @module
  */

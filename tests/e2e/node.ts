@@ -1,6 +1,6 @@
 /**
- * One node of a test's cluster: its agent as a real process of the compiled file, its files, and what
- * it says of itself.
+ * One node of a test cluster: its agent, which is a real process of the compiled executable, its
+ * files, and the status that it reports.
  *
  * @module
  */

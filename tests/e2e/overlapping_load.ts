@@ -1,10 +1,11 @@
 /**
- * A load in the manner of fsx: writes, zeroes and discards of any sectors, several at a time and over
- * one another, and a record per sector of what it may hold, so that every read can be judged.
+ * A workload similar to fsx. It issues concurrent, overlapping writes, zero writes and discards to
+ * arbitrary sectors. It records the possible contents of each sector, so that every read can be
+ * checked.
  *
- * Of writes that were under way together any may have come last. One that was answered before
- * another began cannot be seen once that other one was answered; one that was never answered may
- * have been done or not, but is one of the two for good from the first look on.
+ * Concurrent writes may take effect in any order. If a write was acknowledged before another began,
+ * it must not be visible after the second write has been acknowledged. A write that was never
+ * acknowledged may or may not have taken effect, but the first read settles this permanently.
  *
  * @module
  */

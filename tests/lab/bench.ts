@@ -1,6 +1,7 @@
 /**
- * `deno task lab bench`: ext4 on a volume beside ext4 on the kernel's DRBD, both with protocol C, in the same
- * guests, on disks of one kind and over the same link. They take turns, so a slow moment hits both.
+ * `deno task lab bench` compares ext4 on a bascule volume with ext4 on the kernel's DRBD. Both use
+ * protocol C, the same guests, the same kind of disk and the same link. They run alternately, so
+ * that a temporary slowdown affects both.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A service that counts in a file on the volume, and its client behind the service address: a number that goes
- * back is a lost write, or a file system of the past.
+ * A service that keeps a counter in a file on the volume, and a client that reaches it through the
+ * virtual IP address. A counter that decreases reveals a lost write or a stale file system.
  *
  * @module
  */

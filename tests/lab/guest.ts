@@ -1,5 +1,6 @@
 /**
- * One machine: a kernel of its own, disks, network cards, and a port through which a test runs commands in it.
+ * One guest machine, with its own kernel, disks and network interfaces, and a port through which a
+ * test runs commands in it.
  *
  * @module
  */

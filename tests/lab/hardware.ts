@@ -1,9 +1,9 @@
 /**
- * The two makes of guest, both with Debian's Linux 6.1 and neither with help of the host's processor.
+ * The two kinds of guest. Both run Debian's Linux 6.1, and neither needs hardware virtualization.
  *
- * QEMU emulates a whole PC with its clock and its watchdog card, on any host, and takes some thirty times as long
- * for a program. User-mode Linux is a kernel that runs as a process: programs compute at full speed, and pay for
- * system calls and page faults.
+ * QEMU emulates a complete PC, including its clock and a watchdog card. It works on any host, but
+ * programs run about thirty times more slowly. User-mode Linux is a kernel that runs as a process.
+ * Programs compute at full speed in it, but system calls and page faults are expensive.
  *
  * @module
  */

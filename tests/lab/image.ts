@@ -1,8 +1,9 @@
 /**
- * What every guest of the lab boots: a kernel, a small first system with its drivers, and a root disk,
- * made of Debian's own packages and kept for the next run.
+ * Builds the files that every guest boots: a kernel, a small initial file system with the drivers,
+ * and a root disk. They are made from Debian's packages and are cached.
  *
- * The packages are unpacked, not installed: no script of theirs runs, so a whole system takes seconds.
+ * The packages are unpacked and not installed. Their scripts do not run, so building a whole system
+ * takes only seconds.
  *
  * @module
  */

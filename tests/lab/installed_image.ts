@@ -1,6 +1,7 @@
 /**
- * A root disk as an operator has it: made by debootstrap, with services that apt has installed from a local
- * folder, so with their users, certificates and databases. It takes minutes, and only trials that ask for it wait.
+ * Builds a root disk like that of a real installation. It is created by debootstrap, and apt
+ * installs services from a local folder, including their users, certificates and databases. This
+ * takes minutes, so it is done only for the trials that need it.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * A cluster of guests for a test: two servers with a disk each and a witness, on two networks,
- * each with its own kernel and systemd, running the compiled `dist/bascule` as a user installs it.
+ * A cluster of guests for a test: two data nodes with one disk each and a witness, on two networks.
+ * Each guest has its own kernel and systemd, and runs the compiled `dist/bascule` as a user would
+ * install it.
  *
- * A test says what happens and waits for conditions, never for a time. Guests are slow, and
- * slower still when this one is busy.
+ * A test triggers events and waits for conditions, never for a fixed time. Guests are slow,
+ * especially when the host is busy.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The rounds that were played, kept in a file: the lab takes hours, and may take them in several calls.
+ * Records the completed rounds in a file. The lab takes hours, and can be resumed over several
+ * invocations.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A guest from its power-on to the next power cut: its process, whose standard input and output lead to the
- * shell in the guest (`guest/commands.sh`).
+ * The process of a guest, from power-on to the next power cut. Its standard input and output are
+ * connected to the shell in the guest (`guest/commands.sh`).
  *
  * @module
  */

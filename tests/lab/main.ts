@@ -1,5 +1,6 @@
 /**
- * `deno task lab`: plays the trials that this executable has not passed yet, and reports on all.
+ * `deno task lab` runs the trials that the current executable has not passed yet, and reports the
+ * results of all trials.
  *
  * @module
  */

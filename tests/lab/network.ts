@@ -1,9 +1,10 @@
 /**
- * The networks between guests: a bridge for each, in a network namespace of their own, with a tap device for
- * each card. The namespace has no address and no way out.
+ * The networks between the guests. Each network is a bridge with a tap device for each guest
+ * interface. The bridges are in a separate network namespace, which has no address and no route to
+ * the outside.
  *
- * A cable that loses everything silently keeps its carrier, so no machine notices; no driver or packet
- * filter in a guest is needed for it.
+ * A cable can be made to drop all packets while it keeps its carrier, so that no guest notices.
+ * This needs no driver or packet filter in the guest.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What the cluster of a lab runs, and its configuration.
+ * The resources that a lab cluster runs, and its configuration.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Services of Debian on installed guests: how each is set up to serve from /srv, and how its own client asks it.
+ * Debian's services on installed guests: how each is configured to serve from /srv, and how its own
+ * client queries it.
  *
  * @module
  */

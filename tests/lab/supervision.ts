@@ -1,5 +1,5 @@
 /**
- * What systemd does about an agent that dies.
+ * Tests how systemd handles an agent that dies.
  *
  * @module
  */

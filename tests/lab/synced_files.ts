@@ -1,5 +1,6 @@
 /**
- * Writes files in a guest, numbered and each synced, and remembers which ones were: those must be found again.
+ * Writes numbered files in a guest and syncs each one. It records the files that were synced,
+ * because these must still exist after a failure.
  *
  * @module
  */

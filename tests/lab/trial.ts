@@ -1,5 +1,5 @@
 /**
- * What `deno task lab` plays.
+ * The definition of a trial, which `deno task lab` runs.
  *
  * @module
  */

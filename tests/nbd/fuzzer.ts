@@ -1,9 +1,9 @@
 /**
- * Feeds a server's session with streams that are almost right, and checks what comes of them: no throw,
- * no request out of bounds, every buffer lent is given back, nothing after the end.
+ * Feeds almost valid streams to a server session and checks that nothing throws, no request is out
+ * of bounds, every borrowed buffer is returned, and nothing happens after the session has ended.
  *
- * `deno run -A tests/nbd/fuzzer.ts MESSAGES [SEED]` runs as many messages (options and requests that a
- * session has begun to read) as it is told; the tests run it for some seconds.
+ * `deno run -A tests/nbd/fuzzer.ts MESSAGES [SEED]` runs the given number of messages (options and
+ * requests that a session has begun to read). The tests run the fuzzer for a few seconds.
  *
  * @module
  */

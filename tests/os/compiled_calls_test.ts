@@ -1,6 +1,7 @@
 /**
- * V8 compiles a call of the C library to a direct one, and throws the code away if an argument is not
- * of the kind that it expects: again and again, since it learns nothing from that.
+ * V8 compiles a call into the C library as a direct call, and discards the compiled code if an
+ * argument does not have the expected type. It does not learn from this, so it recompiles and
+ * discards the code repeatedly.
  *
  * @module
  */

@@ -134,7 +134,7 @@ testBoth("a descriptor that is given away is open, and nothing of it is reported
   const [a, b] = socketPair();
   const slab = h.slab(4096);
   const received = h.start((tag) => h.engine.recv(b, slab, 0, 100, tag));
-  assert.throws(() => h.engine.disown(b), /operations under way/);
+  assert.throws(() => h.engine.disown(b), /pending operations/);
   assert.equal(h.do((tag) => h.engine.send(a, slab, 0, 5, tag)), 5);
   assert.deepEqual(h.collect(received), [5]);
   h.engine.disown(b);

@@ -1,5 +1,5 @@
 /**
- * Runs an engine in tests: starts operations with fresh tags and waits for their results.
+ * Runs an engine in tests. It starts operations with unused tags and waits for their results.
  *
  * @module
  */

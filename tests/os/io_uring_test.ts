@@ -36,7 +36,7 @@ test("createEngine takes io_uring unless told otherwise, and says why", () => {
   assert.match(first.reason, /CQSIZE/);
   const plain = createEngine({ prefer: "epoll" });
   assert.equal(plain.engine.name, "epoll");
-  assert.match(plain.reason, /asked for/);
+  assert.match(plain.reason, /epoll was requested/);
   // The kernel refuses this ring, though it has io_uring.
   const refused = createEngine({ entries: 0 });
   assert.equal(refused.engine.name, "epoll");

@@ -48,7 +48,9 @@ Deno.test("nobody waits for a reader that stands still; it gets what was kept, a
     output.close();
     const lines = text.trimEnd().split("\n");
     const last = lines.pop()!;
-    const lost = Number(last.match(/^\((\d+) lines are missing here: nobody took them\)$/)![1]);
+    const lost = Number(
+      last.match(/^\((\d+) lines were dropped because the log was not being read\)$/)![1],
+    );
     assert.ok(lost > 0);
     assert.equal(lines.length + lost, 100);
     assert.ok(lines.every((entry) => entry.length === 9_999));

@@ -1,5 +1,6 @@
 /**
- * Two network namespaces joined by a cable, for tests. Everything is named uniquely and removed.
+ * Two network namespaces for tests, connected by a virtual cable. All names are unique, and
+ * everything is removed afterwards.
  *
  * @module
  */

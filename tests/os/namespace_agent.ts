@@ -1,6 +1,6 @@
 /**
- * Runs inside a network namespace of a test: carries out one JSON command per line of its standard
- * input and answers each with one line.
+ * Runs inside a network namespace of a test. It executes one JSON command per line of standard
+ * input, and answers each with one line.
  *
  * @module
  */

@@ -85,7 +85,7 @@ Deno.test("a stale unix socket is replaced; a live one and a plain file are not"
   try {
     const path = `${directory}/control.sock`;
     const first = listenUnix(path);
-    assert.throws(() => listenUnix(path), /somebody listens.*EADDRINUSE/);
+    assert.throws(() => listenUnix(path), /another process is listening.*EADDRINUSE/);
     libc.close(first);
     assert.ok(Deno.lstatSync(path).isSocket, "closing leaves the name");
     const second = listenUnix(path);
@@ -93,7 +93,7 @@ Deno.test("a stale unix socket is replaced; a live one and a plain file are not"
     libc.close(second);
     const file = `${directory}/file`;
     Deno.writeTextFileSync(file, "precious");
-    assert.throws(() => listenUnix(file), /no socket.*EADDRINUSE/);
+    assert.throws(() => listenUnix(file), /not a socket.*EADDRINUSE/);
     assert.equal(Deno.readTextFileSync(file), "precious");
     assert.throws(() => listenUnix(`${file}/x`), { code: "ENOTDIR" });
     // Its directory was lost.

@@ -42,7 +42,7 @@ Deno.test("what is no watchdog is refused and left as it is", async () => {
   const path = await Deno.makeTempFile();
   try {
     await Deno.writeTextFile(path, "somebody's disk");
-    assert.throws(() => armWatchdog(path, 5), /is no watchdog/);
+    assert.throws(() => armWatchdog(path, 5), /is not a watchdog device/);
     assert.equal(await Deno.readTextFile(path), "somebody's disk");
     assert.throws(() => armWatchdog(`${path}-none`, 5), /ENOENT/);
   } finally {

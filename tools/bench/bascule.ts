@@ -1,4 +1,4 @@
-/** Our own data planes as contenders: one alone, or two that replicate over loopback TCP. */
+/** bascule's data planes as contenders: a single one, or two that replicate over loopback TCP. */
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";

@@ -1,4 +1,4 @@
-/** Who is measured against whom. */
+/** The servers that the benchmarks compare. */
 import type { EngineName } from "../../src/os/io/engine.ts";
 import { startPlanes } from "./bascule.ts";
 import { compileBeside } from "./plain_copies.ts";

@@ -1,4 +1,4 @@
-/** Whole copies by libnbd's nbdcopy. */
+/** Measures copies of a whole volume with libnbd's nbdcopy. */
 import { output } from "./processes.ts";
 
 /** Request size that nbdcopy uses by itself, bytes. */

@@ -1,7 +1,8 @@
 /**
- * `deno task bench:costs`: what a request costs each data plane in system calls, wake-ups and processor time,
- * counted by perf(1). The calls change little with whatever else the machine does. The time grows with it,
- * and includes the counting: compare it within one run.
+ * `deno task bench:costs` uses perf(1) to count the system calls, wake-ups and processor time that
+ * each data plane needs per request. The number of calls hardly depends on other load on the
+ * machine. The processor time grows with that load and includes the overhead of counting, so
+ * compare it only within one invocation.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** One measurement by fio's NBD engine. */
+/** Runs one measurement with fio's NBD engine. */
 import { output } from "./processes.ts";
 
 /** What is measured. */

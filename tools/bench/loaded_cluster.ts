@@ -1,4 +1,7 @@
-/** Two nodes and a witness with one replicated volume, at a site of their own, and a load of writes. */
+/**
+ * A cluster of two data nodes and a witness at its own test site, with one replicated volume under
+ * write load.
+ */
 import { printError } from "../../src/cli/base/output.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { request } from "../../src/status/client.ts";

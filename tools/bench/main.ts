@@ -1,7 +1,8 @@
 /**
- * `deno task bench`, `bench:nbd`, `bench:replication`, `bench:engine`: our NBD exports against those
- * of others on the same machine, disk and file size, measured by fio and nbdcopy. Rounds are
- * interleaved; tables show medians. What could not be measured is named.
+ * `deno task bench`, `bench:nbd`, `bench:replication` and `bench:engine` compare bascule's NBD
+ * exports with other NBD servers on the same machine, disk and file size. They measure with fio and
+ * nbdcopy. Rounds are interleaved, and the tables show medians. Anything that could not be measured
+ * is reported.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * `deno task bench:memory`: what an agent with a large volume keeps in memory under full write load, beyond
- * what the runtime takes for itself, and for how long its garbage collector stops each of its threads.
+ * `deno task bench:memory` measures how much memory an agent with a large volume uses under full
+ * write load, beyond the runtime's own usage, and how long the garbage collector pauses each of its
+ * threads.
  *
  * @module
  */

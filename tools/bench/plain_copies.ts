@@ -1,4 +1,4 @@
-/** Plain copies of files and blocks, without a protocol: what a resync is measured against. */
+/** Plain copies of files and blocks without a protocol, as the baseline for a resync. */
 import { freePort, output } from "./processes.ts";
 
 /** Copies the first bytes of a file over those of another. */

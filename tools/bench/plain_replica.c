@@ -1,11 +1,12 @@
 /*
- * What two copies of every write cost at the least: an NBD server without log, checksums or failures.
+ * The minimum cost of replication: an NBD server without a log, checksums or failure handling.
  *
  *     plain_replica second PORT FILE
  *     plain_replica first PORT FILE SOCKET BYTES
  *
- * The first takes one client at a time on a unix socket, writes to FILE and sends what it writes over
- * loopback TCP to the second, which writes it to its own FILE. A write is answered when both have it.
+ * The first process serves one client at a time on a Unix socket. It writes to FILE and sends each
+ * write over loopback TCP to the second process, which writes to its own FILE. A write is
+ * acknowledged when both have stored it.
  */
 #include <arpa/inet.h>
 #include <endian.h>

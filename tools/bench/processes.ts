@@ -1,4 +1,6 @@
-/** Server processes that are measured: started, waited for, accounted, ended. */
+/**
+ * Starts the measured server processes, waits for them, accounts for their usage and stops them.
+ */
 
 /** How long a server may take to listen, and to end, in milliseconds. */
 const PATIENCE = 20_000;

@@ -1,11 +1,13 @@
 /**
- * `deno task bench:resync`: how fast a replica is brought up to date, against plain copies of the same
- * bytes on the same machine and disk, in interleaved rounds, medians.
+ * `deno task bench:resync` compares the speed of a resync with plain copies of the same bytes on
+ * the same machine and disk. Rounds are interleaved, and the figures are medians.
  *
- * Scattered: 1 % of the volume's blocks, written at random while the replica was away, against a plain
- * copier of the same blocks (scattered_copy.c); beside it, what `dd` takes for as many bytes in one
- * piece, which is less work for any disk. Full: a new replica, against the slower of `dd` to the disk and
- * `nbdcopy` from a server on loopback TCP.
+ * In the scattered case, a random 1% of the volume's blocks is written while the replica is
+ * disconnected. The baseline is a plain copy of the same blocks (scattered_copy.c). The report also
+ * shows the time that `dd` needs for as many contiguous bytes, which is less work for any disk.
+ *
+ * In the full case, a new replica is synchronized. The baseline is the slower of `dd` to the disk
+ * and `nbdcopy` from a server on loopback TCP.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** Interleaved rounds: a slow moment of the machine hits everybody. */
+/** Interleaves rounds, so that a temporary slowdown of the machine affects all contenders. */
 import { printError } from "../../src/cli/base/output.ts";
 import type { Contender } from "./contenders.ts";
 import { copyIn, copyOut } from "./copy.ts";

@@ -1,4 +1,4 @@
-/** How a benchmark begins: with its settings, and in private namespaces where it needs hosts. */
+/** Starts a benchmark with its settings, in private namespaces if it needs several hosts. */
 import { printError } from "../../src/cli/base/output.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../../src/demo/namespaces.ts";
 

@@ -1,11 +1,12 @@
 /*
- * What a replica that was away costs at the least: a plain copier of scattered blocks.
+ * The minimum cost of a partial resync: a plain copier of scattered blocks.
  *
  *     scattered_copy SOURCE TARGET BLOCKS
  *
- * BLOCKS is a file of block numbers, 64 bits each in this machine's order. One process reads each block
- * of SOURCE and sends it over loopback TCP; another one receives it and writes it to its place in
- * TARGET, and ends with an fsync. Prints the seconds from the first read until all is stable.
+ * BLOCKS is a file of 64-bit block numbers in host byte order. One process reads each block of
+ * SOURCE and sends it over loopback TCP. A second process writes it to the same position in TARGET,
+ * and finally calls fsync. The program prints the seconds from the first read until the end of the
+ * fsync.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>

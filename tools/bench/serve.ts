@@ -1,6 +1,6 @@
 /**
- * One data plane in a process of its own, for measuring: led by JSON lines on standard input, it says
- * on standard output what its Worker says.
+ * Runs one data plane in a separate process for measurement. The process reads commands as JSON
+ * lines on standard input, and writes the messages of its Worker to standard output.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * How often a processor stood still for all programs on it, because the hypervisor had taken it away: what
- * takes long then is nobody's fault. Seen by a process in real time that wants to run every millisecond.
+ * Counts how often the hypervisor took a processor away from all programs. A delay during such a
+ * stall is not caused by the measured software. The stalls are detected by a real-time process that
+ * tries to run every millisecond.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** What each bench measures. */
+/** The measurements that each benchmark consists of. */
 import {
   bascule,
   type ContenderSettings,

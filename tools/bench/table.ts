@@ -1,4 +1,4 @@
-/** Medians as tables for people. */
+/** Formats medians as human-readable tables. */
 import { formatTable } from "../../src/cli/base/output.ts";
 import type { Cell, Round } from "./rounds.ts";
 

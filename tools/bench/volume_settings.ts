@@ -1,7 +1,8 @@
 /**
- * `deno task bench:al`: what settings of a volume cost. Random writes of 4 KiB over a volume of many
- * more extents than the log holds, against `al_extents`; and writes to a replicated volume, plain and
- * with `encrypt = true`. Rounds are interleaved; figures are medians.
+ * `deno task bench:al` measures the cost of volume settings. For several values of `al_extents`, it
+ * measures random 4 KiB writes to a volume that has many more extents than the activity log holds.
+ * It also measures writes to a replicated volume with and without `encrypt = true`. Rounds are
+ * interleaved, and the figures are medians.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The program as one JavaScript file: every module and npm package it uses, nothing left to resolve.
+ * Bundles the program into one JavaScript file that contains every module and npm package that it
+ * uses.
  *
  * @module
  */

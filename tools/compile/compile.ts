@@ -1,11 +1,12 @@
 /**
- * `deno task compile`: makes dist/bascule, one executable file that needs no deno, no cache and no
- * network where it runs.
+ * `deno task compile` builds dist/bascule, a single executable file that needs no Deno
+ * installation, cache or network access at run time.
  *
- * It is a small launcher, the deno executable and the bundled program (launcher.c says how it starts).
- * Without a C compiler, and with `denort`, it is what `deno compile` makes, which lacks the guard: that
- * is part of the launcher. The program is bundled first either way, so both forms run the same code
- * and a worker is `new Worker(Deno.mainModule)`.
+ * The file consists of a small launcher, the Deno executable and the bundled program.
+ * src/native/launcher.c describes how it starts. If there is no C compiler but `denort` is
+ * available, the file is built with `deno compile` instead. That form has no guard, because the
+ * guard is part of the launcher. The program is bundled first in both cases, so both forms run the
+ * same code, and a worker is created with `new Worker(Deno.mainModule)`.
  *
  * @module
  */

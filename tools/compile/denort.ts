@@ -1,6 +1,7 @@
 /**
- * Where `deno compile` would find its runtime, `denort`, without the network. Deno otherwise fetches
- * it from its own download site, which many machines cannot reach, and waits long for the answer.
+ * Locates `denort`, the runtime of `deno compile`, without network access. Deno would otherwise
+ * download it from a site that many machines cannot reach, and would wait a long time before it
+ * fails.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The single-file executable: launcher, deno, bundle, trailer. launcher.c reads the same layout.
+ * The layout of the single-file executable: the launcher, Deno, the bundle and a trailer.
+ * src/native/launcher.c reads the same layout.
  *
  * @module
  */

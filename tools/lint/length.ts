@@ -1,6 +1,7 @@
 /**
- * `bascule/length`: functions of the program and its tools have at most 69 lines, so that whoever looks
- * for a rule sees all of it at once. Tests are stories, and as long as what they tell.
+ * The rule `bascule/length` limits functions of the program and its tools to 69 lines, so that a
+ * reader can see a whole function at once. Tests are exempt, because each describes a complete
+ * scenario.
  *
  * @module
  */

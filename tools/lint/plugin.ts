@@ -1,5 +1,6 @@
 /**
- * The lint plugin `bascule`, as deno.json names it: the rules of this tree that no other linter knows.
+ * The lint plugin `bascule`, which deno.json loads. It contains the rules that are specific to this
+ * repository.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * Lint rules that keep the pure folders pure: what decides (cluster, volume, nbd, wire) gets events
- * and returns effects, so that production and the simulator run the same code and a failing run can
- * be replayed from its seed. A clock, a random number or a promise of its own would end that.
+ * Lint rules that keep the pure folders pure. The code that makes decisions (cluster, volume, nbd
+ * and wire) receives events and returns effects. Production and the simulator therefore run the
+ * same code, and a failing simulation can be replayed from its seed. A clock, a random number or a
+ * promise in that code would break this.
  *
- * `bascule/pure` holds in the pure folders, `bascule/ffi` everywhere.
+ * `bascule/pure` applies to the pure folders, and `bascule/ffi` applies everywhere.
  *
  * @module
  */

@@ -1,7 +1,9 @@
 /**
- * Runs worlds until one breaks a promise: `hunt.ts FROM WORLDS MINUTES MODE FAULT,FAULT… WORLD [THEME]`,
- * where `any` is any mode and WORLD the JSON of a {@linkcode DirectedWorld} or `null`. Prints one line of JSON, a
- * {@linkcode Hunt}. It is started within a mutated copy of the tree.
+ * Simulates worlds until one violates a guarantee, and prints a {@linkcode Hunt} as one line of
+ * JSON. It is started inside a mutated copy of the source tree.
+ *
+ * Usage: `hunt.ts FROM WORLDS MINUTES MODE FAULT,FAULT… WORLD [THEME]`. The MODE `any` allows every
+ * mode. WORLD is the JSON of a {@linkcode DirectedWorld}, or `null`.
  */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";

@@ -1,4 +1,4 @@
-/** Mutations of the rules for faults that last, and for nodes that run different files. */
+/** Mutations of the rules for lasting faults, and for nodes with different configuration files. */
 
 import type { Mutation, Patch } from "./mutation.ts";
 

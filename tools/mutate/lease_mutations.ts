@@ -1,4 +1,6 @@
-/** Mutations of the lease: who grants what, when a group may be taken, until when it may be served. */
+/**
+ * Mutations of the lease rules: grants, when a group may be taken, and how long it may be served.
+ */
 
 import type { Mutation } from "./mutation.ts";
 import { GRANTED_AFTER_THE_PROMISE, growInDoubt, ONLY_THE_WITNESS_RETURNS } from "./worlds.ts";

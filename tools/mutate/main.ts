@@ -1,9 +1,10 @@
 /**
- * `deno task mutate`: breaks the rules of the protocol one at a time, in a copy of the production code,
- * and shows after how many worlds the simulator finds each. Exit code 1 if it misses one.
+ * `deno task mutate` breaks the rules of the protocol one at a time, in a copy of the production
+ * code, and reports how many worlds the simulator needs to detect each mutation. The exit code is 1
+ * if a mutation is not detected.
  *
- * `--list` names the mutations, one a line; names, numbers and ranges of these (`34-65`) as arguments run
- * these alone; `--jobs N` runs so many at a time (default: one a core).
+ * `--list` prints the mutations, one per line. Arguments select mutations by name, by number or by
+ * a range such as `34-65`. `--jobs N` runs N mutations in parallel. The default is one per core.
  */
 
 import { checkPatches, type Mutation } from "./mutation.ts";

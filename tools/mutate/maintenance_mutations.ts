@@ -1,4 +1,4 @@
-/** Rules for the end of maintenance, and for the search for stray copies. */
+/** Mutations of the rules for ending maintenance mode and for the search for stray copies. */
 import type { Mutation } from "./mutation.ts";
 
 const SEARCH = "src/cluster/groups/search.ts";

@@ -1,4 +1,4 @@
-/** Mutations of the quorum modes for pairs: fencing and survivor. */
+/** Mutations of the quorum modes for two-node clusters, `fencing` and `survivor`. */
 
 import type { Mutation } from "./mutation.ts";
 

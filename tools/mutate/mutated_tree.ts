@@ -1,4 +1,4 @@
-/** A mutated copy of the tree in a temporary folder. */
+/** Creates a mutated copy of the source tree in a temporary folder. */
 
 import { applyPatch, type Mutation } from "./mutation.ts";
 

@@ -1,6 +1,6 @@
 /**
- * A mutation: a small, exact change of production code that breaks a rule of the protocol. The simulator
- * has to find it; one that it does not find is a checker or a fault that is missing.
+ * A mutation is a small, exact change to production code that breaks a rule of the protocol. The
+ * simulator must detect it. If it does not, a checker or a kind of fault is missing.
  */
 
 import type { QuorumMode } from "../../src/config/types.ts";

@@ -1,4 +1,4 @@
-/** All mutations, in order of their numbers. */
+/** All mutations, sorted by number. */
 
 import { DISK_MUTATIONS } from "./disk_mutations.ts";
 import { LASTING_FAULT_MUTATIONS } from "./lasting_fault_mutations.ts";

@@ -1,4 +1,4 @@
-/** Rules of stops and of ties between groups. */
+/** Mutations of the rules for stopped groups and for constraints between groups. */
 import { PLAIN } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 

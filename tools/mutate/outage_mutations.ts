@@ -1,4 +1,6 @@
-/** Rules without which nothing is lost, and a service stays down: the endings of worlds show them. */
+/**
+ * Mutations that lose no data but leave a service down. The final phase of a world detects them.
+ */
 
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 

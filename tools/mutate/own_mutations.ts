@@ -1,4 +1,7 @@
-/** Mutations of our own: rules that the protocol's list does not name, and holes that were found here. */
+/**
+ * Mutations of rules that the protocol's list omits, and mutations that restore bugs found in this
+ * project.
+ */
 
 import type { Mutation } from "./mutation.ts";
 import {

@@ -1,4 +1,7 @@
-/** Mutations of the registers: what a voter keeps, what a proposer may conclude, who the voters are. */
+/**
+ * Mutations of the register rules: a voter's durable state, a proposer's conclusions, and the list
+ * of voters.
+ */
 
 import type { Mutation } from "./mutation.ts";
 import { LOG_ROTS, PROMISES_THEN_RESTARTS, PROPOSES_TWICE, SWAPS } from "./worlds.ts";

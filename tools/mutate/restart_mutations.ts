@@ -1,4 +1,4 @@
-/** Mutations of holds, adoption, the guard, and the stop of all agents. */
+/** Mutations of the rules for holds, adoption, the guard, and the shutdown of all agents. */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { Options } from "../../src/sim/ground/options.ts";

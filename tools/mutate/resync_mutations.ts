@@ -1,4 +1,4 @@
-/** Mutations of the volume: bits, FLUSH, storage, resync, a disk that is gone. */
+/** Mutations of the volume rules for dirty bits, FLUSH, the storage ID, resync and failed disks. */
 
 import type { Mutation } from "./mutation.ts";
 import { AWAY_WITHOUT_POWER, growInDoubt, LOSES_ITS_CACHE, SERVES_FROM_CACHE } from "./worlds.ts";

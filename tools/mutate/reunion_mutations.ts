@@ -1,4 +1,7 @@
-/** Rules by which two survivors choose the side that continues, and come back in sync. */
+/**
+ * Mutations of the rules by which two nodes in `survivor` mode choose the side that continues, and
+ * resynchronize.
+ */
 
 import type { Mutation, Patch } from "./mutation.ts";
 

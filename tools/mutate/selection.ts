@@ -1,4 +1,4 @@
-/** What the command line of `deno task mutate` asks for. */
+/** Parses the command line of `deno task mutate`. */
 
 import type { Mutation } from "./mutation.ts";
 

@@ -1,4 +1,4 @@
-/** Mutations of the volume: the write path, JOIN, promotion, release, what is durable when. */
+/** Mutations of the volume rules for the write path, JOIN, promotion, release and durability. */
 
 import type { Mutation, Patch } from "./mutation.ts";
 import {

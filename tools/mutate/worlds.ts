@@ -1,4 +1,4 @@
-/** Worlds in which a rule matters that drawn ones seldom need. */
+/** Worlds that are designed to exercise rules which random worlds rarely need. */
 
 import type { RoutePattern, TimedFault } from "../../src/sim/faults/faults.ts";
 import { type FaultName, FAULTS, type Options } from "../../src/sim/ground/options.ts";

@@ -1,6 +1,7 @@
 /**
- * AES-256-GCM by the system's OpenSSL, which uses the processor's instructions for it; some twenty
- * times as fast as Deno's own. Where the library is missing callers do with that.
+ * AES-256-GCM through the system's OpenSSL, which uses the processor's AES instructions and is
+ * about twenty times as fast as Deno's implementation. If the library is missing, callers fall back
+ * to Deno's implementation.
  */
 
 /** AES-256-GCM. `key`: 32 bytes, `nonce`: 12. */
@@ -81,7 +82,7 @@ function check(result: number): void {
 /** To set a key up costs more than a short frame: those of a link's two directions stay set up. */
 function gmacOf(lib: Library, cipher: Deno.PointerObject): SystemGcm["gmac"] {
   const contexts = [lib.EVP_CIPHER_CTX_new(), lib.EVP_CIPHER_CTX_new()];
-  if (contexts.includes(null)) throw new Error("libcrypto gives no AES-256-GCM");
+  if (contexts.includes(null)) throw new Error("libcrypto does not provide AES-256-GCM");
   const keys: Uint8Array[] = [];
   const length = new Uint8Array(4);
   let last = 0;
@@ -104,7 +105,9 @@ function gmacOf(lib: Library, cipher: Deno.PointerObject): SystemGcm["gmac"] {
 function gcmOf(lib: Library): SystemGcm {
   const context = lib.EVP_CIPHER_CTX_new();
   const cipher = lib.EVP_aes_256_gcm();
-  if (context === null || cipher === null) throw new Error("libcrypto gives no AES-256-GCM");
+  if (context === null || cipher === null) {
+    throw new Error("libcrypto does not provide AES-256-GCM");
+  }
   const length = new Uint8Array(4);
   return {
     gmac: gmacOf(lib, cipher),

@@ -1,7 +1,8 @@
 /**
- * The system's OpenSSL 3, as far as TLS for exports needs it. It is loaded when it is first used, and
- * stays. A function that fails leaves its reasons in a queue of its thread, which {@linkcode reasons}
- * empties: SSL_get_error would take what is left there for the next failure.
+ * Bindings to the parts of the system's OpenSSL 3 that TLS for exports needs. The library is loaded
+ * on first use and stays loaded. A function that fails leaves its errors in a per-thread queue.
+ * {@linkcode reasons} empties that queue, because SSL_get_error would otherwise attribute the
+ * remaining entries to the next failure.
  *
  * @module
  */
@@ -54,7 +55,8 @@ export function openSsl(): OpenSsl {
     return loaded ??= Deno.dlopen(LIBRARY, SYMBOLS).symbols;
   } catch (error) {
     throw new Error(
-      `TLS needs OpenSSL 3, and ${LIBRARY} is not here; install the package libssl3 (Fedora: openssl-libs)`,
+      `TLS requires OpenSSL 3, but ${LIBRARY} was not found. Install the ` +
+        "package libssl3 (Fedora: openssl-libs)",
       { cause: error },
     );
   }

@@ -1,10 +1,10 @@
 /**
- * The server's side of TLS 1.2 and 1.3 on a non-blocking socket, by the system's OpenSSL.
+ * The server side of TLS 1.2 and 1.3 on a non-blocking socket, through the system's OpenSSL.
  *
- * A {@linkcode TlsContext} is what a server shows and asks for: a certificate, and that of clients if
- * there is an authority for them, or keys that both sides know. A {@linkcode TlsStream} is one
- * connection. Both hold memory of the library: free them. Sessions are not resumed, so that whoever
- * connects is verified anew.
+ * A {@linkcode TlsContext} holds the server's credentials and its requirements for clients. It uses
+ * either a certificate, with client certificates if a certificate authority is configured, or
+ * pre-shared keys. A {@linkcode TlsStream} is one connection. Both hold memory of the library and
+ * must be freed. Sessions are not resumed, so every connection is verified again.
  *
  * @module
  */
@@ -76,7 +76,7 @@ export class TlsContext {
   constructor(credentials: TlsCertificate | TlsKeys) {
     const ssl = openSsl();
     const context = ssl.SSL_CTX_new(ssl.TLS_server_method());
-    if (context === null) throw new Error(`OpenSSL cannot begin: ${reasons(ssl)}`);
+    if (context === null) throw new Error(`cannot initialize OpenSSL: ${reasons(ssl)}`);
     this.#ssl = ssl;
     this.#context = context;
     this.#keys = "certificate" in credentials ? null : credentials;
@@ -95,7 +95,7 @@ export class TlsContext {
     const stream = this.#ssl.SSL_new(this.#context);
     if (stream === null || this.#ssl.SSL_set_fd(stream, fd) !== 1) {
       this.#ssl.SSL_free(stream);
-      throw new Error(`OpenSSL takes no connection: ${reasons(this.#ssl)}`);
+      throw new Error(`OpenSSL cannot create a connection: ${reasons(this.#ssl)}`);
     }
     return new TlsStream(this.#ssl, stream, this.#keys);
   }
@@ -226,7 +226,7 @@ export class TlsStream {
   }
 
   #hungUp(): never {
-    throw new Error("the client hung up");
+    throw new Error("the client closed the connection");
   }
 
   /** Which name, or what fault of the certificate, says more than that it was refused. */

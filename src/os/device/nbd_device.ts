@@ -1,6 +1,7 @@
 /**
- * The kernel's own NBD client, /dev/nbdN, over generic netlink (linux/nbd-netlink.h): what nbd-client(8) does
- * after its handshake. Needs CAP_SYS_ADMIN, in the first network namespace.
+ * Configures the kernel's NBD client, /dev/nbdN, over generic netlink (linux/nbd-netlink.h), as
+ * nbd-client(8) does after its handshake. This requires CAP_SYS_ADMIN and works only in the initial
+ * network namespace.
  *
  * @module
  */
@@ -117,7 +118,7 @@ async function change(
 async function findFamily(): Promise<number> {
   const header = Uint8Array.of(CONTROLLER.GETFAMILY, 1, 0, 0);
   const name: Attribute = [CONTROLLER.FAMILY_NAME, new TextEncoder().encode("nbd\0")];
-  const what = "find nbd, which is known in the first network namespace only";
+  const what = "look up the nbd driver (available only in the initial network namespace)";
   const body = await askAside(NETLINK.GENERIC, CONTROLLER.ID, header, [name], what);
   const id = decodeAttributes(body, 4).get(CONTROLLER.FAMILY_ID);
   if (id === undefined) throw new OsError("netlink", ERRNO.ENOENT, what);

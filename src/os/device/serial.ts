@@ -1,5 +1,6 @@
 /**
- * Serial lines (termios(3)): eight bits, no parity, no flow control, and no modem that has to answer first.
+ * Serial lines (termios(3)), configured for eight data bits, no parity and no flow control. Modem
+ * control lines are ignored.
  *
  * @module
  */
@@ -105,8 +106,8 @@ export class SerialLine {
     if (now.every((byte, index) => byte === this.#settings[index])) return;
     const getty = `serial-getty@${this.#path.slice("/dev/".length)}`;
     throw new Error(
-      `another program has changed the settings of ${this.#path}: if it is a login prompt, say ` +
-        `systemctl disable --now ${getty}`,
+      `another program has changed the settings of ${this.#path}. If a login prompt uses the ` +
+        `device, run "systemctl disable --now ${getty}"`,
     );
   }
 

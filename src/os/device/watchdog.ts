@@ -1,10 +1,10 @@
 /**
- * The kernel's watchdog devices (Documentation/watchdog/watchdog-api.rst): an open one resets the machine
- * unless it is fed in time, whatever has become of the process that opened it.
+ * The kernel's watchdog devices (Documentation/watchdog/watchdog-api.rst). Once a device is open,
+ * it resets the machine unless it is fed in time, even if the process that opened it has died.
  *
- * A named pipe may stand in for the device: a program that reads it watches then. It gets `.` for each sign
- * of life, `V` before an orderly end, `R` when the machine is to be reset at once; an end of the pipe
- * without `V` is the death of the agent.
+ * A named pipe can replace the device, in which case the program that reads the pipe acts as the
+ * watchdog. It receives `.` for each keepalive, `V` before a clean exit, and `R` if the machine
+ * must be reset immediately. End of file without `V` means that the agent has died.
  *
  * @module
  */
@@ -56,7 +56,7 @@ export function armWatchdog(path: string, seconds: number): Watchdog {
   if (libc.ioctl(fd, WDIOC.GETSUPPORT, info) < 0) {
     // Nothing is written to what may be somebody's disk.
     closeQuietly(fd);
-    throw new Error(`${path} is no watchdog`);
+    throw new Error(`${path} is not a watchdog device`);
   }
   try {
     return new KernelWatchdog(fd, path, seconds, info);
@@ -82,7 +82,9 @@ class KernelWatchdog implements Watchdog {
     const options = new DataView(info.buffer).getUint32(0, true);
     this.identity = new TextDecoder().decode(info.subarray(8)).replace(/\0.*$/s, "");
     if ((options & WDIOF_MAGICCLOSE) === 0) {
-      throw new Error(`${path} (${this.identity}) stops when the process that holds it dies`);
+      throw new Error(
+        `${path} (${this.identity}) cannot be used, because it is disarmed when the agent dies`,
+      );
     }
     this.#number("SETTIMEOUT", seconds);
     this.timeout = this.#number("GETTIMEOUT");

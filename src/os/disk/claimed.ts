@@ -1,4 +1,7 @@
-/** Who has a block device for itself: what no list of mounts shows, as that of a container does not. */
+/**
+ * Detects whether a block device is in exclusive use. The mount table does not show every such use,
+ * for example a mount in a container.
+ */
 import { closeQuietly, cString } from "../libc.ts";
 
 /** O_RDONLY, O_EXCL and O_CLOEXEC. */

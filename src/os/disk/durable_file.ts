@@ -1,4 +1,4 @@
-/** Writes that count only when they are on stable storage: whole, and their names too. */
+/** Durable file writes: both the complete content and the directory entry reach stable storage. */
 
 /** Writes all of `bytes` at `offset`. Throws what the disk refuses. */
 export function writeAt(file: Deno.FsFile, offset: number, bytes: Uint8Array): void {

@@ -1,4 +1,4 @@
-/** Differs after every change of the file. */
+/** Returns a value that changes whenever the file changes. */
 export function stampOf(path: string): string {
   try {
     const { mtime, size, ino } = Deno.statSync(path);

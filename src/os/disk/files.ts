@@ -1,5 +1,5 @@
 /**
- * Files that must survive a power loss, disks, and the lock on the state directory.
+ * Files that must survive a power failure, access to disks, and the lock on the state directory.
  *
  * @module
  */
@@ -149,7 +149,7 @@ export function setSocketAccess(
   const fd = check(libc.open(cString(path), O_PATH | O_NOFOLLOW | O_CLOEXEC, 0), "open", path);
   try {
     const held = `/proc/self/fd/${fd}`;
-    if (Deno.statSync(held).isSocket !== true) throw new Error(`${path} is no socket`);
+    if (Deno.statSync(held).isSocket !== true) throw new Error(`${path} is not a socket`);
     Deno.chownSync(held, uid, gid);
     Deno.chmodSync(held, mode);
   } finally {

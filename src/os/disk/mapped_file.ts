@@ -1,5 +1,5 @@
 /**
- * A file as memory that processes share.
+ * Maps a file into memory that several processes share.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { type Mapping, mapShared } from "../memory.ts";
 export function mapFile(path: string, length: number): Mapping & { readonly fd: number } {
   const fd = openDisk(path);
   try {
-    if (diskSize(fd, path) !== length) throw new Error(`${path} does not have ${length} bytes`);
+    if (diskSize(fd, path) !== length) throw new Error(`${path} is not ${length} bytes long`);
     return { ...mapShared(fd, 0, length, path), fd };
   } catch (error) {
     closeDisk(fd);

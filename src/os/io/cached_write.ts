@@ -1,5 +1,5 @@
 /**
- * Writes to the page cache that leave it as later writes want it.
+ * Splits large writes to the page cache, so that later small writes to the same range stay fast.
  *
  * @module
  */

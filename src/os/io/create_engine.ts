@@ -1,4 +1,4 @@
-/** Chooses between the two engines by what the kernel offers. */
+/** Chooses the io_uring engine or the epoll engine, depending on what the kernel supports. */
 import type { Engine, EngineName } from "./engine.ts";
 import { createEpollEngine } from "./epoll_engine.ts";
 import { IoUring } from "./io_uring.ts";
@@ -26,7 +26,7 @@ export interface EngineChoice {
  */
 export function createEngine(options: EngineOptions = {}): EngineChoice {
   if (options.prefer === "epoll") {
-    return { engine: createEpollEngine(), reason: "it was asked for" };
+    return { engine: createEpollEngine(), reason: "epoll was requested" };
   }
   const { usable, reason } = IoUring.probe();
   if (!usable) return { engine: createEpollEngine(), reason };

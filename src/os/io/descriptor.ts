@@ -1,6 +1,6 @@
 /**
- * What an engine keeps for one file descriptor: its queues, and for a socket a block of fixed memory
- * that holds the message header and address which the kernel reads.
+ * An engine's state for one file descriptor: its queues and, for a socket, a block of fixed memory
+ * that holds the message header and the address for the kernel to read.
  *
  * @module
  */

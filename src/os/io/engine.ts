@@ -1,31 +1,34 @@
 /**
- * One interface for asynchronous disk and socket I/O, over io_uring or over epoll.
+ * The interface for asynchronous disk and socket I/O, implemented with io_uring or with epoll.
  *
- * The data plane starts operations by calling methods; nothing is returned and nothing is awaited.
- * Each operation carries a *tag*, a whole number from 0 to 2^31 - 1 chosen by the caller, and
- * {@link Engine.wait} later reports `(tag, result)` for it: **every tag exactly once**, never from
- * inside the method that started it. `result` is at least 0 (bytes, or a file descriptor) or a
- * negated errno (`-ERRNO.ECANCELED`, …). Two operations under way may carry the same tag.
+ * The data plane starts an operation by calling a method, which returns no result and is not
+ * awaited. Each operation carries a *tag*, an integer from 0 to 2^31 - 1 that the caller chooses.
+ * {@link Engine.wait} later reports `(tag, result)` for the operation **exactly once**, and never
+ * from inside the method that started it. `result` is either at least 0 (a byte count or a file
+ * descriptor) or a negated errno, such as `-ERRNO.ECANCELED`. Two pending operations may have the
+ * same tag.
  *
- * What both engines promise:
- * - Memory is named by a {@link Slab} and an offset in it. It belongs to the engine from the call
- *   until the tag is reported, and is neither read nor written by the kernel after that.
- * - Sends on one descriptor leave in the order of the calls, and never interleave; several that
- *   wait behind each other may leave in one system call. Receives on one descriptor fill in the
- *   order of the calls. Disk operations are not ordered among each other: a flush covers the
- *   writes that were *reported* before it was asked for.
- * - Disk reads and writes are carried through: the result is less than the length only at the end
- *   of the file (or device). EINTR and short transfers never reach the caller.
- * - A descriptor that was once given to a socket operation (or to {@link Engine.pollIn}) belongs to
- *   the engine, which sets O_NONBLOCK as it needs: end it with {@link Engine.close}. Descriptors
- *   that saw disk operations only may also be closed by the caller once nothing is pending.
- * - Operations may reach the kernel only at the next `wait`: this is what makes batches. Sends to somebody
- *   whose next message is coming in may wait a little longer, but never while the thread sleeps.
- * - What is a mistake of the caller throws at once and starts nothing: memory outside the slab, a bad
- *   tag, a socket operation on a number that is no open descriptor.
+ * Both engines give these guarantees:
+ * - Memory is specified by a {@link Slab} and an offset in it. It belongs to the engine from the
+ *   call until the tag is reported. After that, the kernel neither reads nor writes it.
+ * - Sends on one descriptor are transmitted in the order of the calls and never interleave. Several
+ *   queued sends may be combined into one system call. Receives on one descriptor are filled in the
+ *   order of the calls. Disk operations are not ordered: a flush covers only the writes that were
+ *   *reported* before the flush was requested.
+ * - Disk reads and writes are completed in full. The result is less than the length only at the end
+ *   of the file or device. The caller never sees EINTR or a short transfer.
+ * - A descriptor that has been passed to a socket operation or to {@link Engine.pollIn} belongs to
+ *   the engine, which sets O_NONBLOCK as needed. It must be closed with {@link Engine.close}. The
+ *   caller may close a descriptor itself if it was used only for disk operations and none is
+ *   pending.
+ * - Operations may be submitted to the kernel as late as the next `wait`, which allows batching. A
+ *   send to a peer whose next message is arriving may be delayed a little longer, but never while
+ *   the thread sleeps.
+ * - An error by the caller throws immediately and starts nothing. Examples are memory outside the
+ *   slab, an invalid tag, and a socket operation on a number that is not an open descriptor.
  *
- * An engine belongs to the thread that made it. `wait` blocks this thread inside the kernel; to
- * wake it from another one, keep a `pollIn` on an eventfd (see eventfd.ts).
+ * An engine belongs to the thread that created it. `wait` blocks that thread in the kernel. To wake
+ * it from another thread, keep a `pollIn` pending on an eventfd (see eventfd.ts).
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * What the io_uring and the epoll engine have in common: the table of operations, the queues per
- * descriptor, the bookkeeping that reports every tag exactly once, and the checks of arguments.
+ * The code that the io_uring engine and the epoll engine share: the table of operations, the queues
+ * of each descriptor, the bookkeeping that reports every tag exactly once, and argument checks.
  *
  * @module
  */
@@ -203,7 +203,7 @@ export abstract class BaseEngine implements Engine {
     const { incoming, outgoing, watching, inFlight } = descriptor;
     const idle = inFlight === 0 &&
       [incoming, outgoing, watching].every(({ head }) => head === NO_SLOT);
-    if (!idle) throw new Error(`descriptor ${fd} is given away with operations under way`);
+    if (!idle) throw new Error(`descriptor ${fd} still has pending operations`);
     this.forget(descriptor);
     this.#drop(descriptor);
   }
@@ -411,7 +411,7 @@ export abstract class BaseEngine implements Engine {
     lengthB = 0,
   ): void {
     // A receive of no bytes could not be told from the end of the stream.
-    if (length < 1) throw new RangeError("a receive needs room for at least one byte");
+    if (length < 1) throw new RangeError("a receive needs a buffer of at least one byte");
     this.#checkLength(length);
     const descriptor = this.#socket(fd);
     const slot = this.ops.acquire(kind, fd, tag);
@@ -446,7 +446,9 @@ export abstract class BaseEngine implements Engine {
 
   #checkLength(length: number): void {
     if (length > MAX_IO_LENGTH) {
-      throw new RangeError(`one operation moves at most ${MAX_IO_LENGTH} bytes, not ${length}`);
+      throw new RangeError(
+        `an operation can transfer at most ${MAX_IO_LENGTH} bytes, not ${length}`,
+      );
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * epoll(7) without allocation: one instance and its array of events.
+ * An epoll(7) instance and its array of events. Waiting for events allocates no memory.
  *
  * @module
  */

@@ -1,9 +1,11 @@
 /**
- * The {@link Engine} for kernels without io_uring: epoll for sockets, plain system calls for disks.
+ * The {@link Engine} for kernels without io_uring. It uses epoll for sockets and ordinary system
+ * calls for disks.
  *
- * A disk operation is carried out while it is started and reported by the next `wait`; so a slow
- * disk holds up the sockets, which io_uring avoids. A socket operation is tried at once and, when
- * it would block, again after the next event. Each descriptor is registered once, edge-triggered.
+ * A disk operation is executed synchronously when it is started, and is reported by the next
+ * `wait`. A slow disk therefore delays the sockets, which does not happen with io_uring. A socket
+ * operation is attempted immediately and, if it would block, again after the next event. Each
+ * descriptor is registered once, in edge-triggered mode.
  *
  * @module
  */

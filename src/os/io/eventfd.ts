@@ -1,11 +1,13 @@
 /**
- * Wake a thread that is blocked in an engine: an eventfd(2) counter that it polls.
+ * Wakes a thread that is blocked in an engine, through an eventfd(2) counter that the thread polls.
  *
- * The descriptor is a plain number, good in every Worker of this process:
+ * The descriptor is a plain number that is valid in every Worker of the process. It is used as
+ * follows:
  *
- * 1. the worker keeps `engine.pollIn(fd, TAG)` pending;
- * 2. another thread writes to shared memory, then calls {@link signalEvent};
- * 3. the worker's `wait` reports TAG: it calls {@link drainEvent}, polls again, then reads the memory.
+ * 1. The worker keeps `engine.pollIn(fd, TAG)` pending.
+ * 2. Another thread writes to shared memory and then calls {@link signalEvent}.
+ * 3. The worker's `wait` reports TAG. The worker calls {@link drainEvent}, polls again, and then
+ *    reads the memory.
  *
  * @module
  */

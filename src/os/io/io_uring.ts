@@ -1,18 +1,18 @@
 /**
- * io_uring: operations are written into a ring of submission entries, results are read from a ring
- * of completions, and one system call, io_uring_enter(2), submits and waits.
+ * An io_uring instance. Operations are written to a submission ring, results are read from a
+ * completion ring, and one system call, io_uring_enter(2), both submits and waits.
  *
- * Both rings are memory shared with the kernel, seen as typed arrays. Nothing is allocated per
- * operation and no BigInt is made: 64-bit fields are written as two 32-bit halves (both supported
- * architectures are little-endian).
+ * Both rings are memory that is shared with the kernel and accessed through typed arrays. An
+ * operation allocates no memory and creates no BigInt, because 64-bit fields are written as two
+ * 32-bit halves. Both supported architectures are little-endian.
  *
- * Memory order: the kernel's release stores of the completion tail must be paired with an acquire
- * load here, and the head must be released only after the entries are read. `Atomics.load` and
- * `Atomics.store` are sequentially consistent machine operations in V8, on x86_64 and aarch64
- * alike and for every kind of buffer; the language promises it for shared buffers only, which
- * cannot wrap foreign memory. Little rests on it: without a submission thread (SQPOLL) the kernel
- * reads submissions only inside our own io_uring_enter call, and with DEFER_TASKRUN it also
- * writes completions only there.
+ * Memory ordering: the kernel's release store of the completion tail must be paired with an acquire
+ * load in this module, and the head must be released only after the entries have been read. In V8,
+ * `Atomics.load` and `Atomics.store` are sequentially consistent machine operations for every kind
+ * of buffer, on both x86_64 and aarch64. The language guarantees this only for shared buffers,
+ * which cannot wrap foreign memory. Little depends on it, however. Without a submission thread
+ * (SQPOLL), the kernel reads submissions only during this thread's io_uring_enter call, and with
+ * DEFER_TASKRUN it also writes completions only during that call.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Numbers of the io_uring interface, from the kernel's `include/uapi/linux/io_uring.h`.
+ * Constants of the io_uring interface, from the kernel's `include/uapi/linux/io_uring.h`.
  *
  * @module
  */

@@ -1,9 +1,9 @@
 /**
- * The {@link Engine} over io_uring: one system call per `wait` submits everything that was started
- * and collects everything that is finished.
+ * The {@link Engine} that uses io_uring. One system call per `wait` submits all new operations and
+ * collects all completed ones.
  *
- * A slot of the operation table is the tag that the kernel sees. A slot is given back only when its
- * completion has come, so the kernel never names a wrong one.
+ * The kernel identifies an operation by its slot in the operation table. A slot is reused only
+ * after its completion has arrived, so a completion never refers to the wrong operation.
  *
  * @module
  */
@@ -348,7 +348,7 @@ class IoUringEngine extends BaseEngine {
       // started from there, so this does not come back here.
       this.#ring.forEachCompletion(this.#onCompletion);
     }
-    throw new Error("io_uring: the kernel takes no submissions although completions were read");
+    throw new Error("io_uring: the kernel rejects submissions although completions were read");
   }
 
   #issue(slot: number): void {
@@ -474,7 +474,7 @@ class IoUringEngine extends BaseEngine {
   #descriptorOf(slot: number): Descriptor {
     const descriptor = this.descriptors[this.ops.fd[slot]!];
     if (this.ops.kind[slot] === 0 || descriptor === undefined) {
-      throw new Error(`io_uring completed slot ${slot}, which nobody started`);
+      throw new Error(`io_uring completed slot ${slot}, which was not in use`);
     }
     return descriptor;
   }

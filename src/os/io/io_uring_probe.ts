@@ -1,5 +1,5 @@
 /**
- * Asks a ring whether this kernel's io_uring is new enough.
+ * Checks whether the kernel's io_uring supports all features that the engine needs.
  *
  * @module
  */
@@ -33,7 +33,7 @@ export function probeIoUring(fd: number, features: number, setupFlags: number): 
   const missing = Object.entries(FEATURE).filter(([, bit]) => (features & bit) === 0);
   if (missing.length > 0) {
     const names = missing.map(([name]) => `IORING_FEAT_${name}`).join(", ");
-    return answer(false, `the kernel's io_uring lacks ${names} (Linux 5.11 has them)`);
+    return answer(false, `the kernel's io_uring does not support ${names} (Linux 5.11 does)`);
   }
   // struct io_uring_probe: 16 bytes, then 8 for each operation { u8 op, u8 resv, u16 flags, u32 }.
   const slab = Slab.allocate(16 + PROBE_OPS * 8);
@@ -44,7 +44,7 @@ export function probeIoUring(fd: number, features: number, setupFlags: number): 
     if (result < 0) return answer(false, `io_uring_register: ${errnoText(result)}`);
     for (const [name, op] of Object.entries(OP)) {
       if ((slab.view.getUint16(16 + op * 8 + 2, true) & OP_SUPPORTED) === 0) {
-        return answer(false, `the kernel's io_uring lacks IORING_OP_${name}`);
+        return answer(false, `the kernel's io_uring does not support IORING_OP_${name}`);
       }
     }
   } finally {

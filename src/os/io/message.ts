@@ -1,6 +1,6 @@
 /**
- * A `struct msghdr` with two pieces, for calls that are over when they return: recvmsg(2), or with the
- * only its pieces, preadv2(2) and pwritev2(2).
+ * A `struct msghdr` with two buffers, for synchronous calls. recvmsg(2) uses the whole structure,
+ * and preadv2(2) and pwritev2(2) use only its buffer list.
  *
  * @module
  */

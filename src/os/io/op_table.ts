@@ -1,6 +1,6 @@
 /**
- * The operations an engine has under way, as columns of typed arrays: starting and finishing an
- * operation allocates nothing.
+ * The pending operations of an engine. They are stored as columns of typed arrays, so starting and
+ * finishing an operation allocates no memory.
  *
  * @module
  */

@@ -1,10 +1,11 @@
 /**
- * Looks for work for some microseconds before a thread goes to sleep. Falling asleep and being woken
- * costs a virtual machine more than a whole request; a client that answers at once is met awake.
+ * Polls for work for a few microseconds before a thread sleeps. In a virtual machine, sleeping and
+ * waking cost more than a whole request, so it pays to stay awake for a client that responds
+ * immediately.
  *
- * How long it looks adapts itself, as the kernel's own halt polling does: nothing while the waits are
- * long (an idle volume costs no processor time), and ever more rarely while looking was in vain. Whoever
- * else wants the processor gets it between two looks.
+ * The polling time adapts, like the kernel's halt polling. The thread does not poll while the waits
+ * are long, so an idle volume uses no processor time. It polls less and less often while polling
+ * finds nothing. Between two polls, it yields the processor to other threads.
  *
  * @module
  */

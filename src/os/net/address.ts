@@ -1,5 +1,5 @@
 /**
- * Addresses as the kernel and the wire want them: bytes in network order, and back to text.
+ * Converts addresses between text and bytes in network order, as the kernel and the wire use them.
  *
  * @module
  */

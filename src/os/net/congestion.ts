@@ -1,9 +1,9 @@
 /**
- * How a TCP connection keeps out of the way of others.
+ * Selects the congestion control algorithm of a TCP connection.
  *
- * BBR, which some distributions have as default, spaces packets by a timer: right for a long line, dear
- * between neighbours. A frame of 128 KiB leaves in several pieces, each with a wakeup on both ends, and
- * takes a third more processor time in all.
+ * BBR, the default in some distributions, paces packets with a timer. This suits long-distance
+ * links but is expensive on a local network. A frame of 128 KiB is sent in several parts, each of
+ * which wakes both ends, and needs a third more processor time in total.
  *
  * @module
  */

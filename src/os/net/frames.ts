@@ -1,7 +1,7 @@
 /**
- * Ethernet frames that tell a network where an address lives, or ask whether it is taken: ARP
- * (RFC 826, RFC 5227) for IPv4, neighbour discovery (RFC 4861, RFC 4862) for IPv6. Bytes only; see
- * packet.ts for sending them.
+ * Encodes the Ethernet frames that announce an address or ask whether it is in use: ARP (RFC 826,
+ * RFC 5227) for IPv4, and neighbour discovery (RFC 4861, RFC 4862) for IPv6. This module handles
+ * only the bytes, and packet.ts sends them.
  *
  * @module
  */

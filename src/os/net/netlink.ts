@@ -1,6 +1,6 @@
 /**
- * Interfaces and their addresses over rtnetlink(7): what `ip link` and `ip address` do, without
- * starting a program. Changes need CAP_NET_ADMIN.
+ * Manages interfaces and their addresses over rtnetlink(7), like `ip link` and `ip address` but
+ * without starting a program. Changes require CAP_NET_ADMIN.
  *
  * @module
  */
@@ -143,7 +143,7 @@ export function listAddresses(): InterfaceAddress[] {
 
 function addressHeader(ip: Uint8Array, prefix: number, interfaceIndex: number): Uint8Array {
   if (!Number.isInteger(prefix) || prefix < 0 || prefix > ip.length * 8) {
-    throw new RangeError(`/${prefix} is no prefix length of ${formatIp(ip)}`);
+    throw new RangeError(`/${prefix} is not a valid prefix length for ${formatIp(ip)}`);
   }
   const header = new Uint8Array(8);
   header[0] = ip.length === 4 ? AF_INET : AF_INET6;

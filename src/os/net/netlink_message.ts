@@ -1,6 +1,7 @@
 /**
- * Bytes of netlink messages (netlink(7), RFC 3549): a header, a fixed part, and attributes of type,
- * length and value, padded to four bytes; integers in the order of the machine (little-endian).
+ * Encodes and decodes netlink messages (netlink(7), RFC 3549). A message has a header, a fixed
+ * part, and type-length-value attributes that are padded to four bytes. Integers are in host byte
+ * order, which is little-endian.
  *
  * @module
  */
@@ -91,7 +92,9 @@ export function decodeMessages(datagram: Uint8Array<ArrayBuffer>): NetlinkMessag
   for (let at = 0; at + HEADER <= datagram.length;) {
     const length = view.getUint32(at, true);
     if (length < HEADER || at + length > datagram.length) {
-      throw new Error(`netlink: a message of ${length} bytes at ${at} of ${datagram.length}`);
+      throw new Error(
+        `netlink: invalid message length ${length} at byte ${at} of ${datagram.length}`,
+      );
     }
     messages.push({
       type: view.getUint16(at + 4, true),
@@ -114,7 +117,9 @@ export function decodeAttributes(
   for (let at = align4(fixedLength); at + 4 <= body.length;) {
     const length = view.getUint16(at, true);
     if (length < 4 || at + length > body.length) {
-      throw new Error(`netlink: an attribute of ${length} bytes at ${at} of ${body.length}`);
+      throw new Error(
+        `netlink: invalid attribute length ${length} at byte ${at} of ${body.length}`,
+      );
     }
     const type = view.getUint16(at + 2, true) & NLA_TYPE_MASK;
     attributes.set(type, body.slice(at + 4, at + length));

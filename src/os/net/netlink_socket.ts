@@ -1,6 +1,6 @@
 /**
- * Asking the kernel over netlink(7). Each call opens a socket, asks, reads the answer and closes; the kernel
- * answers at once.
+ * Sends requests to the kernel over netlink(7). Each call opens a socket, sends the request, reads
+ * the reply and closes the socket. The kernel replies immediately.
  *
  * @module
  */
@@ -103,7 +103,7 @@ export function dumpOf(
     const found = withSocket(protocol, what, (fd) => dumpOnce(fd, type, fixed, what));
     if (found !== undefined) return found;
   }
-  throw new Error(`netlink ${what}: the list changed during ten readings`);
+  throw new Error(`netlink ${what}: the list changed during each of ten attempts`);
 }
 
 function dumpOnce(
@@ -128,7 +128,7 @@ function dumpOnce(
       bodies.push(message.body);
     }
   }
-  throw new Error(`netlink ${what}: the list has no end`);
+  throw new Error(`netlink ${what}: the reply is incomplete`);
 }
 
 /** What an acknowledgement says; errno 0: it was carried out. */
@@ -184,7 +184,7 @@ async function withAnswer<T>(
     const message = encodeMessage(type, NLM_F.REQUEST | flags, sequence, fixed, attributes);
     const sent = await aside.symbols.sendto(fd, message, BigInt(message.length), 0, null, 0);
     // errno stayed with the other thread.
-    if (sent < 0) throw new Error(`netlink ${what}: the kernel does not take the request`);
+    if (sent < 0) throw new Error(`netlink ${what}: the request could not be sent`);
     return read(fd, sequence, what);
   } finally {
     closeQuietly(fd);

@@ -1,10 +1,10 @@
 /**
- * Packet sockets (packet(7)): announce an address to the network, and ask whether somebody has it.
- * Needs CAP_NET_RAW.
+ * Packet sockets (packet(7)), which announce an address to the network and check whether another
+ * host uses it. They require CAP_NET_RAW.
  *
- * To close a packet socket, or to bind one that listens already, the kernel waits until every processor
- * has passed a quiet moment: tens of milliseconds in which a takeover stands still. So those for
- * announcements and probes are opened once and kept.
+ * When a packet socket is closed, or is bound while it is already listening, the kernel waits until
+ * every processor has passed through a quiescent state. This would delay a failover by tens of
+ * milliseconds, so the sockets for announcements and probes are opened once and kept open.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Echo requests (ICMP, RFC 792; ICMPv6, RFC 4443): whether an address answers. Through a raw socket
- * (CAP_NET_RAW), or a ping socket where net.ipv4.ping_group_range admits this group.
+ * Checks whether an address responds to echo requests (ICMP, RFC 792, and ICMPv6, RFC 4443). It
+ * uses a raw socket, which requires CAP_NET_RAW, or a ping socket if net.ipv4.ping_group_range
+ * includes the process's group.
  *
  * @module
  */

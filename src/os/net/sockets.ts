@@ -1,5 +1,6 @@
 /**
- * Stream sockets as raw descriptors, for the I/O engine: Deno's own sockets cannot be handed to it.
+ * Stream sockets as raw file descriptors, because Deno's sockets cannot be passed to the I/O
+ * engine.
  *
  * @module
  */
@@ -59,7 +60,7 @@ export function encodeUnixSockaddr(path: string): Uint8Array<ArrayBuffer> {
   const bytes = cString(path);
   if (bytes.length - 1 > SUN_PATH_MAX) {
     throw new RangeError(
-      `the socket path ${path} has ${bytes.length - 1} bytes, the kernel takes ${SUN_PATH_MAX}`,
+      `the socket path ${path} has ${bytes.length - 1} bytes, but the limit is ${SUN_PATH_MAX}`,
     );
   }
   const sockaddr = new Uint8Array(2 + bytes.length);
@@ -237,7 +238,7 @@ function removeStaleSocket(path: string, sockaddr: Uint8Array<ArrayBuffer>): voi
     throw error;
   }
   if (!isSocket) {
-    throw new OsError("bind", ERRNO.EADDRINUSE, `${path} (a file that is no socket is there)`);
+    throw new OsError("bind", ERRNO.EADDRINUSE, `${path} (the file exists and is not a socket)`);
   }
   const fd = unixSocket();
   try {
@@ -245,7 +246,9 @@ function removeStaleSocket(path: string, sockaddr: Uint8Array<ArrayBuffer>): voi
     setNonblocking(fd, true);
     const refused = libc.connect(fd, sockaddr, sockaddr.length) < 0 &&
       lastErrno() === ERRNO.ECONNREFUSED;
-    if (!refused) throw new OsError("bind", ERRNO.EADDRINUSE, `${path} (somebody listens there)`);
+    if (!refused) {
+      throw new OsError("bind", ERRNO.EADDRINUSE, `${path} (another process is listening on it)`);
+    }
   } finally {
     closeQuietly(fd);
   }

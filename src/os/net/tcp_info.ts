@@ -1,5 +1,5 @@
 /**
- * What the kernel knows of a TCP connection (`struct tcp_info` of linux/tcp.h).
+ * Reads the kernel's state of a TCP connection (`struct tcp_info` in linux/tcp.h).
  *
  * @module
  */

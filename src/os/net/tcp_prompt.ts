@@ -1,9 +1,10 @@
 /**
- * Has the other end of a TCP connection look whether this end is still there.
+ * Prompts the remote end of a TCP connection to check whether the local end still exists.
  *
- * Linux answers a segment that fits nowhere with one that says what it expects (RFC 9293, 3.10.7.4). If the
- * address has come to this machine and the connection has not, the kernel here answers that with a reset, and
- * the other end knows. A connection that lives is not hurt by it.
+ * Linux answers an unacceptable segment with an acknowledgement of the sequence number that it
+ * expects (RFC 9293, 3.10.7.4). If the address has moved to this machine without the connection,
+ * the local kernel answers that acknowledgement with a reset, and the remote end learns that the
+ * connection is gone. A working connection is not affected.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * On which file systems unix sockets are, by sock_diag(7). Their names do not tell: a mount may cover them.
+ * Finds the file systems that hold Unix sockets, through sock_diag(7). The path of a socket is not
+ * sufficient, because a later mount may cover it.
  *
  * @module
  */

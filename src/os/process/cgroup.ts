@@ -1,5 +1,5 @@
 /**
- * Control groups of version 2, cgroups(7): where they are, and how one is made and taken away.
+ * Locates, creates and removes version 2 control groups (cgroups(7)).
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Another program in this very process, execve(2): pid, children and standard streams stay.
+ * Replaces the program of the current process with execve(2). The process ID, the children and the
+ * standard streams are preserved.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Named pipes, fifo(7), whose writer does not depend on a reader being there.
+ * Named pipes (fifo(7)) whose writer works whether or not a reader is present.
  *
  * @module
  */

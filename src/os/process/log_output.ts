@@ -1,6 +1,6 @@
 /**
- * Text for a reader that may stand still, as the system's journal does when its disk is full: whoever
- * writes never waits for it.
+ * Log output that never blocks the writer. The reader may stall, as journald does when its disk is
+ * full.
  *
  * @module
  */
@@ -115,7 +115,7 @@ export class LogOutput {
   }
 
   #tellLost(): void {
-    const text = `(${this.#lost} lines are missing here: nobody took them)\n`;
+    const text = `(${this.#lost} lines were dropped because the log was not being read)\n`;
     this.#lost = 0;
     this.#add(new TextEncoder().encode(text));
   }

@@ -1,5 +1,5 @@
 /**
- * Tell systemd how the service is doing (sd_notify(3)): one datagram to `$NOTIFY_SOCKET`.
+ * Reports the state of the service to systemd (sd_notify(3)) with one datagram to `$NOTIFY_SOCKET`.
  *
  * @module
  */

@@ -1,16 +1,16 @@
 /**
- * Process groups: what supervising a child needs and Deno does not offer.
+ * Process groups, and other functions for supervising a child process that Deno does not provide.
  *
- * Start the child with `new Deno.Command(…, { detached: true })`: Deno then calls setsid(2) in it, so
- * that its pid is also the number of its session and process group, and {@link killGroup} reaches
- * everything it started, save what made a session of its own.
+ * Start the child with `new Deno.Command(…, { detached: true })`. Deno then calls setsid(2) in the
+ * child, so its process ID is also its session ID and its process group ID. {@link killGroup}
+ * reaches all its descendants, except those that created a session of their own.
  *
- * When the agent is killed with SIGKILL nothing can be done at that moment: PR_SET_PDEATHSIG could
- * only be set from inside the child, and it watches a thread, not a process. The
- * children live on, adopted by init, until their guard or the next start of the agent ends them:
- * {@link findMarked} finds every process that inherited a variable from the child's environment,
- * whatever group it is in, and {@link identityOf} tells a recorded process from a later one that
- * got the same pid.
+ * If the agent is killed with SIGKILL, it cannot stop its children. PR_SET_PDEATHSIG does not help,
+ * because it can be set only from inside the child, and it watches a thread and not a process. The
+ * children are adopted by init and keep running until their guard or the restarted agent stops
+ * them. {@link findMarked} finds every process that inherited a variable from the child's
+ * environment, regardless of its process group. {@link identityOf} distinguishes a recorded process
+ * from a later one with the same process ID.
  *
  * @module
  */

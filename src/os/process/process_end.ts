@@ -1,6 +1,7 @@
 /**
- * The end of processes that this program did not start, pidfd_open(2). Those that the program before it started in
- * this same process are still children, of which the runtime knows nothing: they are reaped here.
+ * Waits for the exit of processes that this program did not start, with pidfd_open(2). After a
+ * restart in place, the processes that the previous program started are still children of this
+ * process, but the runtime does not know them. This module reaps them.
  *
  * @module
  */

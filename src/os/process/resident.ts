@@ -1,6 +1,7 @@
 /**
- * Staying alive when memory runs short. The kernel then drops the pages of programs, and reads each again when
- * it is needed; an agent that is the disk of those who hold the memory would stand still for minutes.
+ * Keeps the agent responsive when memory is low. The kernel then evicts the pages of executables
+ * and reads them again on demand. An agent that provides the disk for the processes that hold the
+ * memory could stall for minutes.
  *
  * @module
  */

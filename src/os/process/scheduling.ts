@@ -1,6 +1,7 @@
 /**
- * Being scheduled in time on a busy machine: a heartbeat that waits for the processor is a death that
- * did not happen. And being spared the work of others, for who is a disk.
+ * Ensures that the agent is scheduled promptly on a busy machine, because a heartbeat that waits
+ * for a processor can cause a false failover. It also exempts a thread that serves a block device
+ * from writeback throttling.
  *
  * @module
  */

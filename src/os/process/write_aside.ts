@@ -1,6 +1,7 @@
 /**
- * Appends to a file on a thread of the C library, aio(7). Unlike the runtime's asynchronous writes these can be
- * given a moment: on a healthy disk the last words before a crash are written, and one that hangs holds up nobody.
+ * Appends to a file on a thread of the C library (aio(7)). Unlike the runtime's asynchronous
+ * writes, these writes can be awaited for a limited time. On a healthy disk, the last messages
+ * before a crash are therefore written, and a disk that hangs does not block the agent.
  *
  * @module
  */

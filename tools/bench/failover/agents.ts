@@ -1,4 +1,4 @@
-/** Our agents' processes at a site. */
+/** Runs the bascule agent processes of a test site. */
 import type { HostName, Site } from "./site.ts";
 
 /** The program of this repository. */

@@ -1,4 +1,4 @@
-/** The contender from this repository: two nodes, a witness, a group of an address and a process. */
+/** bascule as a contender: two data nodes, a witness, and a group with an address and a process. */
 import { createKeyFile } from "../../../src/config/secrets/key_file.ts";
 import { request } from "../../../src/status/client.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";

@@ -1,4 +1,4 @@
-/** What a cluster has to offer to be measured. */
+/** The interface that a cluster must implement to be measured. */
 import type { NodeName, Site } from "./site.ts";
 
 /** One kind of cluster with its settings. */

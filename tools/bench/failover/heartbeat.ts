@@ -1,4 +1,4 @@
-/** Heartbeat 3 with haresources, as it was used in 2005. */
+/** Heartbeat 3 as a contender, configured with haresources as was usual in 2005. */
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";

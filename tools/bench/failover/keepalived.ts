@@ -1,4 +1,7 @@
-/** keepalived: VRRPv3. Its dead time is three advertisements and a skew. */
+/**
+ * keepalived with VRRPv3 as a contender. It detects a failure after three advertisement intervals
+ * plus a skew time.
+ */
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";

@@ -1,6 +1,6 @@
 /**
- * What makes a namespace a machine for programs that know one machine only: a host name, private
- * directories in place of the system's, a /run and a /dev/shm of its own.
+ * Makes a namespace look like a separate machine to programs that expect one. It gets its own host
+ * name, private replacements for system directories, and its own /run and /dev/shm.
  */
 import type { NodeName, Site } from "./site.ts";
 

@@ -1,10 +1,12 @@
 /**
- * `deno task bench:failover`: how long a client is without its service when a node dies or hands over,
- * beside Heartbeat, keepalived and Pacemaker on the same topology in the same run.
+ * `deno task bench:failover` measures how long a client loses its service during a failover or a
+ * switchover. It measures bascule, Heartbeat, keepalived and Pacemaker on the same topology in one
+ * invocation.
  *
- * Every contender has two nodes and a client on a switch of its own, in network namespaces that vanish
- * with this process. Rounds are interleaved, so that a slow moment of the machine hits everybody; the
- * table shows medians. It installs nothing: who is missing is named and left out.
+ * Each contender has two nodes and a client on its own switch, in network namespaces that are
+ * removed when this process exits. Rounds are interleaved, so that a temporary slowdown of the
+ * machine affects all contenders. The table shows medians. The benchmark installs nothing: a
+ * contender that is not installed is reported and skipped.
  *
  * @module
  */

@@ -1,4 +1,7 @@
-/** Corosync and Pacemaker with one IPaddr2, no fencing. Corosync's real dead time is about twice `token`. */
+/**
+ * Corosync and Pacemaker as a contender, with one IPaddr2 resource and no fencing. Corosync detects
+ * a failure after about twice `token`.
+ */
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";

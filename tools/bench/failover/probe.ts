@@ -1,4 +1,4 @@
-/** The client's process, seen from the bench. Times are of CLOCK_MONOTONIC, milliseconds. */
+/** Controls the client process from the benchmark. Times are milliseconds of CLOCK_MONOTONIC. */
 import { installed } from "../processes.ts";
 import { SERVICE_PORT } from "./responder.ts";
 import type { Site } from "./site.ts";

@@ -1,7 +1,8 @@
 /**
- * The client's process: asks the moving address every {@linkcode PERIOD} milliseconds and notes who
- * answers. Orders come as lines on standard input: `start`, and `stop`, which is answered by one line of
- * JSON. One loop that waits in poll(2): a turn of an event loop would blur what is measured.
+ * The client process. It sends a request to the virtual IP address every {@linkcode PERIOD}
+ * milliseconds and records which node answers. It reads the commands `start` and `stop` as lines on
+ * standard input, and answers `stop` with one line of JSON. It uses a single loop that waits in
+ * poll(2), because the latency of an event loop would distort the measurement.
  *
  * @module
  */

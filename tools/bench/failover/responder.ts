@@ -1,6 +1,7 @@
 /**
- * The service that moves: answers each datagram with its own name. It is up within milliseconds,
- * so that what is measured is the cluster and not the service; Perl is in Debian's base.
+ * The service that fails over. It answers each datagram with its own name. It starts within
+ * milliseconds, so the benchmark measures the cluster and not the service. It is written in Perl,
+ * which is part of Debian's base system.
  */
 
 /** Port of the service. */

@@ -1,4 +1,4 @@
-/** What a run gives: raw figures for the file, medians for the reader. */
+/** The results of the benchmark: raw figures for the output file, and medians for display. */
 import { formatTable } from "../../../src/cli/base/output.ts";
 import type { AgentEnd, Idle, Measured, Ordeal } from "./trial.ts";
 

@@ -1,7 +1,7 @@
 /**
- * Where one contender plays: two nodes, a witness for who needs one, and a client, all on a switch of
- * their own. The client never asks again for an address that it knows, so that only an announcement
- * moves it.
+ * The test site of one contender: two nodes, a witness if the contender needs one, and a client,
+ * all on their own switch. The client never repeats address resolution for an address that it
+ * knows, so only an announcement redirects it.
  */
 import { type Host, Namespaces } from "../../../src/demo/namespaces.ts";
 import { output } from "../processes.ts";

@@ -1,4 +1,4 @@
-/** One contender at its site, and what is done to it. */
+/** Runs one contender at its site and injects the failures. */
 import type { Cluster, Contender } from "./contender.ts";
 import { Probe, type ProbeReport } from "./probe.ts";
 import { responder } from "./responder.ts";

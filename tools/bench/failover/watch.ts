@@ -1,4 +1,7 @@
-/** When each node had the moving address, as its kernel says; times of the wall clock, milliseconds. */
+/**
+ * Records when each node had the virtual IP address, as reported by its kernel. Times are
+ * wall-clock milliseconds.
+ */
 import { installed } from "../processes.ts";
 import { type NodeName, NODES, type Site } from "./site.ts";
 

@@ -1,7 +1,8 @@
 /**
- * `deno task bench:jitter`: whether load is taken for death. Three agents with a short deadtime, every
- * processor saturated, the volume under full write load: how regularly the nodes hear each other, and
- * whether anybody was taken for late or dead, which nobody was.
+ * `deno task bench:jitter` checks whether load causes false failure detection. It runs three agents
+ * with a short deadtime, saturates every processor and puts the volume under full write load. It
+ * reports how regularly heartbeats arrive, and whether any node was wrongly considered late or
+ * dead.
  *
  * @module
  */
