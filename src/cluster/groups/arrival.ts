@@ -10,28 +10,25 @@ import { type ClusterState, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
 
-/** Follows the group's record, and composes the message when this node becomes the owner. */
+/** Takes the record after `followed`, and composes the message if this node has become the owner. */
 export function watchArrival(state: ClusterState, group: Group, record: GroupRecord): void {
-  const { arrival } = group;
-  if (arrival.record?.version === record.version) return;
-  const isNewEpoch = arrival.record?.epoch !== record.epoch;
-  if (isNewEpoch && sameRun(record.owner, state.self)) arrival.text = describe(state, group);
+  const isNewEpoch = group.followed?.epoch !== record.epoch;
+  if (isNewEpoch && sameRun(record.owner, state.self)) group.announcement = describe(state, group);
   // A released record does not name its last owner. After a missed epoch, that owner is unknown.
-  arrival.from = record.owner?.node ?? (isNewEpoch ? null : arrival.from);
-  arrival.record = record;
+  group.lastOwner = record.owner?.node ?? (isNewEpoch ? null : group.lastOwner);
 }
 
 /** Logs that the group is now running on this node. */
 export function noteRunning(state: ClusterState, group: Group): void {
-  const { arrival, config: { name }, epoch } = group;
-  const text = arrival.text ?? `Group ${name} is running on ${state.self.node}`;
-  arrival.text = null;
+  const { config: { name }, epoch } = group;
+  const text = group.announcement ?? `Group ${name} is running on ${state.self.node}`;
+  group.announcement = null;
   note(state, "info", "running", text, { epoch }, { group: name });
 }
 
 /** Null if the group did not come from another node. */
 function describe(state: ClusterState, group: Group): string | null {
-  const { arrival: { record, from }, config: { name } } = group;
+  const { followed: record, lastOwner: from, config: { name } } = group;
   const { node } = state.self;
   if (state.commands.some(({ command }) => command.type === "promote" && command.group === name)) {
     return `Group ${name} is running on ${node} after a forced promotion`;

@@ -200,11 +200,13 @@ function followRecord(state: ClusterState, group: Group): void {
   if (record === null) return;
   const mine = sameRun(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
-  watchArrival(state, group, record);
   // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
   if (ownEpoch && markHolds(state, group, record)) return;
-  const fresh = record.version > group.emittedVersion;
-  group.emittedVersion = Math.max(group.emittedVersion, record.version);
+  const fresh = record.version > (group.followed?.version ?? 0);
+  if (fresh) {
+    watchArrival(state, group, record);
+    group.followed = record;
+  }
   if (mine && record.epoch > group.epoch) {
     if (fresh) tellRecord(state, group, record);
     if (group.phase === "idle") beginLife(state, group, record);

@@ -36,7 +36,7 @@ export function deferStarts(state: ClusterState, group: Group): boolean {
 export function driveSearch(state: ClusterState, group: Group): void {
   const { name } = group.config;
   // The first record that an agent reads counts old cleanups, and the agent searches at its start.
-  const isCleanup = group.emittedVersion > 0 &&
+  const isCleanup = group.followed !== null &&
     (knownGroup(state, group)?.cleanups ?? 0) > group.cleanups;
   if (isCleanup && !state.maintenance && deferStarts(state, group)) {
     emit(state, { type: "search", group: name });

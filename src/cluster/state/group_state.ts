@@ -116,11 +116,12 @@ export interface Group {
   readonly memberSeen: Map<string, number>;
   /** When the present life began. */
   since: number;
-  /** Newest version given in a `record` effect. */
-  emittedVersion: number;
+  /** The record of the last `record` effect. */
+  followed: GroupRecord | null;
   decision: Decision;
-  /** For `groups/arrival.ts`: the last record seen, its owner, and the pending announcement. */
-  readonly arrival: { record: GroupRecord | null; from: string | null; text: string | null };
+  /** For `groups/arrival.ts`: the owner before a release, and the pending announcement. */
+  lastOwner: string | null;
+  announcement: string | null;
   /** When an own replica last got an order, see `groups/replica_orders.ts`. */
   orderedAt: number;
   /** Cleanups that the known record counts, and its version when the last one was seen there. */
@@ -183,12 +184,13 @@ export function createGroup(
     endedRun: null,
     memberSeen: new Map(),
     since: 0,
-    emittedVersion: 0,
+    followed: null,
     decision: {
       action: "wait",
       why: { rule: "unread", text: "The state of the group has not been read yet", known: {} },
     },
-    arrival: { record: null, from: null, text: null },
+    lastOwner: null,
+    announcement: null,
     orderedAt: -Infinity,
     cleanups: 0,
     cleanedIn: 0,

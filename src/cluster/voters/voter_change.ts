@@ -110,12 +110,14 @@ function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Ste
 }
 
 /**
- * A new voter does not hear the voter that it replaces. It may therefore be unable to find out that a
- * register is empty, and it is enough that it holds as many registers as the leader does.
+ * A new voter does not hear the voter that it replaces, so it may be unable to find out that a register
+ * is empty. It may lack as many registers as the leader knows to be empty.
  */
 function hasRegisters(state: ClusterState, voter: Voter): boolean {
-  const holds = state.membership.peers.get(voter.node)?.heartbeat?.holds;
-  return isHolder(state, voter) || holds === state.acceptor.accepted.size - 1;
+  const { holds, lacks = 0 } = state.membership.peers.get(voter.node)?.heartbeat ?? {};
+  const empty = [...state.registers.values()].filter(({ known }) => known?.record === null);
+  return isHolder(state, voter) ||
+    lacks <= empty.length && holds === state.acceptor.accepted.size - 1;
 }
 
 /**
