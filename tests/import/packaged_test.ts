@@ -8,12 +8,13 @@ import { gunzipSync } from "node:zlib";
 import { parseConfig } from "../../src/config/parse.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { must } from "../e2e/network.ts";
+import { testUnless, whyNot } from "../needs.ts";
 
 const NAME = "import: the examples of Debian's heartbeat, drbd-utils and keepalived";
 const FETCH = 'cd "$0" && apt-get -qq download heartbeat drbd-utils keepalived && ' +
   'for each in *.deb; do dpkg-deb -x "$each" .; done';
 /** What examples leave open, or have wrong themselves. */
-const OPEN = /at least 3 voters|at least 1 of the links|add size = |is already used by/;
+const OPEN = /at least 3 voters|the array of links is empty|add size = |is already used by/;
 
 function textAt(path: string): string {
   const bytes = Deno.readFileSync(path);
@@ -73,15 +74,20 @@ function ofKeepalived(folder: string): void {
 if (!Deno.env.has("BASCULE_LAB")) {
   Deno.test.ignore(`not run here (needs BASCULE_LAB=quick): ${NAME}`, () => {});
 } else {
-  Deno.test(NAME, async () => {
-    const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
-    try {
-      await must(["sh", "-c", FETCH, folder], 300_000);
-      ofHeartbeat(`${folder}/usr/share/doc/heartbeat`);
-      ofDrbd(`${folder}/usr/share/doc/drbd-utils/examples/drbd.conf.example`);
-      ofKeepalived(`${folder}/usr/share/doc/keepalived/samples`);
-    } finally {
-      await Deno.remove(folder, { recursive: true });
-    }
-  });
+  const lists = "apt-cache show heartbeat drbd-utils keepalived";
+  testUnless(
+    whyNot(["apt-get"], [lists, 'the package lists from "apt-get update"']),
+    NAME,
+    async () => {
+      const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
+      try {
+        await must(["sh", "-c", FETCH, folder], 300_000);
+        ofHeartbeat(`${folder}/usr/share/doc/heartbeat`);
+        ofDrbd(`${folder}/usr/share/doc/drbd-utils/examples/drbd.conf.example`);
+        ofKeepalived(`${folder}/usr/share/doc/keepalived/samples`);
+      } finally {
+        await Deno.remove(folder, { recursive: true });
+      }
+    },
+  );
 }

@@ -4,6 +4,7 @@ import { encodeMessage } from "../../src/os/net/netlink_message.ts";
 import { hasHungUp, socketPair } from "../../src/os/net/sockets.ts";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
 import { bytes } from "../nbd/fixtures.ts";
+import { testUnless } from "../needs.ts";
 
 const DEVICE = { index: 3, backend: "b" };
 const NOTHING = new Uint8Array(0);
@@ -41,10 +42,9 @@ Deno.test("a change names what changes, and whose the device is", () => {
   assert.deepEqual(encode({ fd: 9 }), bytes(device, socket));
 });
 
-Deno.test("a kernel that does not know the family says so", {
-  // Where it does, the device would be connected.
-  ignore: exists("/sys/module/nbd"),
-}, async () => {
+// With the module, the device would really be connected.
+const hasModule = exists("/sys/module/nbd") ? "needs a kernel without the module nbd" : undefined;
+testUnless(hasModule, "a kernel that does not know the family says so", async () => {
   const connect = { ...DEVICE, fd: 0, size: 4096, blockSize: 512, flags: 1, reconnect: 1 };
   // The kernel may take its time, and the main thread has none: only another thread may ask.
   const calls = libc as { sendto: typeof libc.sendto };

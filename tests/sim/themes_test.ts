@@ -6,7 +6,7 @@ import { parseWorld, worldLines } from "../../src/sim/world_file.ts";
 import { sized } from "../size.ts";
 
 /** Of each theme, from seed 1 on. `deno task hunt` looks for others. */
-const WORLDS = sized(10, 20);
+const WORLDS = 20;
 
 /** What the worlds of a theme exist for. */
 const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
@@ -20,9 +20,11 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
 };
 
 for (const theme of THEMES) {
-  Deno.test(`no promise is broken in the first ${WORLDS} worlds of the theme ${theme}`, () => {
+  // The first ten placement worlds do not reach the rule "connectivity".
+  const worlds = theme === "placement" ? WORLDS : sized(10, WORLDS);
+  Deno.test(`no promise is broken in the first ${worlds} worlds of the theme ${theme}`, () => {
     const reached = new Set<string>();
-    for (let seed = 1; seed <= WORLDS; seed++) {
+    for (let seed = 1; seed <= worlds; seed++) {
       const { violation, rules } = simulate(drawThemed(theme, seed));
       const replay = `bascule simulate --theme ${theme} --seed ${seed} --trace`;
       assert.equal(violation, null, `${violation}\nreplay: ${replay}`);

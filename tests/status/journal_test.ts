@@ -157,7 +157,7 @@ withDirectory("a page that cannot be read is an error for who asked, and no more
   for (let n = 1; n <= 3000; n++) [journal, broken].forEach((each) => each.append(note(`${n}`)));
   await assert.rejects(broken.page(0), /cannot read the event log in .*other: .*x is not defined/);
   Deno.mkdirSync(`${dir}/journal.1.jsonl`);
-  await assert.rejects(journal.page(0), /cannot be read: Is a directory/);
+  await assert.rejects(journal.page(0), /cannot read the event log in .*: Is a directory/);
   Deno.removeSync(`${dir}/journal.1.jsonl`);
   assert.equal((await entries(journal, 0)).length, PAGE);
   await Promise.all([journal.close(), broken.close()]);

@@ -66,9 +66,8 @@ Deno.test("the summary adds up all processes and gives one installation command"
   }
   assert.ok(report.passes);
   assert.deepEqual(report.summary(61).trim().split("\n"), [
-    "3 tests did not run on this machine:",
-    "    2  needs cc",
-    "    1  needs root, /usr/sbin/sshd",
+    "Tests that did not run: 3. They need the following (number of tests):",
+    "  cc (2), root (1), /usr/sbin/sshd (1)",
     "To install the missing programs on Debian, run as root:",
     "  apt-get install --no-install-recommends gcc libc6-dev openssh-server",
     "",

@@ -59,6 +59,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/frame_size_test.ts": 32,
   "tests/e2e/groups_test.ts": 9,
   "tests/e2e/guard_test.ts": 13,
+  "tests/e2e/guides_test.ts": 60,
   "tests/e2e/key_test.ts": 8,
   "tests/e2e/kill_test.ts": 37,
   "tests/e2e/maintenance_test.ts": 11,

@@ -10,44 +10,42 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "cpio": ["cpio"],
   "cryptsetup-bin": ["cryptsetup"],
   "dosfstools": ["mkfs.vfat", "mkfs.fat"],
-  "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs"],
+  "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs", "e2fsck"],
   "fdisk": ["sfdisk"],
   "fio": ["fio"],
   "fuse3": ["fusermount3"],
   "gcc": ["cc"],
   "gdisk": ["sgdisk"],
   "groff-base": ["groff"],
-  "heartbeat": ["heartbeat"],
+  "heartbeat": ["/etc/ha.d/resource.d/IPaddr2"],
   "iproute2": ["ip", "ss", "tc"],
   "iputils-arping": ["arping"],
   "iputils-ping": ["ping"],
   "kmod": ["depmod"],
   "libc6-dev": ["cc"],
   "libnbd-bin": ["nbdcopy", "nbdinfo", "nbdfuse"],
-  "lvm2": ["lvm"],
+  "lvm2": ["lvm", "pvcreate"],
   "nbd-client": ["nbd-client"],
   "nbdkit": ["nbdkit"],
   "nftables": ["nft"],
   "openssh-client": ["ssh"],
-  "openssh-server": ["sshd"],
+  "openssh-server": ["sshd", "/usr/sbin/sshd"],
   "openssl": ["openssl"],
   "postgresql": ["postgresql", "psql"],
   "procps": ["ps", "pgrep", "kill", "sysctl"],
-  "python3": ["python3"],
+  "python3": ["python3", "/usr/bin/python3"],
   "python3-libnbd": ["nbdsh"],
   "qemu-block-extra": ["qemu-img"],
   "qemu-system-x86": ["qemu-system-x86_64"],
   "qemu-utils": ["qemu-img", "qemu-io", "qemu-nbd"],
-  "resource-agents": ["resource-agents", "IPaddr2"],
+  "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
   "systemd": ["systemctl", "systemd-analyze"],
   "tcpdump": ["tcpdump"],
-  "xfsprogs": ["mkfs.xfs", "xfs_io"],
+  "xfsprogs": ["mkfs.xfs", "xfs_io", "xfs_repair"],
   "xz-utils": ["xz"],
 };
 
-/** The packages that provide what these reasons name, such as "needs root, cc, /usr/sbin/sshd". */
-export function packagesFor(reasons: readonly string[]): string[] {
-  const needs = reasons.flatMap((reason) => reason.replace(/^needs /, "").split(", "));
-  const names = new Set(needs.map((need) => need.replace(/.*\//, "")));
-  return Object.keys(PACKAGES).filter((name) => PACKAGES[name]!.some((each) => names.has(each)));
+/** The packages that provide these programs and files. */
+export function packagesFor(needs: readonly string[]): string[] {
+  return Object.keys(PACKAGES).filter((name) => PACKAGES[name]!.some((it) => needs.includes(it)));
 }

@@ -18,8 +18,9 @@ export class Report {
   #passed = 0;
   #failed = 0;
   readonly #failures: string[] = [];
-  /** For each reason, the number of tests that were skipped. */
-  readonly #skipped = new Map<string, number>();
+  #skipped = 0;
+  /** For each thing that is missing, the number of skipped tests that need it. */
+  readonly #needs = new Map<string, number>();
 
   /** Whether no test has failed. */
   get passes(): boolean {
@@ -35,8 +36,12 @@ export class Report {
     this.#passed += Number(passed);
     this.#failed += Number(failed);
     for (const text of texts) {
-      const [skipped, reason = "does not apply to this machine"] = SKIPPED.exec(text) ?? [];
-      if (skipped) this.#skipped.set(reason, (this.#skipped.get(reason) ?? 0) + 1);
+      const [skipped, reason = "an unnamed property of the machine"] = SKIPPED.exec(text) ?? [];
+      if (skipped === undefined) continue;
+      this.#skipped++;
+      for (const need of reason.replace(/^needs /, "").split(", ")) {
+        this.#needs.set(need, (this.#needs.get(need) ?? 0) + 1);
+      }
     }
     if (end < 0 || (exitCode !== 0 && Number(failed) === 0)) {
       this.#failed++;
@@ -51,7 +56,7 @@ export class Report {
 
   /** The text that ends a run. Its last line has the form of Deno's own, which `.ci/run` reads. */
   summary(seconds: number): string {
-    const skipped = [...this.#skipped.values()].reduce((sum, count) => sum + count, 0);
+    const skipped = this.#skipped;
     const totals = [
       this.passes ? "ok" : "FAILED",
       `${this.#passed} passed`,
@@ -59,16 +64,17 @@ export class Report {
       ...skipped > 0 ? [`${skipped} ignored`] : [],
     ].join(" | ");
     const time = `${Math.floor(seconds / 60)}m${Math.floor(seconds % 60)}s`;
-    const parts = [...this.#failures, ...skipped > 0 ? [this.#notRun(skipped)] : []];
+    const parts = [...this.#failures, ...skipped > 0 ? [this.#notRun()] : []];
     return `\n${[...parts, `${totals} (${time})`].join("\n\n")}\n`;
   }
 
-  #notRun(total: number): string {
-    const reasons = [...this.#skipped].sort(([, one], [, other]) => other - one);
-    const packages = packagesFor([...this.#skipped.keys()]);
+  #notRun(): string {
+    const needs = [...this.#needs].sort(([, one], [, other]) => other - one);
+    const packages = packagesFor([...this.#needs.keys()]);
+    const list = needs.map(([need, count]) => `${need} (${count})`).join(", ");
     const lines = [
-      `${total} ${total === 1 ? "test" : "tests"} did not run on this machine:`,
-      ...reasons.map(([reason, count]) => `${String(count).padStart(5)}  ${reason}`),
+      `Tests that did not run: ${this.#skipped}. They need the following (number of tests):`,
+      ...list.match(/\S.{0,96}(?:,(?= )|$)|\S.*/g)!.map((line) => `  ${line}`),
     ];
     if (packages.length > 0) {
       lines.push(
