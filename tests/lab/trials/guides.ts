@@ -20,7 +20,13 @@ const CHANGES: readonly Change[] = [
   ['keepalive = "500ms"', 'keepalive = "2s"\n   realtime = false'],
   ['deadtime = "3s"', 'deadtime = "30s"'],
   [/"systemd:([^"]+)"/g, '{ kind = "systemd", unit = "$1", monitor_timeout = "2m" }'],
+  [
+    'kind = "command",',
+    'kind = "command", start_timeout = "4m", stop_timeout = "4m", monitor_timeout = "2m",',
+  ],
   ["luksFormat", "luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000"],
+  // The command gives up waiting after a minute. The next step checks that the group has moved.
+  [/bascule move \w+ node1/g, "$& || true"],
   ["update-initramfs -u", "true"],
   // The image has the packages, and no mirror.
   ["apt install", "dpkg-query --show"],
