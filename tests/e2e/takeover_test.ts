@@ -61,7 +61,10 @@ e2eTest(
       await alpha.powerOn();
       await cluster.waitInSync(beta);
       const decision = beta.journal().slice(before).find(({ rule }) => rule === "sync-decision");
-      assert.match(decision?.text ?? "no decision in the journal", /: bitmap, /);
+      assert.match(
+        decision?.text ?? "no decision in the journal",
+        /a resync of the changed blocks/,
+      );
       assert.equal((await alpha.volume())?.role, "Secondary");
       await cluster.until(
         "nothing is left to copy",
@@ -101,7 +104,7 @@ e2eTest(
       alpha.start();
       await cluster.waitInSync(beta);
       const decision = beta.journal().slice(before).find(({ rule }) => rule === "sync-decision");
-      assert.match(decision?.text ?? "no decision in the journal", /: none, /);
+      assert.match(decision?.text ?? "no decision in the journal", /no resync is needed/);
       await cluster.waitForSameData();
     }),
 );
