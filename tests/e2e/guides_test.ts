@@ -3,9 +3,14 @@ import { withMachines } from "../guides/namespaces.ts";
 import { type Change, follow } from "../guides/runner.ts";
 import { guideText } from "../guides/steps.ts";
 import { startWebServers, withBmcs } from "../guides/surroundings.ts";
-import { e2eTest } from "./network.ts";
+import { testUnless } from "../needs.ts";
+import { namespacesMissing } from "../os/namespace.ts";
+import { systemdMissing } from "../resource/with_systemd.ts";
 
-const MACHINE = ["systemctl", "ssh", "sshd", "nsenter"];
+function guideTest(name: string, programs: readonly string[], test: () => Promise<void>): void {
+  const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", ...programs]);
+  testUnless(reason ?? (systemdMissing || undefined), name, test);
+}
 
 /** The replica is a file, and the volume is replicated but not mounted. */
 const WITHOUT_MOUNT: readonly Change[] = [
@@ -16,9 +21,9 @@ const WITHOUT_MOUNT: readonly Change[] = [
 ];
 
 // Breaks when a step of the guide fails, or when its failover test does not end as described.
-e2eTest(
+guideTest(
   "the HAProxy guide works as written",
-  [...MACHINE, "haproxy", "curl"],
+  ["haproxy", "curl"],
   () =>
     withMachines(["node1", "node2", "witness", "client"], async (site) => {
       await startWebServers(site);
@@ -27,9 +32,9 @@ e2eTest(
 );
 
 // Breaks when the fence script does not power off the right node through its BMC.
-e2eTest(
+guideTest(
   "the guide for two nodes with fencing works, without its mount",
-  [...MACHINE, "ipmitool", "ipmi_sim", "ping"],
+  ["ipmitool", "ipmi_sim", "ping"],
   () =>
     withMachines(
       ["node1", "node2", "client"],

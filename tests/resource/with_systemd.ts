@@ -13,8 +13,8 @@ async function withSystemd(command: readonly string[]): Promise<{ code: number; 
   return { code, said: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
-/** Why there is no systemd to be had; empty where there is. */
-const missing = await (async () => {
+/** Why systemd cannot run in namespaces on this machine; empty if it can. */
+export const systemdMissing = await (async () => {
   const reason = whyNot(["root", "cc", "systemctl"]);
   if (reason !== undefined) return reason;
   return (await withSystemd(["true"])).code === 0 ? "" : "needs namespaces in which systemd starts";
@@ -27,7 +27,9 @@ export function systemdTest(
   seconds: number,
   judge?: (said: string) => void,
 ): void {
-  if (missing !== "") return Deno.test.ignore(`not run here (${missing}): ${name}`, () => {});
+  if (systemdMissing !== "") {
+    return Deno.test.ignore(`not run here (${systemdMissing}): ${name}`, () => {});
+  }
   Deno.test(name, async () => {
     const program = new URL(file, import.meta.url).pathname;
     const command = [Deno.execPath(), "run", "-A", "--quiet", program, ...args];
