@@ -67,7 +67,7 @@ function splitBrainText(
     `  To compare the replicas, run "bascule volume status ${name}".`,
     `  To keep the data on ${kept} and DESTROY the changes on ${lost}, run on ${lost}: ` +
     `"bascule volume discard ${name}"`,
-    `  To keep the data on ${lost} instead, see "split brain" in the manual`,
+    `  To keep the data on ${lost} instead, see "Recovering from split brain" in the manual`,
   ].join("\n");
 }
 

@@ -38,10 +38,13 @@ export function keepPrimary({ volume, primary, secondary }: SplitNodes): string 
     `"bascule volume discard ${volume}" on ${secondary}`;
 }
 
-/** How to resolve a split brain in favour of the node that does not serve the volume. */
+/**
+ * How to resolve a split brain in favour of the node that does not serve the volume. Standby mode is
+ * not enough: the Primary would start the volume again for a resync, which blocks the promotion.
+ */
 export function keepSecondary({ volume, primary, secondary }: SplitNodes): string {
   return `To keep the data of ${secondary} and DISCARD the changes on ${primary}, run ` +
-    `"bascule standby ${primary}", then "bascule volume promote ${volume} --force" on ` +
-    `${secondary}, then "bascule unstandby ${primary}", and finally ` +
-    `"bascule volume discard ${volume}" on ${primary}`;
+    `"systemctl stop bascule" on ${primary}, then "bascule volume promote ${volume} --force" on ` +
+    `${secondary}, then "systemctl start bascule" on ${primary}. When ${primary} reports the ` +
+    `split brain again, run "bascule volume discard ${volume}" on ${primary}`;
 }

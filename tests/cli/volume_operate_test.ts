@@ -29,9 +29,10 @@ Deno.test("before a discard both sides are summed up: how much differs, who wrot
     "last write at about 2026-01-02T03:04:05.000Z",
     "  node2: 5 blocks changed since the replicas diverged, " +
     "last promoted at 2026-01-03T00:00:00.000Z",
-    '  To keep the data of node2 and DISCARD the changes on node1, run "bascule standby node1", ' +
-    'then "bascule volume promote data --force" on node2, then "bascule unstandby node1", and ' +
-    'finally "bascule volume discard data" on node1.',
+    '  To keep the data of node2 and DISCARD the changes on node1, run "systemctl stop ' +
+    'bascule" on node1, then "bascule volume promote data --force" on node2, then "systemctl ' +
+    'start bascule" on node1. When node1 reports the split brain again, run "bascule volume ' +
+    'discard data" on node1.',
   ]);
   const unknown = splitLines({ ...VOLUME, split: { ...SPLIT, blocks: null } }, "node1");
   assert.match(unknown[0]!, /Any number of blocks may differ\.$/);

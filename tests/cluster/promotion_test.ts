@@ -76,7 +76,7 @@ Deno.test("promotion: in place of an owner that is heard, it says what works", (
   promote(world, "b");
   world.run(1);
   const refused = world.node("b").commands.get(1);
-  assert.match(refused ?? "", /^a is online and running .*web\. Run "bascule standby a" first$/);
+  assert.match(refused!, /^a is online and running .*web\. Run "systemctl stop bascule" on a /);
 });
 
 Deno.test("promotion: without a quorum a new era begins, and whoever returns joins it", () => {

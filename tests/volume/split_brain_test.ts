@@ -79,7 +79,7 @@ Deno.test("both sides of a split brain show the same, and discard is the way out
 
   assert.match(
     operate(pair, 1, "discard")!,
-    /beta is Primary .* "bascule standby beta", .* --force" on alpha, /,
+    /beta is Primary .* "systemctl stop bascule" on beta, .* --force" on alpha, /,
   );
   assert.equal(operate(pair, 0, "discard"), null);
   assert.equal(pair.superblock(0).discard, true);

@@ -100,8 +100,9 @@ export async function runDiscard(
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
   const found = status.volumes.find((one) => one.name === name);
   const peer = found?.peers[0]?.node ?? "the other node";
-  for (const line of splitLines(found, node)) printLine(line);
-  if (found?.split !== undefined) {
+  // The agent refuses the command on a Primary, and explains why.
+  if (found?.split !== undefined && found.role !== "Primary") {
+    for (const line of splitLines(found, node)) printLine(line);
     const question =
       `DISCARD the changes to volume ${name} on ${node}, and overwrite its replica ` +
       `with the data of ${peer}?`;

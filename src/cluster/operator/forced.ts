@@ -241,10 +241,11 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
         return `${owner.node} is online and running group ${name}. To move the group, run ` +
           `"bascule move ${name}"`;
       }
+      // In standby mode, the owner would take the lease again to resync its volumes.
       const what = holdsAll(asking.replicas, record)
         ? `is online and running group ${name}`
         : `holds the lease of group ${name} to resync some of its volumes`;
-      return `${owner.node} ${what}. Run "bascule standby ${owner.node}" first`;
+      return `${owner.node} ${what}. Run "systemctl stop bascule" on ${owner.node} first`;
     }
   }
   return null;
