@@ -9,6 +9,7 @@
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { BoundedCommand, Config } from "../config/types.ts";
 import { runCommand } from "../resource/process/child.ts";
+import { eventText } from "../status/event_text.ts";
 import { formatLine } from "../status/logging.ts";
 
 /** So long is waited for what belongs together, milliseconds. */
@@ -70,7 +71,7 @@ export class Alerts {
     if (this.#command === undefined || NO_NEWS.has(note.rule)) return;
     const isTrouble = note.level === "warning" || note.level === "error";
     if (!isTrouble && !GOOD_NEWS.has(note.rule)) return;
-    if (this.#head === null || rank(note) >= rank(this.#head)) this.#head = note;
+    if (this.#head === null || isBetterSummary(note, this.#head)) this.#head = note;
     if (this.#lines.length >= MOST) this.#dropped++;
     else this.#lines.push(this.#line(note));
     this.#schedule();
@@ -160,7 +161,7 @@ export class Alerts {
         environment: {
           BASCULE_CLUSTER: this.#cluster,
           BASCULE_NODE: this.#node,
-          BASCULE_SUMMARY: saidOf(head),
+          BASCULE_SUMMARY: eventText(head),
         },
         input: [...lines, ...more, ""].join("\n"),
         onLine: () => {},
@@ -173,7 +174,7 @@ export class Alerts {
 
   #line(note: Note): string {
     const { level, rule, node } = note;
-    return formatLine({ time: new Date(), level, node: node ?? this.#node, rule }, saidOf(note));
+    return formatLine({ time: new Date(), level, node: node ?? this.#node, rule }, eventText(note));
   }
 
   #say(reason: string | null): void {
@@ -191,8 +192,10 @@ export class Alerts {
   }
 }
 
-function saidOf({ group, text }: Note): string {
-  return group === undefined ? text : `${group}: ${text}`;
+/** The later of two equal notes is the summary, but a failed link does not hide its failed node. */
+function isBetterSummary(note: Note, head: Note): boolean {
+  if (note.rule === "link-down" && head.rule === "peer-dead") return false;
+  return rank(note) >= rank(head);
 }
 
 /** How much a note says at three in the morning: an error, where a group runs now, other trouble. */

@@ -2,6 +2,7 @@
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
 import type { Note } from "../cluster/protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
+import { eventText } from "./event_text.ts";
 
 /** Levels, the least first. */
 export type LogLevel = Note["level"];
@@ -54,8 +55,8 @@ export function isOutputRead(): boolean {
 
 /** One line for a note. */
 export function logNote(note: Note): void {
-  const { level, rule, node, group, text } = note;
-  const shown = group === undefined ? text : `${group}: ${text}`;
+  const { level, rule, node } = note;
+  const shown = eventText(note);
   getLogger(CATEGORY)[level]("{text}", { text: shown, rule, ...(node !== undefined && { node }) });
 }
 

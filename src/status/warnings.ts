@@ -230,12 +230,17 @@ function configWarnings({ config, node, nodes, groups }: StatusDocument): Warnin
   if (others.length > 0) {
     const names = others.join(", ");
     const reference = pushed === null ? `that of ${node}` : "the pushed configuration";
+    // Before the first push, the reporting node may itself be the one with the wrong file.
+    const copy = pushed === null
+      ? "Copy the correct configuration file to each node that differs from it, and run " +
+        '"bascule config push"'
+      : `Copy the current configuration file to ${names}. If that file is already in place, ` +
+        `restart the agent on ${names}`;
     // The agent was started with a file that has not been pushed.
     const fix = file === null && running !== target && !config.missed
       ? `To apply the configuration that is running on ${node}, run "bascule config push" on ` +
         `${node}`
-      : "After a failover, each node would use its own version. Copy the current configuration " +
-        `file to ${names}. If that file is already in place, restart the agent on ${names}`;
+      : `After a failover, each node would use its own version. ${copy}`;
     found.push(
       warning(
         `CONFIGURATION MISMATCH: the configuration running on ${names} differs from ` +
@@ -246,7 +251,7 @@ function configWarnings({ config, node, nodes, groups }: StatusDocument): Warnin
   const order = pushed === null ? null : restartOrder({ nodes, groups }, pushed);
   if (order !== null && (file ?? running) === pushed) found.push(warning(order));
   if (voters) found.push(warning(`${voters}. To update the voters, run "bascule config push"`));
-  if (waitsFor) found.push(warning(`The pushed configuration is waiting for ${waitsFor}`));
+  if (waitsFor) found.push(warning(`The cluster is waiting for ${waitsFor}`));
   return found;
 }
 

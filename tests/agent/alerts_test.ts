@@ -38,6 +38,14 @@ const TAKEOVER = [
   note("warning", "session-lost", "the link is lost"),
 ];
 
+Deno.test("the summary names a failed node rather than its links", async () => {
+  const { told } = await alert('echo "$BASCULE_SUMMARY" >>"$1"', [
+    note("warning", "peer-dead", "Node b is down"),
+    note("warning", "link-down", "Link 0 from a to b is down"),
+  ]);
+  assert.equal(told, "Node b is down\n");
+});
+
 Deno.test("one message tells a takeover, and its summary where the group runs now", async () => {
   const script = 'echo "$BASCULE_CLUSTER $BASCULE_NODE: $BASCULE_SUMMARY" >>"$1"; cat >>"$1"';
   const { told, said } = await alert(script, TAKEOVER);

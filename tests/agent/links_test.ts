@@ -161,7 +161,7 @@ if (!hasTool("python3")) {
       }).output();
       assert.ok(success);
       await until("it is told", () => ends[1].states.length > 1);
-      assert.match(ends[1].states[1]!, /another program has changed .* systemctl disable --now/);
+      assert.match(ends[1].states[1]!, /another program has changed .*"systemctl disable --now/);
       await until("it is open again", () => ends[1].states.at(-1) === null);
       const frame = crypto.getRandomValues(new Uint8Array(700));
       ends[0].links.send("b", () => frame);

@@ -12,8 +12,8 @@ export function guardOf(
   const program = guardProgram();
   if (program !== null) return new GroupGuard({ group, program, ...options });
   if (resources.some(runsPrograms)) {
-    const text = `${group} has no guard because the agent was started without the launcher. Its ` +
-      "programs would keep running if the agent died";
+    const text = `Group ${group} has no guard because the agent was started without the ` +
+      "launcher. Its programs would keep running if the agent died";
     options.note({ level: "info", rule: "guard-absent", text, known: {} });
   }
   return undefined;

@@ -42,11 +42,14 @@ export class Reception {
       return this.#outsiders.handle(frame, boottimeMs(), answer) ? frame : null;
     }
     if (!this.#refused.add(opened.error, boottimeMs())) return null;
+    const advice = opened.error === "key" || opened.error === "hmac"
+      ? `. A node probably has a different cluster key. Run "bascule status" on ${this.#node}`
+      : "";
     this.#note({
       level: "warning",
       rule: "frames-refused",
       text: `${this.#node} rejected packets that are not valid heartbeats of this cluster ` +
-        `(${opened.error}: ${opened.detail})`,
+        `(${opened.error}: ${opened.detail})${advice}`,
       known: this.#refused.counts,
     });
     return null;

@@ -11,6 +11,7 @@ import { multiple, optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { choice, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
+import { eventText } from "../../status/event_text.ts";
 import { formatFacts } from "../../status/amounts.ts";
 import { AgentUnreachable } from "../../status/client.ts";
 import { PAGE } from "../../status/journal.ts";
@@ -218,7 +219,7 @@ async function ask(
 
 /** The line that the log has for it, with what was known. */
 export function formatEntry({ time, level, rule, group, node, text, known }: JournalEntry): string {
-  const said = group === undefined ? text : `${group}: ${text}`;
+  const said = eventText({ group, text });
   const facts = formatFacts(known);
   return formatLine(
     { time: new Date(time), level, node, rule },

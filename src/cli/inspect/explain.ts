@@ -108,10 +108,11 @@ export function explainGroup(
     lines.push(`  because    ${why.text}`);
     if (Object.keys(why.known).length > 0) lines.push(`  known      ${formatFacts(why.known)}`);
   }
+  const able = quorum.have ? "can take over" : "cannot take over without quorum";
   const rows = candidates.map(({ node: candidate, against, reaches, of }, index) => [
     index === 0 ? "  candidates" : "",
     candidate,
-    against ?? (candidate === owner ? "is the active node" : "can take over"),
+    against ?? (candidate === owner ? "is the active node" : able),
     of === 0
       ? ""
       : reaches === null

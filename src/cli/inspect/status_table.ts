@@ -96,8 +96,8 @@ function groupRow({ name, owner, state, resources, reason }: GroupStatus): strin
   const unusual = state === "running" ? "running" : "stopped";
   const shown = resources.map(({ id, state: its }) => its === unusual ? id : `${id} (${its})`);
   const why = reason === undefined ? [] : [reason];
-  const here = resources.every((each) => each.state === "stopped") ? [] : shown;
-  return [name, owner ?? "-", state, [...here, ...why].join(", ")];
+  const local = resources.every((each) => each.state === "stopped") ? [] : [shown.join(", ")];
+  return [name, owner ?? "-", state, [...local, ...why].join("; ")];
 }
 
 /** `Primary (frozen)` while clients wait. */

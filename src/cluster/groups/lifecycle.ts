@@ -116,6 +116,8 @@ function decideNow(state: ClusterState, group: Group): Decision {
       : "debug";
     note(state, level, why.rule, why.text, why.known, { group: group.config.name });
     if (action === "take") warnOfLoss(state, group);
+    // The next start on this node ends an outage, so it is not announced as a switchover.
+    if (why.rule === "no-candidate" && group.failed !== null) group.lastOwner = null;
   }
   // A start comes to its end first, unless it is a stop that was asked for.
   const mayLeave = group.phase !== "starting" || why.rule === "operator-stop";

@@ -16,6 +16,7 @@ import {
   knownGroup,
   note,
 } from "../state/cluster_state.ts";
+import { ownEra } from "../register/era.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 
@@ -160,11 +161,15 @@ export function votersToPush(state: ClusterState): string | null {
 export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string | null {
   const wanted = state.pushed.nodes.map(({ name }) => name);
   const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));
-  const stale = absent.find((name) =>
-    name === state.self.node
+  const stale = absent.find((name) => {
+    const isSelf = name === state.self.node;
+    const heartbeat = state.membership.peers.get(name)?.heartbeat;
+    // A voter of a past era discards its votes automatically when it is readmitted.
+    if ((isSelf ? ownEra(state) : heartbeat?.era ?? 0) < (record.era ?? 0)) return false;
+    return isSelf
       ? [...state.acceptor.accepted.keys()].some((register) => register !== "cluster")
-      : (state.membership.peers.get(name)?.heartbeat?.holds ?? 0) > 0
-  );
+      : (heartbeat?.holds ?? 0) > 0;
+  });
   if (stale !== undefined) {
     return `${stale}, a former voter, to be reset. On ${stale}, stop the agent, move ` +
       "voter.log and voter.mark out of the state directory, and start the agent again";

@@ -276,7 +276,7 @@ export class Runner {
     slot.state = "failed";
     if (this.#goal === "down" || this.#rewind <= resource) return;
     if (hasRun) return this.#fail(now, resource, why);
-    if (this.#started) return this.#fail(now, resource, `it did not start: ${why}`);
+    if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;
     this.#halted = true;
     this.#do.note("error", "start-failed", resource, reason);

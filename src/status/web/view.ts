@@ -6,6 +6,7 @@
 
 import type { WalkProgress } from "../../volume/types.ts";
 import { count, formatBytes, formatDuration, formatFacts } from "../amounts.ts";
+import { eventText } from "../event_text.ts";
 import type { JournalEntry } from "../journal_entries.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Warning } from "../warning.ts";
@@ -27,7 +28,7 @@ export function viewOf({ document, events }: Snapshot, port: number | null, now:
     {},
     header(document, now),
     verdict(warnings),
-    section("Groups", document.groups.map((group) => groupCard(group, document.node))),
+    section("Groups", document.groups.map((group) => groupCard(group, document))),
     section("Volumes", document.volumes.map((volume) => volumeCard(volume, document.node))),
     section("Nodes", [
       element(
@@ -94,7 +95,7 @@ function card(title: readonly Tree[], ...rest: readonly Tree[]): Element {
   return element("article", {}, element("h3", {}, ...title), ...rest);
 }
 
-function groupCard(group: GroupStatus, here: string): Element {
+function groupCard(group: GroupStatus, { node: here, quorum }: StatusDocument): Element {
   const { name, owner, state, reason, why, resources, candidates = [] } = group;
   const tone = state === "running"
     ? "good"
@@ -108,8 +109,9 @@ function groupCard(group: GroupStatus, here: string): Element {
     const bad = its === "failed" || its === "unclean";
     return element("li", bad ? { class: "error" } : {}, shown);
   });
+  const able = quorum.have ? "can take over" : "cannot take over without quorum";
   const others = candidates.filter(({ node }) => node !== owner).map(({ node, against }) =>
-    against === null ? `${node} can take over` : `${node}: ${against}`
+    against === null ? `${node} ${able}` : `${node}: ${against}`
   );
   return card(
     [name, " ", badge(state, tone), ...where],
@@ -211,7 +213,7 @@ function decisions(events: readonly JournalEntry[], now: number): Element {
       element(
         "p",
         level === "info" ? {} : { class: level },
-        group === undefined || text.startsWith(group) ? text : `${group}: ${text}`,
+        eventText({ group, text }),
       ),
       ...(facts === "" ? [] : [element("p", { class: "quiet" }, facts)]),
     );
