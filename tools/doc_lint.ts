@@ -1,5 +1,6 @@
 /**
- * `deno task doc` checks that every exported symbol is documented.
+ * `deno task doc` checks that every exported symbol is documented, and that the manual and the
+ * messages contain none of the idioms of `idioms.ts`.
  *
  * It reads the output of `deno doc --json`. It does not use `deno doc --lint`, which also requires
  * a comment on each field and an explicit type on each constant. In this project, the name and type
@@ -11,6 +12,8 @@
  *
  * @module
  */
+import { idiomsIn, isChecked } from "./idioms.ts";
+import { filesUnder, textOf } from "./source_tree.ts";
 
 /** A place that lacks documentation. */
 export interface Gap {
@@ -152,10 +155,14 @@ function main(): number {
     return 1;
   }
   const output: DocOutput = JSON.parse(new TextDecoder().decode(result.stdout));
-  const gaps = [...findGaps(output, rootUrl.href), ...foldersWithoutModuleComment(`${root}/src`)];
+  const gaps = [
+    ...findGaps(output, rootUrl.href),
+    ...foldersWithoutModuleComment(`${root}/src`),
+    ...filesUnder().filter(isChecked).flatMap((path) => idiomsIn(path, textOf(path))),
+  ];
   for (const gap of gaps) say(`${gap.where}: ${gap.what}`);
   if (gaps.length > 0) {
-    say(`doc lint: ${gaps.length} gaps in ${files.length} files; add a /** comment */ to each`);
+    say(`doc lint: ${gaps.length} problems; see the lines above`);
     return 1;
   }
   return 0;
