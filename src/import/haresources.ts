@@ -96,7 +96,7 @@ function readItem(
   }
   const notes = [
     `use "systemd:${script}" instead if the service has a unit, or "heartbeat:${script}" if ` +
-    "the script is in resource.d; the service must not be started at boot",
+    "the script is in resource.d; disable the service at boot",
   ];
   return [{ toml: tomlText(`lsb:${script}`), notes }];
 }

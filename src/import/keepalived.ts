@@ -129,7 +129,7 @@ function noteDifferences(first: Side, others: readonly Side[], draft: Draft): vo
         `${within} differs between the nodes, and the version of ${first.node.name} was ` +
           `imported: only ${node.name} has ` +
           quoted(file, line, words) + (words[0] === "interface"
-            ? "; if the interface names differ, omit interface, and bascule selects the " +
+            ? '; if the interface names differ between nodes, omit "interface", and bascule selects the ' +
               "interface by the network of the address"
             : "; add it manually if it should apply"),
       );

@@ -12,7 +12,8 @@ export const AGENT_RULES = {
   "scheduling": soon(
     "The agent has no real-time priority, or cannot lock its memory. Under heavy load, other " +
       "nodes may declare the node dead.",
-    "Grant the capability that the message names. To run without real-time priority, set " +
+    "Run the agent as root, or grant it CAP_SYS_NICE and CAP_IPC_LOCK with `AmbientCapabilities=` " +
+      "in its systemd unit. To run without real-time priority, set " +
       "`realtime = false`.",
   ),
   "state-directory": now(

@@ -22,7 +22,10 @@ export const DECISION_RULES = {
   "quorum-new": news(
     "Quorum was just regained. The node waits briefly in case more nodes become reachable.",
   ),
-  "unread": news("The node has not read the state of the group yet."),
+  "unread": news(
+    "The node has not yet read the state of the group from the voters. It does so automatically " +
+      "as soon as it has quorum.",
+  ),
   "maintenance": news(
     "The cluster is in maintenance mode. No group is started, stopped, moved or failed over.",
   ),
@@ -151,7 +154,7 @@ export const LIFE_RULES = {
       "ends.",
     "Start the resource manually, or run `bascule maintenance off` to let the cluster recover it.",
   ),
-  "failure-aged": news("The ban has expired, so the group may run on the node again."),
+  "failure-aged": news("The ban has expired, so the group is allowed to run on the node again."),
   "shrink": soon(
     "The volume is degraded: a replica was removed from the in-sync set and no longer receives " +
       "writes.",

@@ -101,7 +101,7 @@ export const REPLICA_RULES = {
   "hand-over": soon(
     "A disk failed, so the group must fail over. In a two-node cluster with fencing, this event " +
       "is also logged when a node shuts down and hands its vote to the other node.",
-    "If the message reports a failed disk, replace that disk.",
+    "If `bascule status` shows a replica as Diskless, replace that disk. A shutdown needs no action.",
   ),
 } satisfies Record<string, Explanation>;
 

@@ -238,8 +238,8 @@ function configWarnings({ config, node, nodes, groups }: StatusDocument): Warnin
         `restart the agent on ${names}`;
     // The agent was started with a file that has not been pushed.
     const fix = file === null && running !== target && !config.missed
-      ? `To apply the configuration that is running on ${node}, run "bascule config push" on ` +
-        `${node}`
+      ? `To apply the configuration file of ${node} to all nodes, run "bascule config push --copy" ` +
+        `on ${node}`
       : `After a failover, each node would use its own version. ${copy}`;
     found.push(
       warning(

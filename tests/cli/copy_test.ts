@@ -100,7 +100,7 @@ withMachines("one node that cannot take the files keeps them from all", async (m
   );
   await fails(
     "rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key",
-    /^1,,w: .*contains different keys/,
+    /^1,,w: .*exists with different keys/,
   );
   const lock = lockFolderOf(`${machines.dir}/w/etc/bascule.toml`);
   await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is in progress/)

@@ -176,7 +176,7 @@ Deno.test("status shows maintenance, pings, and every configuration that is not 
   const unpushed = show({ config: { ...CONFIG, pushed: "bbbb" }, nodes });
   assert.match(
     unpushed[0]!,
-    /the pushed configuration\. To apply .* "bascule config push" on node1/,
+    /the pushed configuration\. To apply .* "bascule config push --copy" on node1/,
   );
   const unvoted = { ...CONFIG, voters: "witness has no vote yet" };
   assert.equal(

@@ -6,7 +6,7 @@ import { PAGES } from "./pages.ts";
 const QUESTIONS: readonly (readonly [question: string, search: string, answer: RegExp])[] = [
   ["Are both disks really the same?", "compare", /bascule volume verify/],
   ["How do I recover from split brain?", "split brain", /bascule volume discard/],
-  ["What if a resync is stuck?", "stuck", /restarts automatically/],
+  ["What if a resync is stuck?", "stuck", /resumes automatically/],
   ["Does a resync starve my service?", "resync", /latency_factor/],
   ["Does a kernel update break replication?", "kernel module", /nothing has to be rebuilt/],
   ["Which timeout do clients need?", "timeout", /longer than the (worst|longest|slowest)/],

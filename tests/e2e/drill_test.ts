@@ -140,7 +140,10 @@ e2eTest(
         stderr,
         /the move to beta failed: group web was moved to beta and failed on that node: .*app/,
       );
-      assert.match(stderr, /web failed on beta\. Fix the cause, then run "bascule cleanup web"\n$/);
+      assert.match(
+        stderr,
+        /web failed on beta and is banned there\. Fix the cause, then run "bascule cleanup web"\n$/,
+      );
       assert.doesNotMatch(stdout, /The drill succeeded/);
       await cluster.waitForOwner(alpha);
       await asBefore(cluster);

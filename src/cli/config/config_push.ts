@@ -27,7 +27,8 @@ import { sshOptions } from "../base/ssh.ts";
 const IN_VAIN =
   "the configuration was not applied, because a service would be stopped and could not start again";
 const COPIED =
-  "The copied files remain on the nodes. An agent that starts or restarts will use them";
+  "The copied files remain on the nodes, and an agent that restarts will use them. Fix the error " +
+  "and push again, or restore the previous file on every node";
 
 /** The command `config push`. */
 export const configPushCommand = defineCommand(

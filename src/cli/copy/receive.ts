@@ -185,8 +185,8 @@ function checkKeys(parcel: Parcel): void {
     return;
   }
   throw new CommandError(
-    `${parcel.path} contains different keys, possibly from another cluster. To change the key, ` +
-      'use "bascule config key --add". If no agent uses that key file, move it away',
+    `${parcel.path} already exists with different keys, possibly from another cluster. If no agent ` +
+      'uses that file, move it away. To change the cluster key, run "bascule config rotate-key"',
   );
 }
 

@@ -61,7 +61,7 @@ function groupObjections(
   }
   const failed = Object.keys(failures);
   const found = failed.map((node) =>
-    `${name} failed on ${node}. Fix the cause, then run "bascule cleanup ${name}"`
+    `group ${name} failed on ${node} and is banned there. Fix the cause, then run "bascule cleanup ${name}"`
   );
   const others = candidates.filter(({ node }) => node !== owner);
   if (others.length === 0) found.push(`no other node is a candidate for ${name}`);

@@ -151,7 +151,7 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
   };
   const played = isWhatIf(happenings);
   if (faults !== undefined && played) {
-    refuse("--faults replays the faults in its file, and cannot be combined with what-if options");
+    refuse("--faults replays recorded faults, and cannot be combined with options such as --crash");
   }
   if (seed !== undefined && faults !== undefined) {
     refuse("--seed and --faults each select a world. Use only one of them");

@@ -67,9 +67,11 @@ function noteBehind(state: ClusterState): void {
   pair.behind = behind;
   if (!behind) return;
   const { node } = state.self;
-  const text = `The other node changed the cluster state alone, and ${node} has not received the ` +
-    `change, so ${node} cannot take over any group. If the other node is permanently lost, run ` +
-    `"bascule volume promote VOLUME --force" on ${node}`;
+  const text =
+    `${node} has missed a change of the cluster state, so it cannot take over any group. ` +
+    "Bring the other node back. If that node is permanently lost, make sure that it is off, and run " +
+    `"bascule volume promote VOLUME --force" on ${node}. Writes that only the lost node has are ` +
+    "then LOST";
   note(state, "warning", "behind", text, {});
 }
 

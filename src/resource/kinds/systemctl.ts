@@ -66,7 +66,7 @@ export function systemctl(
 ): Promise<CommandResult> {
   if (!hasSystemd()) {
     return Promise.reject(
-      new Error("systemd is not running. Use a different kind of resource"),
+      new Error('systemd is not running. Use a "process", "command" or "lsb" resource instead'),
     );
   }
   const command = ["systemctl", "--no-pager", "--no-ask-password", ...args];

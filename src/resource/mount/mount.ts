@@ -74,7 +74,10 @@ export class MountKind implements ResourceKind {
     const { runtimeDir, log } = this.#context;
     if (volume !== undefined && runtimeDir !== undefined) {
       const tell = () =>
-        log("info", `${id}: waiting for "bascule volume format" or "bascule volume fsck"`);
+        log(
+          "info",
+          `${id}: waiting for "bascule volume format" or "bascule volume fsck" to finish`,
+        );
       await whenNotHeld(runtimeDir, volume, signal, tell);
     }
     // A restart in place leaves the volume as it is, whatever has become of its device.

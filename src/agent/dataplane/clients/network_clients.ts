@@ -85,8 +85,9 @@ export class NetworkClients {
     try {
       this.#left.turn(now);
     } catch (error) {
-      const text = "cannot notify the clients of the previous active node, so they may hang " +
-        `until they time out: ${error}`;
+      const text =
+        "cannot reset the connections that clients had to the previous active node, so " +
+        `those clients may hang until they time out: ${error}`;
       this.#host.note("warning", "export-left-clients", text);
     }
   }
