@@ -112,7 +112,7 @@ Deno.test("errors of the server reject the request and leave the connection usab
       (error) =>
         error instanceof NbdRequestError && error.error === NBD_ERROR.ENOSPC &&
         error.message ===
-          `NBD WRITE at ${DATA.size}, 512 bytes: ENOSPC: the range ends beyond the volume`,
+          `NBD WRITE at ${DATA.size}, 512 bytes: ENOSPC: the range extends beyond the end of the volume`,
     );
     assert.equal((await connection.read(0, 512)).length, 512);
     await connection.disconnect();
@@ -125,7 +125,7 @@ Deno.test("an export that is not there, and a socket that is not there, are told
     used.push(harness);
     await assert.rejects(
       NbdConnection.open(harness.path, "none"),
-      /export "none" is refused: no export has this name/,
+      /the server refused export "none": no export has this name/,
     );
     await assert.rejects(
       NbdConnection.open(`${harness.path}.none`),

@@ -62,7 +62,7 @@ async function refusesRotation({ alpha, network }: Cluster, ssh: string): Promis
   const before = await sh(network.directory, `chmod 644 witness/etc/key; ${files}`);
   const { code, stderr } = await alpha.bascule("config", "rotate-key", ssh);
   assert.equal(code, 1);
-  assert.match(stderr, /^witness: .*chmod 600 it\nNo key was changed/);
+  assert.match(stderr, /^witness: .*"chmod 600"\nNo key was changed/);
   assert.equal(await sh(network.directory, `chmod 600 witness/etc/key; ${files}`), before);
 }
 

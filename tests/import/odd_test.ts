@@ -279,7 +279,7 @@ vrrp_instance W {\n  track_script {\n    c\n  }\n}\n`;
     top,
     /- V differs between .* version of a was imported: only b has 1:\d+, "10\.0\.0\.6\/24"; add it manually/,
   );
-  assert.match(top, /only b has 1:\d+, "interface ens33"; .* omit interface/);
+  assert.match(top, /only b has 1:\d+, "interface ens33"; .* omit "interface"/);
   assert.doesNotMatch(top, /priority/);
   assert.match(text, /name = "c-W".*status = \["\/bin\/c"\]/);
 });
