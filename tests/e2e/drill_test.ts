@@ -142,7 +142,7 @@ e2eTest(
       );
       assert.match(
         stderr,
-        /web failed on beta and is banned there\. Fix the cause, then run "bascule cleanup web"\n$/,
+        /web failed on beta\. Fix the cause, then run "bascule cleanup web"\n$/,
       );
       assert.doesNotMatch(stdout, /The drill succeeded/);
       await cluster.waitForOwner(alpha);

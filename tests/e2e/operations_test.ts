@@ -169,7 +169,10 @@ e2eTest(
         await network.cut("alpha", ["client"]);
         await cluster.waitForOwner(beta);
         const said = alpha.journal().find(({ rule }) => rule === "connectivity");
-        assert.match(said?.text ?? "", /beta reaches 1 of 1 ping targets, alpha reaches 0.* 2 s /);
+        assert.match(
+          said?.text ?? "",
+          /beta reaches 1 of 1 ping targets and alpha reaches 0.* 2 s /,
+        );
         assert.deepEqual([said?.known.own, said?.known.reaches], [0, 1]);
         assert.match(await say(beta, "status"), /alpha .*0 of 1; unreachable: 10\.88\.0\.100/);
 

@@ -9,6 +9,13 @@ import { keepWriting, SyncedFiles } from "./synced_files.ts";
 
 const NAME = "two servers and a witness with kernels of their own";
 
+/**
+ * User-mode Linux needs less than half the time of emulation. Its Linux 6.1 assumes a fixed size for the
+ * processor's register state, which the AMX registers exceed.
+ */
+const EMULATED = lackForLab(false) !== "" ||
+  /\bamx_tile\b/.test(Deno.readTextFileSync("/proc/cpuinfo"));
+
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
   async "the unit of systemd runs the agents, and all is well"(lab) {
     // Breaks when the unit does not fit the agent, or the executable needs what a plain Debian lacks.
@@ -55,7 +62,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
 };
 
 async function play(context: Deno.TestContext): Promise<void> {
-  const lab = await Lab.create(PLAIN, true);
+  const lab = await Lab.create(PLAIN, EMULATED);
   try {
     for (const [name, scene] of Object.entries(SCENES)) {
       const settled = () => lab.settle().then(() => scene(lab));
@@ -67,6 +74,6 @@ async function play(context: Deno.TestContext): Promise<void> {
   }
 }
 
-const needs = Deno.env.has("BASCULE_LAB") ? lackForLab(true) : "BASCULE_LAB=quick";
+const needs = Deno.env.has("BASCULE_LAB") ? lackForLab(EMULATED) : "BASCULE_LAB=quick";
 if (needs === "") Deno.test({ name: NAME, fn: play, timeout: 30 * 60_000 });
 else Deno.test.ignore(`not run here (needs ${needs}): ${NAME}`, () => {});

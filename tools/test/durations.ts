@@ -87,7 +87,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/upgrade_test.ts": 25,
   "tests/e2e/volume_test.ts": 6,
   "tests/e2e/watchdog_test.ts": 26,
-  "tests/lab/cluster_test.ts": 285,
+  "tests/lab/cluster_test.ts": 120,
   "tests/os/namespace_test.ts": 6,
   "tests/resource/group_runner_test.ts": 6,
   "tests/resource/guard_test.ts": 6,

@@ -45,6 +45,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "resource-agents": ["resource-agents", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"],
   "systemd": ["systemctl", "systemd-analyze"],
   "tcpdump": ["tcpdump"],
+  "user-mode-linux": ["linux.uml"],
   "xfsprogs": ["mkfs.xfs", "xfs_io", "xfs_repair"],
   "xz-utils": ["xz"],
 };

@@ -42,7 +42,7 @@ const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
 const WIDTHS: Readonly<Record<string, number>> = {
   // The demo has a deadtime of one second, and without root its agents have no real-time priority.
   "tests/demo/demo_test.ts": 3,
-  // Three emulated machines keep two cores busy.
+  // Three guests keep two cores busy.
   "tests/lab/cluster_test.ts": 2,
 };
 
