@@ -81,13 +81,13 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
 }
 
 /**
- * Orders replicas of one generation. A replica that has left the in-sync set, or has not joined it
- * yet, may bear the generation without its later writes. A power loss makes a replica Consistent
- * whether it was a member or not; the member is then the one that keeps dirty bits for the other.
+ * Orders replicas of one generation. A replica whose join was never recorded bears the generation
+ * without its later writes, and may even consider itself UpToDate. The replica that keeps dirty bits
+ * for the other is the one that continued, so this counts before the disk state.
  */
 function completeness({ disk, aheadOf }: ReplicaHealth): number {
-  if (disk === "Consistent") return aheadOf === undefined ? 1 : 2;
-  return disk === "UpToDate" ? 3 : 0;
+  if (disk !== "UpToDate" && disk !== "Consistent") return 0;
+  return (aheadOf === undefined ? 0 : 2) + (disk === "UpToDate" ? 2 : 1);
 }
 
 /**
