@@ -203,3 +203,22 @@ Deno.test("a forced quorum does not continue a sole replica that a promotion has
   assert.equal(ask(world, "a", { type: "promote", group: "web" }), null);
   assert.equal(world.owner(), "a");
 });
+
+Deno.test("a peer that ran alone and was confirmed off does not run a second copy when it returns", () => {
+  const world = withoutVolume({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
+  lose(world, "a");
+  world.until("b serves", () => world.owner() === "b", 20 * DEADTIME);
+  lose(world, "b");
+  world.start("a");
+  world.run(3 * DEADTIME);
+  assert.equal(ask(world, "a", { type: "confirmOff", node: "b" }), null);
+  world.until("a serves", () => world.owner() === "a", 20 * DEADTIME);
+  world.watch = () => assert.ok(!world.serving().includes("b"));
+  world.start("b");
+  world.until("b votes", () => votes(world, "a") === 2, 20 * DEADTIME);
+  world.run(10 * DEADTIME);
+  assert.equal(world.owner(), "a");
+  world.watch = null;
+  world.crash("a");
+  world.until("b takes over", () => world.owner() === "b", 20 * DEADTIME);
+});

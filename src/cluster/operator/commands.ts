@@ -168,7 +168,7 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
     case "hold":
       return hold(state, pending);
     case "confirmOff":
-      return confirmOff(state, command.node);
+      return confirmOff(state, pending, command.node);
     case "forceQuorum":
       return forceQuorum(state, pending);
     case "promote":

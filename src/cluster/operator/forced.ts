@@ -30,8 +30,9 @@ import { failureText } from "../protocol/wording.ts";
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
 const ADMITTED_WITHIN = 6;
 
-/** A person states that a node is off: in a pair this is worth as much as a confirmed fence. */
-export function confirmOff(state: ClusterState, node: string): Progress {
+/** An administrator states that a node is off. In a pair, this counts as a confirmed fence. */
+export function confirmOff(state: ClusterState, pending: PendingCommand, node: string): Progress {
+  if (pending.recorded) return forceQuorum(state, pending);
   const { config: { cluster: { quorum }, volumes }, pair, membership } = state;
   const peer = membership.peers.get(node);
   if (peer === undefined) {
@@ -55,6 +56,10 @@ export function confirmOff(state: ClusterState, node: string): Progress {
         `run "bascule volume promote VOLUME --force" on ${state.self.node}; writes that only ` +
         `${node} has are then lost`,
     );
+  }
+  if (quorum === "fencing" && !pair.joint) {
+    // The peer may have decided alone, and would continue alone after its return. A new era ends that.
+    return canDecide(state) ? { done: true } : forceQuorum(state, pending);
   }
   const lends = quorum === "fencing" && (record === null || record.solo !== state.self.node);
   if (lends) {

@@ -358,7 +358,9 @@ export class Injector {
     const { agent } = machine;
     if (agent === null) return;
     if (command.type === "promote") this.#forced(command.group);
-    if (command.type === "forceQuorum") {
+    const beginsEra = command.type === "confirmOff" && !agent.state.pair.joint &&
+      this.#world.file.cluster.quorum === "fencing" && this.#world.file.volumes.length === 0;
+    if (command.type === "forceQuorum" || beginsEra) {
       for (const { name } of this.#world.file.groups) this.#forced(name);
     }
     if (command.type === "confirmOff") this.#world.machine(command.node).guards.clear();
