@@ -14,6 +14,11 @@ import { DOCUMENT, RUNNING } from "./fixtures.ts";
 const MAIN_MODULE = new URL("../../main.ts", import.meta.url).href;
 const EVIL = `<img src=x onerror="alert('1')">&`;
 
+const WEB_RUNS: StatusDocument = {
+  ...DOCUMENT,
+  groups: [{ ...DOCUMENT.groups[0]!, resources: [] }, DOCUMENT.groups[1]!],
+};
+
 interface Rig {
   readonly port: number;
   readonly notes: string[];
@@ -199,6 +204,41 @@ portTest("a page of a stranger cannot read it under a name of its own", async ({
   assert.equal(await codeFor("Host: localhost", "Host: evil.net"), "400");
   // Load balancers ask so.
   assert.match(await ask("GET /health HTTP/1.0"), /^HTTP\/1\.1 503 /);
+});
+
+portTest("health paths answer OPTIONS, which HAProxy sends by default", async ({ ask }) => {
+  assert.match(await ask("OPTIONS /health/groups/web HTTP/1.0"), /^HTTP\/1\.1 200 web is running/);
+  assert.match(await ask("OPTIONS /health/groups/mail HTTP/1.0"), /^HTTP\/1\.1 503 mail is/);
+  assert.match(await ask("POST /health HTTP/1.0"), / 405 [^]*\r\nallow: GET, HEAD, OPTIONS\r\n/);
+  assert.match(await ask("OPTIONS /healthy HTTP/1.0"), / 405 /);
+}, WEB_RUNS);
+
+portTest("a probe with an unlisted host name gets the status code only", async ({ ask }) => {
+  const probe = (path: string) => ask(`GET ${path} HTTP/1.1`, "Host: node1.example.net:6940");
+  for (const [group, code] of [["web", 200], ["mail", 503], ["x", 404]]) {
+    const answer = await probe(`/health/groups/${group}`);
+    assert.ok(answer.startsWith(`HTTP/1.1 ${code} add node1.example.net to status.names`), answer);
+    assert.doesNotMatch(answer, /web|mail/);
+  }
+  assert.match(await probe("/metrics"), /^HTTP\/1\.1 421 /);
+  assert.match(await probe("/health/../v1/status"), /^HTTP\/1\.1 404 /);
+}, WEB_RUNS);
+
+portTest("the absolute form and leading empty lines are accepted", async ({ ask }) => {
+  const cases: [string[], number][] = [
+    [["GET http://node1:6940/metrics?x HTTP/1.1", "Host: evil.net"], 200],
+    [["GET HTTP://[2001:db8::1] HTTP/1.0"], 200],
+    [["GET http://node1?x HTTP/1.0"], 200],
+    [["GET http://evil.net/metrics HTTP/1.1", "Host: node1"], 421],
+    [["GET http://evil.net@node1/metrics HTTP/1.0"], 400],
+    [["GET http:///metrics HTTP/1.0"], 400],
+    [["GET ftp://node1/metrics HTTP/1.0"], 400],
+    [["", "GET /metrics HTTP/1.0"], 200],
+    [["", "", "GET /metrics HTTP/1.0"], 200],
+  ];
+  for (const [lines, code] of cases) {
+    assert.equal((await ask(...lines)).split(" ")[1], String(code), lines.join("|"));
+  }
 });
 
 portTest("who is in no network of allow gets no answer, and the log says who", async (rig) => {

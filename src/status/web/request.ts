@@ -1,6 +1,6 @@
 /**
- * Parses the head of an HTTP request. Only the part of RFC 9112 that GET and HEAD need is
- * implemented.
+ * Parses the head of an HTTP request. Only the part of RFC 9112 that requests without a body need
+ * is implemented.
  *
  * @module
  */
@@ -12,7 +12,7 @@ export interface RequestHead {
   readonly method: string;
   /** Without the query, percent signs decoded. */
   readonly path: string;
-  /** Of the header Host, without port, lower case; null: HTTP/1.0 has none. */
+  /** The requested host in lower case, without the port. It is null if HTTP/1.0 names none. */
   readonly host: string | null;
 }
 
@@ -25,14 +25,19 @@ export interface Refusal {
 /** Name of a header. */
 const TOKEN = /^[!#$%&'*+.^`|~\w-]+$/;
 
+/** The absolute form of a request target (RFC 9112, 3.2.2), split into its host and the rest. */
+const ABSOLUTE = /^https?:\/\/([^/?#@]+)([/?#].*)?$/i;
+
 /** Reads the lines before the empty one: in a time that grows as they do, whatever strangers write. */
 export function parseHead(text: string): RequestHead | Refusal {
   const [first = "", ...lines] = text.split(/\r?\n/);
-  const match = /^([A-Z]{1,20}) (\/[\x21-\x7e]*) HTTP\/1\.([01])$/.exec(first);
-  if (match === null) {
+  const [, method = "", written = "", minor] =
+    /^([A-Z]{1,20}) ([\x21-\x7e]+) HTTP\/1\.([01])$/.exec(first) ?? [];
+  const [, authority, rest = ""] = ABSOLUTE.exec(written) ?? [];
+  const target = authority === undefined ? written : rest.replace(/^\/?/, "/");
+  if (!target.startsWith("/")) {
     return { status: 400, text: "malformed request line: expected METHOD /PATH HTTP/1.1" };
   }
-  const [, method = "", target = "", minor] = match;
   const hosts: string[] = [];
   for (const line of lines) {
     const colon = Math.max(0, line.indexOf(":"));
@@ -47,7 +52,8 @@ export function parseHead(text: string): RequestHead | Refusal {
   }
   const path = decoded(target.replace(/[?#].*$/, ""));
   if (path === null) return { status: 400, text: "malformed request path" };
-  return { method, path, host: hosts[0] === undefined ? null : withoutPort(hosts[0]) };
+  const host = authority ?? hosts[0];
+  return { method, path, host: host === undefined ? null : withoutPort(host) };
 }
 
 /**

@@ -169,7 +169,8 @@ async function readHead(connection: Deno.TcpConn): Promise<RequestHead | Refusal
     const count = await connection.read(bytes.subarray(size));
     if (count === null) return null;
     size += count;
-    const text = decoder.decode(bytes.subarray(0, size));
+    // Empty lines before the request line are ignored (RFC 9112, 2.2).
+    const text = decoder.decode(bytes.subarray(0, size)).replace(/^(\r?\n)+/, "");
     const end = /\r?\n\r?\n/.exec(text);
     if (end !== null) return parseHead(text.slice(0, end.index));
   }

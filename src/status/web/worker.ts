@@ -13,6 +13,8 @@ const PATIENCE = 1000;
 const RETRY = 2000;
 /** Strangers are named in the log so often at most, in milliseconds. */
 const NOTE_PAUSE = 60_000;
+/** The paths that load balancers and monitoring systems probe. */
+const HEALTH_PATH = /^\/health(\/|$)/;
 
 interface WorkerScope {
   onmessage: ((event: { readonly data: ToStatusPort }) => void) | null;
@@ -89,16 +91,30 @@ class Port {
 
   async #answer({ method, path, host }: RequestHead): Promise<Reply> {
     const { status, nodes } = this.#settings!;
-    if (!isOwnName(host, nodes, status.names)) {
+    const probe = HEALTH_PATH.test(path);
+    const ownName = isOwnName(host, nodes, status.names);
+    if (!ownName && !probe) {
       return plain(
         421,
         `the host name ${host} is not allowed. Add it to status.names in the configuration file`,
       );
     }
-    if (method !== "GET" && method !== "HEAD") {
-      const reply = plain(405, "the status port is read-only and accepts only GET and HEAD");
-      return { ...reply, headers: { allow: "GET, HEAD" } };
+    // HAProxy checks with OPTIONS unless its configuration names a method.
+    const allow = probe ? ["GET", "HEAD", "OPTIONS"] : ["GET", "HEAD"];
+    if (!allow.includes(method)) {
+      const methods = allow.join(", ");
+      const reply = plain(405, `the status port is read-only. This path accepts only ${methods}`);
+      return { ...reply, headers: { allow: methods } };
     }
+    const reply = await this.#replyTo(path);
+    if (ownName) return reply;
+    // A load balancer may send any host name and needs only the status code. The reason is withheld
+    // because a foreign web page could read it through DNS rebinding.
+    return plain(reply.status, `add ${host} to status.names to see the details of this result`);
+  }
+
+  async #replyTo(path: string): Promise<Reply> {
+    const { status } = this.#settings!;
     const snapshot = await this.#current();
     if (snapshot === null) {
       return plain(503, `the agent is running but has not responded for ${PATIENCE / 1000} s`);
