@@ -246,12 +246,12 @@ export class Agent {
       this.#links,
       this.#file.state,
     );
-    const { scheduling } = this.#init;
     const watchdog = this.#watchdog.status;
     const { problem } = this.#stateWatch;
     return {
       ...this.#reception.described(document),
-      scheduling,
+      scheduling: this.#init.scheduling,
+      failovers: this.#shell.failovers.record(document.groups),
       ...(watchdog && { watchdog }),
       ...(problem !== null && { stateDirectory: problem }),
     };

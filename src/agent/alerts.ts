@@ -27,7 +27,12 @@ export type End = "in order" | "left" | "failed";
 /** What is worth a message though it is no trouble: where a group runs, and what ended a trouble. */
 const GOOD_NEWS: ReadonlySet<string> = new Set(["running", "peer-alive", "resync-done"]);
 /** Warnings that pass by themselves, that any stranger can cause, or that would tell of their own failure. */
-const NO_NEWS: ReadonlySet<string> = new Set(["peer-late", "status-refused", "alert-failed"]);
+const NO_NEWS: ReadonlySet<string> = new Set([
+  "peer-late",
+  "status-refused",
+  "alert-failed",
+  "failover",
+]);
 
 /** Gathers notes, and runs the alert command with them. */
 export class Alerts {

@@ -20,6 +20,7 @@ import type {
 } from "../cluster/protocol/messages.ts";
 import type { Config } from "../config/types.ts";
 import type { FileMemory } from "../cluster/protocol/config_hints.ts";
+import { FailoverObserver, moveNote } from "../status/failovers/observer.ts";
 import { AgentError } from "./agent_error.ts";
 
 /** What carries out the effects. Every call returns at once; answers come back as events. */
@@ -79,6 +80,7 @@ export interface ClusterPorts {
 /** The core with its queue. */
 export class ClusterShell {
   readonly state: ClusterState;
+  readonly failovers = new FailoverObserver();
   readonly #ports: ClusterPorts;
   readonly #now: () => number;
   readonly #events: ClusterEvent[] = [];
@@ -136,6 +138,9 @@ export class ClusterShell {
       for (let next = this.#events.shift(); next; next = this.#events.shift()) {
         for (const effect of step(this.state, this.#now(), next)) this.#effects.add(effect);
         this.#effects.drain();
+        for (const move of this.failovers.observe(this.state, Date.now())) {
+          this.#ports.note(moveNote(move));
+        }
       }
     } finally {
       this.#running = false;

@@ -122,6 +122,16 @@ export const LIFE_RULES = {
     "All resources of the group are running on the node. After a failover or switchover, the " +
       "message names the previous node and, if it is known, the reason.",
   ),
+  "failover": soon(
+    "A group has moved to another node because of a failure. Every node logs the cause and the " +
+      "downtime that it observed.",
+    "Repair the cause that the message reports. `bascule status` shows whether the group can " +
+      "fail over again.",
+  ),
+  "switchover": news(
+    "A group has moved to another node as planned. Every node logs the cause and the downtime " +
+      "that it observed.",
+  ),
   "stop": news("The node is stopping the group. The message reports why."),
   "released": news("The group was stopped cleanly, so another node can take over immediately."),
   "ended": soon(

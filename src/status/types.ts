@@ -20,6 +20,7 @@ import type {
   Verified,
   WalkProgress,
 } from "../volume/types.ts";
+import type { FailoverRecord } from "./failovers/types.ts";
 
 /** The cluster as one node sees it. */
 export interface StatusDocument {
@@ -58,6 +59,8 @@ export interface StatusDocument {
   /** Version of the cluster protocol in force, and those that the agent which answers speaks. */
   readonly protocol?: { readonly inForce: number; readonly least: number; readonly newest: number };
   readonly config?: ConfigStatus;
+  /** The failovers and switchovers that this agent has seen since it started. */
+  readonly failovers?: FailoverRecord;
 }
 
 /** A script or certificate that the configuration names. */

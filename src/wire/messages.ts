@@ -177,6 +177,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),
   searching: optional(list(name)),
+  stopping: optional(list(name)),
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),
   cutOff: optional(flag),

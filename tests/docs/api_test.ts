@@ -53,11 +53,13 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Volume peers": ["PeerStatus"],
   "I/O statistics": ["IoStatus", "LatencyStatus"],
   "Configuration state": ["ConfigStatus"],
+  "Failovers": ["Move", "MoveTotal", "FailoverRecord"],
   "Watchdog": ["WatchdogStatus"],
 };
 
 Deno.test("the API reference lists every key of the status document and of an event", () => {
-  const source = codeOf(textOf("src/status/types.ts") + textOf("src/status/journal_entries.ts"));
+  const files = ["types.ts", "journal_entries.ts", "failovers/types.ts"];
+  const source = codeOf(files.map((file) => textOf(`src/status/${file}`)).join(""));
   const interfaces = source.matchAll(/^export interface (\w+) \{(.*?)^\}/gms);
   const bodies = new Map([...interfaces].map(([, name, body]) => [name!, body!]));
   assert.deepEqual(Object.values(SECTIONS).flat().sort(), [...bodies.keys()].sort());

@@ -10,6 +10,7 @@ import { ownerLostSince } from "./lease.ts";
 
 const HINTS = {
   starting: isStarting,
+  stopping: ({ phase }: Group) => phase === "stopping" || phase === "releasing",
   leaving: (group: Group) => group.ties.isTied && isLeaving(group),
   volumesOnly: (group: Group) => group.part !== null,
 };

@@ -24,6 +24,8 @@ export interface GroupHints {
   readonly starting?: readonly string[];
   /** Groups for whose stray copies the sender is searching its machine, see `groups/search.ts`. */
   readonly searching?: readonly string[];
+  /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
+  readonly stopping?: readonly string[];
   /** Own groups with ties that stop, or wait for their turn to. */
   readonly leaving?: readonly string[];
   /** Own groups of which only volumes are started: for a resync, or since an operator stopped them. */

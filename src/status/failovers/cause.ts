@@ -1,0 +1,77 @@
+/** Determines why a group left a node, from what the cluster core knows while the group is down. */
+import { gatherFacts } from "../../cluster/groups/facts.ts";
+import { ownerLostSince } from "../../cluster/groups/lease.ts";
+import { factsOf } from "../../cluster/ownership/candidates.ts";
+import type { NodeRun } from "../../cluster/protocol/messages.ts";
+import { failureText } from "../../cluster/protocol/wording.ts";
+import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import type { Group } from "../../cluster/state/group_state.ts";
+import type { MoveKind } from "./types.ts";
+
+/** The agent that last served a group, and the epoch in which it did. */
+export interface Tenure extends NodeRun {
+  readonly epoch: number;
+}
+
+/** An explanation of a move. Of two explanations, the one with more weight is reported. */
+export interface Cause {
+  readonly kind: MoveKind;
+  readonly text: string;
+  readonly weight: number;
+}
+
+/** The weight of a failure that explains a move completely. */
+export const CERTAIN = 5;
+
+/**
+ * Returns the best explanation that the present state offers. Evidence disappears over time, for
+ * example when a crashed node returns, so the caller asks repeatedly and keeps the best answer.
+ */
+export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause {
+  const failover = (weight: number, text: string): Cause => ({ kind: "failover", text, weight });
+  const planned = (weight: number, text: string): Cause => ({ kind: "switchover", text, weight });
+  const { node } = from;
+  const record = knownGroup(state, group);
+  const facts = gatherFacts(state, group);
+  const before = factsOf(facts, node);
+  const peer = state.membership.peers.get(node);
+  const disk = group.volumes.find(({ name }) => before?.replicas[name]?.disk === "Diskless");
+  const diskText = disk && `the disk of volume ${disk.name} on ${node} failed`;
+  if (before?.alive && before.failed) {
+    return failover(CERTAIN, `it failed on ${node}: ${failureText(before.failed.reason)}`);
+  }
+  if (isSeized(state, group, from)) {
+    if (peer !== undefined && peer.liveness !== "alive") {
+      return failover(CERTAIN, `${node} stopped responding`);
+    }
+    if (peer !== undefined && peer.incarnation > from.incarnation) {
+      return failover(CERTAIN, `the agent on ${node} restarted`);
+    }
+    return diskText ? failover(CERTAIN, diskText) : failover(4, `${node} lost its lease`);
+  }
+  if (before?.standby) return planned(3, `${node} is in standby mode`);
+  if ((peer === undefined ? state.phase : peer.heartbeat?.phase) === "stopping") {
+    return planned(3, `the agent on ${node} was stopped`);
+  }
+  const to = record?.owner?.node ?? node;
+  if (to !== node && record?.wanted === to) return planned(3, "an administrator requested it");
+  if (diskText) return failover(2, diskText);
+  if (to === node) return planned(0, `${node} released it`);
+  if ((factsOf(facts, to)?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
+    return failover(2, `${to} reaches more ping targets`);
+  }
+  return group.config.prefer[0] === to
+    ? planned(1, `${to} is its preferred node`)
+    : planned(0, `${node} released it`);
+}
+
+/** Whether the group is being taken from its owner, who has not released it. */
+function isSeized(state: ClusterState, group: Group, from: Tenure): boolean {
+  if (from.node === state.self.node && (group.frozenSince !== null || group.forced)) return true;
+  // A voter may accept the take before its own timer has declared the lease expired.
+  const { takes, value } = state.acceptor.accepted.get(group.register)?.proposal ?? {};
+  if (takes?.epoch === from.epoch && value && "owner" in value && value.owner !== null) return true;
+  const record = knownGroup(state, group);
+  return from.node !== state.self.node && record?.epoch === from.epoch && record.owner !== null &&
+    ownerLostSince(state, group, record) !== null;
+}

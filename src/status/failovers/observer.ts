@@ -1,0 +1,139 @@
+/**
+ * Notices when a group has moved to another node, why it moved and how long it was down. Every node
+ * runs the observer on its own cluster core. The observer is pure, and no decision depends on it.
+ *
+ * @module
+ */
+import { isComingUp } from "../../cluster/groups/facts.ts";
+import { ownerLostSince } from "../../cluster/groups/lease.ts";
+import { says } from "../../cluster/groups/whereabouts.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import type { Group } from "../../cluster/state/group_state.ts";
+import { formatDuration } from "../amounts.ts";
+import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
+import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
+
+/** The number of moves that the record lists individually. */
+const RECENT = 20;
+const KINDS: readonly MoveKind[] = ["failover", "switchover"];
+
+/** What is known about a group since it was last seen serving. */
+interface Trace {
+  readonly from: Tenure;
+  /** When the serving node last gave a sign of life. */
+  readonly heardAt: number;
+  /** When the group stopped serving, or null while it serves. */
+  downSince: number | null;
+  cause: Cause | null;
+  /** This node was cut off or suspended, so it may have missed a part of the move. */
+  blind: boolean;
+}
+
+/** Keeps the record of failovers of one agent. */
+export class FailoverObserver {
+  readonly #traces = new Map<string, Trace>();
+  readonly #totals = new Map<string, MoveTotal>();
+  #recent: readonly Move[] = [];
+  #observedAt = Infinity;
+
+  /**
+   * Examines the core after a step, and returns the moves that have just finished.
+   *
+   * @param wallTime milliseconds since 1970, for display only
+   */
+  observe(state: ClusterState, wallTime: number): Move[] {
+    const blind = state.quorumSince === null ||
+      state.now - this.#observedAt > state.timing.deadtime;
+    this.#observedAt = state.now;
+    const moves: Move[] = [];
+    for (const [name, group] of state.groups) {
+      const trace = this.#traces.get(name);
+      const to = servedBy(state, group);
+      if (trace !== undefined && to?.node !== trace.from.node) {
+        followOutage(state, group, trace, blind);
+        const move = to && moveOf(state, name, trace, to, wallTime);
+        if (move) moves.push(this.#add(move));
+      }
+      if (to !== null) {
+        const heardAt = state.membership.peers.get(to.node)?.lastHeard ?? state.now;
+        this.#traces.set(name, { from: to, heardAt, downSince: null, cause: null, blind: false });
+      } else if (knownGroup(state, group)?.stopped) this.#traces.delete(name);
+    }
+    return moves;
+  }
+
+  /** Returns the record for the status document. */
+  record(groups: readonly { readonly name: string }[]): FailoverRecord {
+    const totals = groups.flatMap(({ name }) => KINDS.map((kind) => this.#total(name, kind)));
+    return { totals, recent: this.#recent };
+  }
+
+  #total(group: string, kind: MoveKind): MoveTotal {
+    return this.#totals.get(`${kind} ${group}`) ?? { group, kind, count: 0, downMs: 0 };
+  }
+
+  #add(move: Move): Move {
+    const { group, kind, count, downMs } = this.#total(move.group, move.kind);
+    const total = { group, kind, count: count + 1, downMs: downMs + (move.downMs ?? 0) };
+    this.#totals.set(`${kind} ${group}`, total);
+    this.#recent = [move, ...this.#recent].slice(0, RECENT);
+    return move;
+  }
+}
+
+/** Returns the entry of the event log for a move. */
+export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): Note {
+  const known = { epoch, from, to, ...(downMs !== null && { downMs }) };
+  return { level: kind === "failover" ? "warning" : "info", rule: kind, group, text, known };
+}
+
+/** Returns the agent on which all resources of a group are running, as far as this node knows. */
+function servedBy(state: ClusterState, group: Group): Tenure | null {
+  if (group.phase === "running") {
+    const serves = group.frozenSince === null && group.part === null && !group.bare;
+    return serves ? { ...state.self, epoch: group.epoch } : null;
+  }
+  const record = knownGroup(state, group);
+  if (!record?.owner || record.stopped) return null;
+  const { owner, epoch } = record;
+  const peer = state.membership.peers.get(owner.node);
+  const serves = peer?.liveness === "alive" && peer.heartbeat?.asks[group.config.name] === epoch &&
+    !isComingUp(state, group, record) && !says(state, owner.node, "stopping", group) &&
+    !says(state, owner.node, "volumesOnly", group) && ownerLostSince(state, group, record) === null;
+  return serves ? { ...owner, epoch } : null;
+}
+
+function followOutage(state: ClusterState, group: Group, trace: Trace, blind: boolean): void {
+  // A node that fails gives no notice, so its outage is dated from its last heartbeat.
+  const peer = state.membership.peers.get(trace.from.node);
+  const vanished = peer !== undefined &&
+    (peer.liveness !== "alive" || peer.incarnation > trace.from.incarnation);
+  trace.downSince ??= vanished ? trace.heardAt : state.now;
+  trace.blind ||= blind;
+  if (trace.cause?.weight === CERTAIN) return;
+  const cause = causeNow(state, group, trace.from);
+  if (trace.cause === null || cause.weight > trace.cause.weight) trace.cause = cause;
+}
+
+/** Returns null on a bystander that was cut off, because every node seemed to have failed to it. */
+function moveOf(
+  { self, now }: ClusterState,
+  group: string,
+  { from: { node: from }, downSince, cause, blind }: Trace,
+  { node: to, epoch }: Tenure,
+  wallTime: number,
+): Move | null {
+  if (blind && self.node !== from && self.node !== to) return null;
+  const downMs = blind && self.node !== to ? null : Math.round(now - downSince!);
+  const { kind, text: because } = cause!;
+  const text = `Group ${group} moved from ${from} to ${to} because ${because}` +
+    (downMs === null ? "" : `; down for ${formatDowntime(downMs)}`);
+  const at = new Date(wallTime).toISOString();
+  return { group, epoch, kind, from, to, cause: because, downMs, at, text };
+}
+
+function formatDowntime(milliseconds: number): string {
+  if (milliseconds >= 59_950) return formatDuration(milliseconds);
+  return `${Math.max(0.1, milliseconds / 1000).toFixed(1)} s`;
+}

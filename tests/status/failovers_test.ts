@@ -1,0 +1,137 @@
+/** Runs the observer of failovers on every node of simulated clusters. */
+import assert from "node:assert/strict";
+import type { ClusterState } from "../../src/cluster/cluster.ts";
+import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import { FailoverObserver, moveNote } from "../../src/status/failovers/observer.ts";
+import type { Move } from "../../src/status/failovers/types.ts";
+import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "../cluster/configs.ts";
+import { World } from "../cluster/world.ts";
+
+/** A settled cluster in which `a` serves, with one observer for each agent process. */
+class Observed extends World {
+  readonly #observers = new Map<ClusterState, FailoverObserver>();
+
+  constructor(seed: number, shape: Shape = {}) {
+    super({ config: makeConfig(shape), seed });
+    this.watch = () => {
+      for (const { state } of this.nodes.values()) {
+        if (state === null) continue;
+        if (!this.#observers.has(state)) this.#observers.set(state, new FailoverObserver());
+        this.#observers.get(state)!.observe(state, this.now);
+      }
+    };
+    this.startAll();
+    this.until("a serves", () => this.owner() === "a", 5 * DEADTIME);
+    this.run(4 * DEADTIME);
+  }
+
+  record(node: string) {
+    return this.#observers.get(this.node(node).state!)!.record(this.config.groups);
+  }
+
+  command(command: OperatorCommand): void {
+    this.event("b", { type: "command", id: this.now, command });
+  }
+
+  /** Waits until `node` serves, and returns how long that took. */
+  movesTo(node: string): number {
+    const took = this.until(`${node} serves`, () => this.owner() === node, 8 * DEADTIME);
+    this.run(3 * DEADTIME);
+    return took;
+  }
+
+  /** Checks that each of the nodes has recorded exactly this move from `a` to `b`. */
+  expectMove(nodes: readonly string[], kind: Move["kind"], cause: RegExp): Move[] {
+    return nodes.map((node) => {
+      const { recent } = this.record(node);
+      assert.deepEqual(recent.map((it) => [it.kind, it.from, it.to]), [[kind, "a", "b"]], node);
+      assert.match(recent[0]!.cause, cause, node);
+      return recent[0]!;
+    });
+  }
+}
+
+const SEEDS = [1, 2, 3];
+
+Deno.test("the survivors record a crash of the active node with its real downtime", () => {
+  for (const seed of SEEDS) {
+    const world = new Observed(seed);
+    world.run(world.random() * KEEPALIVE);
+    world.crash("a");
+    const took = world.movesTo("b");
+    for (const move of world.expectMove(["b", "w"], "failover", /^a stopped responding$/)) {
+      assert.ok(Math.abs(move.downMs! - took) <= 2 * KEEPALIVE, `${move.downMs} and ${took}`);
+      assert.match(move.text, /^Group web moved from a to b because a .*; down for \d\.\d s$/);
+      assert.deepEqual([moveNote(move).level, moveNote(move).rule], ["warning", "failover"]);
+    }
+  }
+});
+
+Deno.test("every node records a planned move as a switchover", () => {
+  const plans: [(world: Observed) => void, string[], RegExp][] = [
+    [(it) => it.command({ type: "move", group: "web", to: "b" }), ["a", "b", "w"], /administrator/],
+    [(it) => it.command({ type: "standby", node: "a", on: true }), ["a", "b", "w"], /standby mode/],
+    [(it) => it.event("a", { type: "shutdown" }), ["b", "w"], /agent on a was stopped/],
+  ];
+  for (const seed of SEEDS) {
+    for (const [plan, nodes, cause] of plans) {
+      const world = new Observed(seed);
+      plan(world);
+      const took = world.movesTo("b");
+      for (const { downMs } of world.expectMove(nodes, "switchover", cause)) {
+        assert.ok(downMs !== null && downMs <= took + KEEPALIVE, `${downMs} and ${took}`);
+      }
+    }
+  }
+});
+
+Deno.test("an active node that was cut off records the failover without a downtime", () => {
+  for (const seed of SEEDS) {
+    const world = new Observed(seed);
+    world.cut("a", ["b", "w"]);
+    world.movesTo("b");
+    world.heal();
+    world.run(4 * DEADTIME);
+    const [own] = world.expectMove(["a"], "failover", /^a lost its lease$/);
+    const [other] = world.expectMove(["b", "w"], "failover", /^a stopped responding$/);
+    assert.deepEqual([own!.downMs, own!.epoch], [null, other!.epoch]);
+  }
+});
+
+Deno.test("a witness that was cut off does not mistake a switchover for a failover", () => {
+  const world = new Observed(1);
+  world.cut("w", ["a", "b"]);
+  world.run(2 * DEADTIME);
+  world.command({ type: "move", group: "web", to: "b" });
+  world.movesTo("b");
+  world.heal();
+  world.run(4 * DEADTIME);
+  assert.deepEqual(world.record("w").recent, []);
+  world.expectMove(["a", "b"], "switchover", /administrator/);
+});
+
+Deno.test("a failback is a switchover, and the totals count both kinds", () => {
+  for (const seed of SEEDS) {
+    const world = new Observed(seed, { failback: "now" });
+    assert.deepEqual(world.record("w").totals.map(({ count }) => count), [0, 0]);
+    world.crash("a");
+    world.movesTo("b");
+    world.start("a");
+    world.movesTo("a");
+    const { recent: [back, away], totals } = world.record("w");
+    assert.equal(back!.cause, "a is its preferred node");
+    assert.deepEqual(totals, [
+      { group: "web", kind: "failover", count: 1, downMs: away!.downMs },
+      { group: "web", kind: "switchover", count: 1, downMs: back!.downMs },
+    ]);
+  }
+});
+
+Deno.test("a failed resource is reported as the cause on every node", () => {
+  for (const seed of SEEDS) {
+    const world = new Observed(seed);
+    world.event("a", { type: "failed", group: "web", reason: "nginx exited with code 1" });
+    world.movesTo("b");
+    world.expectMove(["a", "b", "w"], "failover", /^it failed on a: nginx exited with code 1$/);
+  }
+});
