@@ -139,7 +139,7 @@ export class Agent {
       this.#volumes = new Volumes(own, this.#volumeEvents());
       this.#reception = new Reception(state, this.#keys, init.note);
       this.#links = new Links(config, node, {
-        received: (link, ...came) => this.#received(link, this.#reception.open(...came)),
+        received: (link, ...came) => this.#received(link, this.#reception.open(link, ...came)),
         state: (link, error) => this.#linkState(link, error),
       });
       this.#network = new NetworkWatch({

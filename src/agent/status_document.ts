@@ -4,6 +4,7 @@
  *
  * @module
  */
+import meta from "../../deno.json" with { type: "json" };
 import { missedPush } from "../cluster/groups/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
 import { searchingNodes } from "../cluster/groups/search.ts";
@@ -46,6 +47,7 @@ export function statusDocument(
   return {
     cluster: config.cluster.name,
     node: seen.node,
+    version: meta.version,
     incarnation: seen.incarnation,
     quorum: seen.quorum,
     nodes: seen.nodes.map(({ name, state, role, links, ...node }) => ({

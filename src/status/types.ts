@@ -28,6 +28,8 @@ export interface StatusDocument {
   readonly cluster: string;
   /** The node that answers. */
   readonly node: string;
+  /** The version of the reporting agent. */
+  readonly version?: string;
   /** Of this run of the agent that answers. */
   readonly incarnation?: number;
   readonly quorum: QuorumStatus;
@@ -171,6 +173,17 @@ export interface LinkStatus {
   readonly up: boolean;
   /** Only short packets arrive here: something on the way takes no longer ones. */
   readonly narrow?: boolean;
+  /**
+   * The node's heartbeats that arrived on this link since the reporting agent started. This key and
+   * the following ones are absent for the reporting node and for agents of older versions.
+   */
+  readonly received?: number;
+  /** The node's heartbeats that did not arrive on this link in that time. */
+  readonly lost?: number;
+  /** The share of the latest heartbeats that was lost, from 0 to 1. */
+  readonly loss?: number;
+  /** The median of the latest round-trip times. Absent unless the link works in both directions. */
+  readonly roundTripMs?: number;
 }
 
 /** One group. */

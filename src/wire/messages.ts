@@ -188,6 +188,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   reach: map(name, flag),
   unfit: optional(text(0, TEXT_MAX)),
   keys: optional(list(count)),
+  probe: optional(object({ n: count, at: count, echo: map(name, list(orNull(count))) }, "drop")),
 }, "drop"));
 
 const refused = shapeOf<Refused>()(object({

@@ -1,5 +1,6 @@
 /** A cluster that starts from nothing, and what it says of itself. */
 import assert from "node:assert/strict";
+import type { LinkStatus } from "../../src/status/types.ts";
 import { VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 
@@ -25,7 +26,7 @@ e2eTest(
         [["alpha", "online", "data"], ["beta", "online", "data"], ["witness", "online", "witness"]],
       );
       assert.deepEqual(
-        status.nodes[1].links,
+        status.nodes[1].links.map(({ address, up }: LinkStatus) => ({ address, up })),
         [
           { address: "udp://10.88.0.2:6940", up: true },
           { address: "udp://10.88.1.2:6940", up: true },

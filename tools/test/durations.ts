@@ -64,6 +64,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/guides_test.ts": 60,
   "tests/e2e/key_test.ts": 8,
   "tests/e2e/kill_test.ts": 37,
+  "tests/e2e/link_quality_test.ts": 8,
   "tests/e2e/maintenance_test.ts": 11,
   "tests/e2e/network_clients_test.ts": 9,
   "tests/e2e/operations_test.ts": 94,

@@ -14,6 +14,7 @@ import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import { instanceOf } from "../../resource/process/marked.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
+import { RestartCounts } from "./restart_counts.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
@@ -72,6 +73,7 @@ export class Groups {
   readonly #deadtime: number;
   readonly #volumes: Config["volumes"];
   readonly #managed = new Map<string, Managed>();
+  readonly #restarts = new RestartCounts();
   /** The cluster is in maintenance. */
   #held = false;
   #textHash: string | undefined;
@@ -246,7 +248,8 @@ export class Groups {
 
   /** State of a group's resources on this node; null where it cannot run here. */
   resources(group: string): ResourceStatus[] | null {
-    return this.#managed.get(group)?.runner.resources() ?? null;
+    const resources = this.#managed.get(group)?.runner.resources();
+    return resources?.map((resource) => this.#restarts.describe(group, resource)) ?? null;
   }
 
   /** Stray copies of a group's resources that could not be stopped, each with the reason. */
@@ -362,7 +365,7 @@ export class Groups {
       },
       failed: (reason: string) => event({ type: "failed", group, reason }),
       mended: () => event({ type: "mended", group }),
-      note,
+      note: (said: Note) => note(this.#restarts.count(said)),
     };
   }
 

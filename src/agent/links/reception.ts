@@ -6,40 +6,49 @@ import type { StatusDocument } from "../../status/types.ts";
 import type { Reply } from "./carrier.ts";
 import { FileDigests } from "./file_digests.ts";
 import type { KeyRing } from "./key_ring.ts";
+import { LinkMeter } from "./link_meter.ts";
 import { Outsiders } from "./outsiders.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
 /** Opens datagrams, and tells of senders who do not belong here. */
 export class Reception {
+  readonly #state: ClusterState;
   readonly #node: string;
   readonly #keys: KeyRing;
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
   readonly #outsiders: Outsiders;
   readonly #files: FileDigests;
+  readonly #meter: LinkMeter;
 
   constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
+    this.#state = state;
     this.#node = state.self.node;
     this.#keys = keys;
     this.#note = (said) => note({ node: state.self.node, ...said });
     this.#outsiders = new Outsiders(state, note);
     this.#files = new FileDigests(state.self.node, () => state.config);
+    this.#meter = new LinkMeter(state.self.node, state.timing.deadtime);
   }
 
   /** The datagram of a frame for any node, with what the reception there wants to know. */
   sealer(frame: Frame): (node: string) => Uint8Array {
-    return this.#keys.sealer(this.#files.told(frame));
+    this.#meter.keep((node) => this.#state.membership.peers.has(node));
+    return this.#keys.sealer(this.#meter.stamp(this.#files.told(frame), boottimeMs()));
   }
 
   /** The frame in a datagram; null: there is none for the core. */
-  open(datagram: Uint8Array, reply?: Reply): Frame | null {
+  open(link: number, datagram: Uint8Array, reply?: Reply): Frame | null {
+    const arrived = boottimeMs();
     const opened = this.#keys.open(datagram);
     if (opened === null) return null;
     if (opened.error === undefined) {
       const { frame } = opened;
       this.#files.hear(frame);
       const answer = (own: Frame) => reply?.(this.#keys.sealer(own)(frame.node));
-      return this.#outsiders.handle(frame, boottimeMs(), answer) ? frame : null;
+      if (!this.#outsiders.handle(frame, arrived, answer)) return null;
+      this.#measure(frame, link, arrived);
+      return frame;
     }
     if (!this.#refused.add(opened.error, boottimeMs())) return null;
     const advice = opened.error === "key" || opened.error === "hmac"
@@ -61,6 +70,13 @@ export class Reception {
     const removedKeys = this.#keys.removedKeys();
     return {
       ...document,
+      nodes: document.nodes.map((node) => ({
+        ...node,
+        links: node.links.map((link, index) => ({
+          ...link,
+          ...this.#meter.quality(node.name, index, boottimeMs()),
+        })),
+      })),
       ...(removedKeys.length > 0 && { removedKeys }),
       keys: this.#keys.holders(document.node),
       files: this.#files.status(document.nodes),
@@ -68,5 +84,14 @@ export class Reception {
       ...(this.#refused.hasOtherKey(boottimeMs()) && { otherKey: true as const }),
       ...(unknownTo.length > 0 && { unknownTo }),
     };
+  }
+
+  /** Only the process that the core accepts as the peer is measured, not a clone or a replay. */
+  #measure(frame: Frame, link: number, now: number): void {
+    const { membership, config } = this.#state;
+    const peer = membership.peers.get(frame.node);
+    if (peer?.incarnation !== frame.incarnation) return;
+    const own = config.nodes.find(({ name }) => name === this.#node)?.links.length ?? 0;
+    this.#meter.hear(frame, link, Math.min(own, peer.links.length), now);
   }
 }

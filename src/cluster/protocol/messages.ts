@@ -214,6 +214,18 @@ export interface Heartbeat extends ConfigHints, GroupHints {
   readonly forgot?: Readonly<Record<string, SeenVotes>>;
   /** Ids of the cluster's keys that it holds, where there are several: see `agent/links/key_ring.ts`. */
   readonly keys?: readonly number[];
+  /** Added and read outside the core: see `agent/links/link_meter.ts`. */
+  readonly probe?: LinkProbe;
+}
+
+/** The part of a heartbeat with which the loss and the round-trip time of links are measured. */
+export interface LinkProbe {
+  /** The number of heartbeats that the sender's process has sent, including this one. */
+  readonly n: number;
+  /** The sender's timestamp. */
+  readonly at: number;
+  /** By node and link: the node's last timestamp plus the time since its arrival, or null. */
+  readonly echo: Readonly<Record<string, readonly (number | null)[]>>;
 }
 
 /** PREPARE. `takes` announces a takeover so that it can be refused early. */

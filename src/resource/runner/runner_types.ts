@@ -38,6 +38,8 @@ export interface ResourceStatus {
   readonly id: string;
   readonly kind: ResourceConfig["kind"];
   readonly state: ResourceState;
+  /** Restarts in place after a failure, since the agent started. Absent if there were none. */
+  readonly restarts?: number;
 }
 
 /** What can happen. */
