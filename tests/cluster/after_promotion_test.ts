@@ -32,13 +32,19 @@ for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as co
 }
 
 Deno.test("the higher epoch of a past era costs the promoted node no lease", () => {
-  const world = settled();
+  // A hint in the heartbeats stands in for the thousands of starts that outrun the gap of an era.
+  let hint = {};
+  const world = settled(
+    {},
+    (frame) =>
+      frame.body.type === "HEARTBEAT" ? { ...frame, body: { ...frame.body, ...hint } } : frame,
+  );
   leaveAlone(world);
-  for (let round = 0; round < 4; round++) {
-    world.crash("a");
-    world.start("a");
-    world.run(4 * DEADTIME);
-  }
+  hint = { lostEpochs: { web: 5000 } };
+  world.crash("a");
+  world.start("a");
+  world.run(4 * DEADTIME);
+  hint = {};
   world.cut("b", ["a", "w"]);
   startAndPromote(world, "web");
   assert.ok(world.node("a").superblock.epoch > world.node("b").superblock.epoch);

@@ -38,6 +38,13 @@ import { MAX_NODES } from "../../config/types.ts";
 /** So many eras lie between one and the next that a node makes which knows of it. */
 const STRIDE = 2 ** 16;
 
+/**
+ * The number of epochs that a group skips at the start of an era. The lost voters may have chosen
+ * further epochs, or may return and do so. A replica refuses such a Primary only if its own epoch is
+ * higher, until the promotion is complete and has given it a new lineage.
+ */
+const EPOCH_GAP = 1000;
+
 /** Stands in the record of a volume whose generation is unknown. No replica is a member there. */
 const NO_GENERATION = "0".repeat(16);
 
@@ -110,6 +117,11 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
     if (sameRun(each.value.owner, self)) each.group.supersededIn = 0;
   }
   accept("cluster", { value });
+  // The record is chosen as soon as it is durable. Reading it back would take further votes, and the
+  // promoted replica would accept a Primary of the old era until then.
+  for (const { group, value } of records.filter(({ group }) => group === promotion?.group)) {
+    emit(state, { type: "record", group: group.config.name, record: value });
+  }
   const text = `An administrator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
     `${self.node} is now the only voter. The other nodes rejoin when they are reachable`;
   note(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
@@ -149,7 +161,8 @@ function unpromotedRecord(state: ClusterState, group: Group, last?: GroupRecord)
   const startsHere = group.volumes.length === 0 && group.config.candidates.includes(node) &&
     !before.stopped;
   const owner = startsHere ? { node, incarnation: 0 } : null;
-  return { ...before, epoch: highestEpoch(state, group, last ?? null) + 1, owner, volumes };
+  const epoch = highestEpoch(state, group, last ?? null) + EPOCH_GAP;
+  return { ...before, epoch, owner, volumes };
 }
 
 /** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
@@ -163,7 +176,6 @@ function promotedRecord(state: ClusterState, group: Group, lineage: string): Ope
     volumes[name] = { generation, upToDate: [replicaId] };
   }
   const owner = { node: state.self.node, incarnation: 0 };
-  // Past every epoch that is served: from now on no earlier owner writes to the replicas here.
-  const epoch = highestEpoch(state, group, known) + 1;
+  const epoch = highestEpoch(state, group, known) + EPOCH_GAP;
   return { ...before, epoch, owner, volumes, lineage };
 }
