@@ -45,7 +45,7 @@ export const restartCommand = defineCommand(
     })),
     disconnect: option("--disconnect", {
       description:
-        message`Restart the agent even if NBD clients are connected. The clients must reconnect by themselves.`,
+        message`Restart the agent even if NBD clients are connected. The clients are disconnected and must reconnect.`,
     }),
   }),
   runRestart,
