@@ -22,6 +22,10 @@ export interface ResourceBase {
   /** 0: not monitored. */
   readonly monitorInterval: number;
   readonly monitorTimeout: number;
+  /** Consecutive failed health checks after which the resource has failed. Absent means 1. */
+  readonly fall?: number;
+  /** Consecutive successful health checks after which it is running. Absent means 1. */
+  readonly rise?: number;
   /** Restarts in place allowed within `restartWindow` before the group fails on this node. */
   readonly restarts: number;
   readonly restartWindow: number;
@@ -47,7 +51,7 @@ export interface MountResource extends ResourceBase {
   readonly kind: "mount";
   /** The mount point. */
   readonly path: string;
-  /** The block device, or a link to it. */
+  /** The block device or a link to it. For a bind mount, the source directory or file. */
   readonly device: string;
   /** Whose device that is; absent: no volume's. */
   readonly volume?: string;

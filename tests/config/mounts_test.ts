@@ -147,3 +147,42 @@ bad("mount of a device that a volume may take", [
   '/dev/nbd0 may belong to something else; to mount that volume, write volume = "data" ' +
   "instead of device",
 ]);
+
+const bind = (path: string, source: string, more = "") =>
+  `{ kind = "mount", path = "${path}", bind = "${source}"${more} }`;
+
+Deno.test("configuration: both notations of a bind mount give the same resource", () => {
+  const fstab = '{ kind = "mount", path = "/var/lib/db", device = "/srv/db", type = "none", ' +
+    'options = "bind,ro" }';
+  const [one, other] = [bind("/var/lib/db", "/srv//db/", ', options = "ro"'), fstab].map((table) =>
+    parseConfig(edited([IP, `"mount:/srv", ${table}, ${bind("/opt/db", "/srv/db")}`]), "")
+  );
+  assert.deepEqual([one!.problems, other!.problems], [[], []]);
+  assert.equal(one!.config!.hash, other!.config!.hash);
+  const mount = one!.config!.groups[0]!.resources[3];
+  assert.ok(mount?.kind === "mount");
+  assert.deepEqual([mount.device, mount.options, mount.volume], ["/srv/db", "bind,ro", undefined]);
+});
+
+Deno.test("configuration: a bind mount needs a source that its group has mounted", () => {
+  const db = bind("/var/lib/db", "/srv/db");
+  const disk = '{ kind = "mount", path = "/srv", device = "/dev/sdd" }';
+  const cases: [string, RegExp][] = [
+    [db, /^warning: the source \/srv\/db is not on an earlier mount of this group/],
+    [`${db}, "mount:/srv"`, /^error: \/srv would hide the source of a bind mount/m],
+    [`${db}]\n[groups.other]\nresources = [${disk}`, /^error: \/srv would hide the source/m],
+    [`${disk}]\n[groups.other]\nresources = [${db}`, /^error: .* which another group mounts/],
+    [bind("/opt", "/opt/db"), /^error: \/opt would hide the source/m],
+    ['{ kind = "mount", path = "/a", options = "bind" }', /^error: this bind mount has no source/],
+    ...['volume = "data"', 'device = "/dev/sdd"', 'fsck = "always"'].map((
+      key,
+    ): [string, RegExp] => [
+      `"mount:/srv", ${bind("/a", "/srv/a", `, ${key}`)}`,
+      /^error: this key does not apply to a bind mount/,
+    ]),
+  ];
+  for (const [resources, expected] of cases) {
+    const { problems } = parseConfig(edited([IP, resources]), "");
+    assert.match(problems.map((one) => `${one.severity}: ${one.message}`).join("\n"), expected);
+  }
+});

@@ -59,6 +59,7 @@ Deno.test("the kernel's table of mounts is read, odd names included", () => {
   assert.deepEqual(parseMountTable(text), [
     {
       device: "0:21",
+      root: "/",
       path: "/proc",
       type: "proc",
       source: "proc",
@@ -66,6 +67,7 @@ Deno.test("the kernel's table of mounts is read, odd names included", () => {
     },
     {
       device: "98:0",
+      root: "/mnt1",
       path: "/a b\\c\t",
       type: "ext4",
       source: "/dev/my disk",

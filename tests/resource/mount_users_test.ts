@@ -6,31 +6,11 @@ import { MountKind } from "../../src/resource/mount/mount.ts";
 import { must, run } from "../e2e/network.ts";
 import { eventually, lives, never, testContext, TIMES } from "./fixtures.ts";
 import { deviceTest, type LoopDevice } from "./loop_device.ts";
+import { beside, sitting } from "./mount_neighbours.ts";
 
 function kindOf({ device, path }: LoopDevice): MountKind {
   const config: MountResource = { kind: "mount", id: "mount:/srv", ...TIMES, path, device };
   return new MountKind({ ...config, fsck: "never" }, testContext());
-}
-
-/** Runs this command, which is called `name` once it is ready, until the body is done. */
-async function beside(
-  command: readonly string[],
-  name: string,
-  body: (pid: number) => Promise<void>,
-): Promise<void> {
-  const [program = "", ...args] = command;
-  const child = new Deno.Command(program, { args, stdin: "null", stdout: "null" }).spawn();
-  const isReady = async () => {
-    assert.ok(lives(child.pid), "it ended");
-    return (await Deno.readTextFile(`/proc/${child.pid}/comm`)).trim() === name;
-  };
-  try {
-    await eventually("it is ready", isReady);
-    await body(child.pid);
-  } finally {
-    if (lives(child.pid)) child.kill("SIGKILL");
-    await child.status;
-  }
 }
 
 /** A command that listens on this socket, and is called "listening" then. */
@@ -141,10 +121,6 @@ await deviceTest("ext4", "a container whose files are on it is ended, too", asyn
   });
 });
 
-function sitting(directory: string): string[] {
-  return ["sh", "-c", 'cd "$1"; exec sleep 300', "sh", directory];
-}
-
 await deviceTest("ext4", "who has only what a mount covers is left alone", async (loop) => {
   const [old, other] = [`${loop.path}/old`, `${loop.directory}/other`];
   for (const path of [old, other]) {
@@ -177,6 +153,28 @@ await deviceTest("ext4", "who has only what a mount covers is left alone", async
   } finally {
     for (const path of [old, other]) await run(["umount", "--lazy", path]);
   }
+});
+
+await deviceTest("ext4", "a search that blocks spares the users of covered files", async (loop) => {
+  await beside(sitting(loop.path), "sleep", async (innocent) => {
+    // A file system that really hangs would also block the searches of other tests.
+    const stat = `#!/bin/sh\ncase "$*" in */proc/${innocent}/*) exec sleep 300;; esac\n` +
+      'exec /usr/bin/stat "$@"\n';
+    await Deno.writeTextFile(`${loop.directory}/stat`, stat, { mode: 0o755 });
+    await kindOf(loop).start(never());
+    await beside(sitting(loop.path), "sleep", async (user) => {
+      const module = import.meta.resolve("../../src/resource/mount/file_users.ts");
+      const search = `import { usersOf } from ${JSON.stringify(module)};
+        const users = await usersOf([{ path: Deno.args[0] }], console.log, new Set(["0:0"]));
+        console.log(users.map(({ pid }) => pid).join());`;
+      const path = `PATH=${loop.directory}:${Deno.env.get("PATH")}`;
+      const said = await must(["env", path, Deno.execPath(), "eval", search, loop.path]);
+      assert.match(
+        said,
+        new RegExp(`^cannot determine .* find was blocked for 5 s.*\\n${user}\\n$`),
+      );
+    });
+  });
 });
 
 for (const type of ["ext4", "btrfs"] as const) {

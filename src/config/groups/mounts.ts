@@ -4,6 +4,7 @@
  * @module
  */
 
+import { checkHidesNoSource, checkSource, isBind } from "./bind_mounts.ts";
 import type { Claims } from "../values/claims.ts";
 import type { Problems } from "../syntax/problem.ts";
 import {
@@ -43,7 +44,7 @@ export interface MountContext {
 
 interface MountSettings {
   readonly volume?: Field<string> | undefined;
-  readonly fsck?: MountResource["fsck"] | "auto";
+  readonly fsck?: MountResource["fsck"] | "auto" | undefined;
   readonly device?: Field<string> | undefined;
   readonly type?: string | undefined;
   readonly options?: string | undefined;
@@ -58,11 +59,31 @@ export function readMount(
   const path = reader.required("path", text, `"/srv"`);
   const volume = reader.optional("volume", text);
   const device = reader.optional("device", absolutePath);
+  const bind = reader.optional("bind", absolutePath);
   const type = reader.optional("type", fileSystem)?.value;
   const options = reader.optional("options", mountOptions)?.value;
-  const fsck = reader.optional("fsck", choice(["auto", "always", "never"]))?.value;
+  const fsck = reader.optional("fsck", choice(["auto", "always", "never"]));
   const base = readTimes();
-  return path && mountResource(path, base, { volume, device, type, options, fsck }, context);
+  if (path === undefined) return undefined;
+  if (bind === undefined && !isBind({ options })) {
+    return mountResource(path, base, { volume, device, type, options, fsck: fsck?.value }, context);
+  }
+  const source = bind ?? device;
+  if (source === undefined) {
+    context.problems.error(path.at, 'this bind mount has no source; add bind = "/srv/…"');
+    return undefined;
+  }
+  for (const unused of [volume, bind && device, fsck?.value === "always" ? fsck : undefined]) {
+    if (unused === undefined) continue;
+    context.problems.error(unused.at, "this key does not apply to a bind mount; remove it");
+  }
+  // The key `bind` is short for the notation of fstab(5), and gives the same configuration.
+  return mountResource(path, base, {
+    device: { ...source, value: normalPath(source.value) },
+    type: bind === undefined ? type : "none",
+    options: isBind({ options }) ? options : ["bind", options ?? []].flat().join(","),
+    fsck: fsck?.value,
+  }, context);
 }
 
 /** A mount on this path. */
@@ -74,11 +95,18 @@ export function mountResource(
 ): MountResource | undefined {
   const { claims, problems } = context;
   const path = mountPoint(written, problems);
-  const source = sourceOf(written, { volume, device }, context);
+  const bound = isBind({ options }) ? device : undefined;
+  const source: Source | undefined = bound === undefined
+    ? sourceOf(written, { volume, device }, context)
+    : { device: bound.value };
   if (path === undefined || source === undefined) return undefined;
+  if (bound !== undefined) checkSource(bound, context.mounted, claims, problems);
   claims.claim(`mount point ${path}`, written.at, problems);
-  const disk = source.volume === undefined ? source.device : `volume ${source.volume}`;
-  claims.claim(`the file system of ${disk}`, (device ?? volume ?? written).at, problems);
+  if (bound === undefined) {
+    const disk = source.volume === undefined ? source.device : `volume ${source.volume}`;
+    claims.claim(`the file system of ${disk}`, (device ?? volume ?? written).at, problems);
+  }
+  checkHidesNoSource({ ...written, value: path }, claims, problems);
   checkNesting({ ...written, value: path }, context);
   return {
     kind: "mount",

@@ -110,6 +110,11 @@ export function childrenOf(parent: number): number[] {
   return allPids().filter((pid) => parentOf(pid) === parent);
 }
 
+/** Whether a process is computing or waiting for a processor, and so is not blocked. */
+export function isRunnable(pid: number): boolean {
+  return statOf(pid)?.state === "R";
+}
+
 function isDead(stat: ProcessStat): boolean {
   return stat.state === "Z" || stat.state === "X";
 }

@@ -3,21 +3,28 @@
 import type {
   IpResource,
   LsbResource,
+  MountResource,
   OcfResource,
   ResourceConfig,
   SystemdResource,
 } from "../../config/types.ts";
+import { isBind } from "../../config/groups/bind_mounts.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { findAccount } from "../process/account.ts";
 import { inspect, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { interfaceOf } from "../kinds/ip.ts";
-import { checkMountPoint } from "../mount/mount_needs.ts";
+import {
+  checkBindPath,
+  checkMountPoint,
+  whyKindsDiffer,
+  whyNoBlockDevice,
+} from "../mount/mount_needs.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
-import { missingPrograms, whyNoUnit } from "./prerequisites.ts";
+import { mayBringAnything, missingPrograms, whyNoUnit } from "./prerequisites.ts";
 import { within } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
 import { strangePlaces } from "../service_address.ts";
@@ -59,11 +66,7 @@ export async function findingsOf(
         return why === null ? [] : [why];
       }
       case "mount":
-        // On another mount it shows only while that is there.
-        if (!before.some((one) => one.kind === "mount" && isWithin(resource.path, one.path))) {
-          await checkMountPoint(resource.path);
-        }
-        return [];
+        return await ofMount(resource, before);
       case "ip":
         return ofAddress(resource, node);
       case "process":
@@ -89,6 +92,23 @@ export async function findingsOf(
 export function missingAddresses(hosts: readonly string[]): string[] {
   const own = new Set(listAddresses().map(({ address }) => address));
   return hosts.filter((host) => !own.has(host.replace(/%.*/, "")));
+}
+
+/** A path on another mount can be checked only while that is mounted. */
+async function ofMount(mount: MountResource, before: readonly ResourceConfig[]): Promise<string[]> {
+  const { path, device } = mount;
+  const isLocal = (each: string) =>
+    !before.some((one) => one.kind === "mount" && isWithin(each, one.path));
+  if (!isBind(mount)) {
+    if (isLocal(path)) await checkMountPoint(path);
+    const info = mount.volume === undefined ? await Deno.stat(device).catch(() => null) : null;
+    return info?.isBlockDevice === false ? [whyNoBlockDevice(device, info)] : [];
+  }
+  if (isLocal(path)) await checkBindPath(path, "mount point");
+  if (!isLocal(device) || before.some(mayBringAnything)) return [];
+  await checkBindPath(device, "source");
+  const why = isLocal(path) ? await whyKindsDiffer(device, path) : null;
+  return why === null ? [] : [why];
 }
 
 /** Where it would go, and whether the network configuration has put it up already. */

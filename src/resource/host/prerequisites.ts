@@ -62,7 +62,7 @@ async function checkResource(
 }
 
 /** A service may mount, or make an interface, for those after it. */
-function mayBringAnything({ kind }: ResourceConfig): boolean {
+export function mayBringAnything({ kind }: ResourceConfig): boolean {
   return kind !== "volume" && kind !== "mount" && kind !== "ip";
 }
 

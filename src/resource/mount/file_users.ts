@@ -5,9 +5,8 @@
 
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
-import { runCommand } from "../process/child.ts";
 import { isWithin, majorAndMinor } from "./mount_table.ts";
-import { within } from "../process/process_group.ts";
+import { runUntilBlocked } from "./until_blocked.ts";
 
 /** A process, and the name of its program. */
 export interface FileUser extends ProcessIdentity {
@@ -19,10 +18,11 @@ const NAMED = 5;
 /** What of /proc has no links to files that processes use. */
 const OTHERS = ["[!0-9]*", "*/task", "*/net", "*/attr", "*/ns", "*/fdinfo"]
   .flatMap((path) => ["-o", "-path", `/proc/${path}`]).slice(1);
-/** Has find(1) print the device of the file that a link leads to, and the link. */
-const PRINT_DEVICE = ["-exec", "stat", "-L", "-c", "%d %n", "{}", "+"];
-/** How long the search may take, in milliseconds. */
-const PATIENCE = 5_000;
+/** Prints the device of the file that a link leads to, and the link. */
+const STAT = ["stat", "-L", "-c", "%d %n"];
+const PRINT_DEVICE = ["-exec", ...STAT, "{}", "+"];
+/** After a blocked search, so many processes are checked at a time, each by so many links at most. */
+const RECHECK = { processes: 16, links: 1000 } as const;
 
 /** A file, or a directory with all that is below it. */
 export interface Place {
@@ -54,9 +54,9 @@ export async function usersOf(
     ...["(", ...tests.slice(1), ")", "-printf", "%p %l\\n"],
     ...(others.size === 0 ? [] : PRINT_DEVICE),
   ];
-  await search(paths.join(", "), what, complain, (line) => {
-    const [, device, stated = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
-    if (others.has(majorAndMinor(Number(device)))) return void links.delete(stated);
+  const isComplete = await search(paths.join(", "), what, complain, (line) => {
+    const covered = linkTo(others, line);
+    if (covered !== null) return void links.delete(covered);
     const [, link, pid = "", target = ""] = /^(\/proc\/(\d+)\/\S+) (.*)$/.exec(line) ?? [];
     if (link === undefined) return;
     const file = target.replace(/ \(deleted\)$/, "");
@@ -66,7 +66,39 @@ export async function usersOf(
       namespace === undefined || namespace === namespaceOf(pid);
     if (found.some(isMeant)) links.set(link, Number(pid));
   });
-  return othersAmong(links.values());
+  return othersAmong(
+    isComplete || others.size === 0 ? links.values() : await recheck(links, others),
+  );
+}
+
+/** The link that a line of {@linkcode STAT} names, if it leads to one of these devices. */
+function linkTo(devices: ReadonlySet<string>, line: string): string | null {
+  const [, device, link] = /^(\d+) (.*)$/.exec(line) ?? [];
+  return link !== undefined && devices.has(majorAndMinor(Number(device))) ? link : null;
+}
+
+/**
+ * A blocked search has matched paths but may not have compared devices. Each process is therefore
+ * checked separately, and one whose files do not answer is not reported: it could be killed although
+ * it uses only the covered file system.
+ */
+async function recheck(
+  links: ReadonlyMap<string, number>,
+  others: ReadonlySet<string>,
+): Promise<number[]> {
+  const waiting = [...Map.groupBy(links.keys(), (link) => links.get(link)!)];
+  const users: number[] = [];
+  while (waiting.length > 0) {
+    await Promise.all(
+      waiting.splice(0, RECHECK.processes).map(async ([pid, all]) => {
+        const left = new Set(all.slice(0, RECHECK.links));
+        const onLine = (line: string) => void left.delete(linkTo(others, line) ?? "");
+        await runUntilBlocked([...STAT, ...left], onLine).catch(() => left.clear());
+        if (left.size > 0) users.push(pid);
+      }),
+    );
+  }
+  return users;
 }
 
 /**
@@ -89,21 +121,23 @@ export async function holdersOf(
   return othersAmong(pids);
 }
 
-/** Lets find(1) do `what` with the links of all processes. */
+/** Lets find(1) do `what` with the links of all processes. Returns whether it got to the end. */
 async function search(
   where: string,
   what: readonly string[],
   complain: (text: string) => void,
   onLine: (line: string) => void,
-): Promise<void> {
+): Promise<boolean> {
   const command = ["find", "/proc", "-maxdepth", "3", "(", ...OTHERS, ")", "-prune", "-o", ...what];
   try {
-    await within(PATIENCE, (signal) => runCommand({ command, environment: {}, onLine }, signal));
+    await runUntilBlocked(command, onLine);
+    return true;
   } catch (error) {
     complain(
       `cannot determine which processes use ${where}: ` +
         `${error instanceof Error ? error.message : error}`,
     );
+    return false;
   }
 }
 

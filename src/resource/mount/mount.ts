@@ -11,7 +11,7 @@ import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
 import { checkDevice, checkMountPoint } from "./mount_needs.ts";
 import {
-  deviceNumber,
+  blockDeviceNumber,
   deviceOf,
   type ForeignMount,
   foreignMounts,
@@ -54,9 +54,7 @@ export class MountKind implements ResourceKind {
   /** Is there a file system on the device that is being mounted or written back, or was detached? */
   readonly #isHeld = question(async () => {
     const device = this.#source;
-    if (device === null) return false;
-    const exists = await Deno.stat(device).then(() => true, () => false);
-    return exists && await isClaimed(device);
+    return device !== null && await blockDeviceNumber(device) !== null && await isClaimed(device);
   }, true);
 
   constructor(config: MountResource, context: ResourceContext) {
@@ -187,15 +185,9 @@ export class MountKind implements ResourceKind {
   async #device(): Promise<(mount: Mount) => boolean> {
     const device = this.#source;
     if (device === null) return () => false;
-    try {
-      const info = await Deno.stat(device);
-      if (!info.isBlockDevice) throw new Error(`${device} is not a block device`);
-      const number = deviceNumber(info);
-      return (mount) => deviceOf(mount) === number || mount.source === device;
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-      return (mount) => mount.source === device;
-    }
+    // Only a start may fail because of a wrong device. A stop then has nothing to do.
+    const number = await blockDeviceNumber(device);
+    return (mount) => mount.source === device || deviceOf(mount) === number;
   }
 
   /** Tells mounts that keep the file system in use from others. */
@@ -372,8 +364,10 @@ export class MountKind implements ResourceKind {
   }
 
   async #users(): Promise<string> {
-    const users = await this.#findUsers();
+    const problems: string[] = [];
+    const users = await this.#findUsers(problems);
     if (users.length > 0) return `it is in use by ${nameUsers(users)}`;
+    if (problems[0] !== undefined) return problems[0];
     const [copy] = await this.#foreign();
     if (copy && (await this.#mounts()).length === 0) {
       return `pid ${copy.pid} has it mounted on ${copy.path} in another mount namespace`;
@@ -381,9 +375,12 @@ export class MountKind implements ResourceKind {
     return "no process has files open on it. Check for loop devices, swap and NFS exports";
   }
 
-  async #findUsers(): Promise<FileUser[]> {
+  async #findUsers(problems: string[] = []): Promise<FileUser[]> {
     const { id, path } = this.#config;
-    const complain = (text: string) => this.#context.log("warning", `${id}: ${text}`);
+    const complain = (text: string) => {
+      problems.push(text);
+      this.#context.log("warning", `${id}: ${text}`);
+    };
     const users = await usersOfMounts(path, await this.#mounts(), await this.#belongs(), complain);
     const device = this.#source;
     if (users.length > 0 || device === null) return users;

@@ -1,5 +1,6 @@
 /** Checks the prerequisites of a mount: the mount point and the device. */
 import { isClaimed } from "../../os/disk/claimed.ts";
+import { runCommand } from "../process/child.ts";
 import { Lacking } from "../process/lacking.ts";
 
 /** Rejects with the mend if nothing can be mounted on this path. */
@@ -17,7 +18,8 @@ export async function checkMountPoint(path: string): Promise<void> {
 /** Rejects with the mend if a device that is no volume's cannot be mounted on `node`. */
 export async function checkDevice(device: string, node: string): Promise<void> {
   try {
-    await Deno.stat(device);
+    const info = await Deno.stat(device);
+    if (!info.isBlockDevice) throw new Error(whyNoBlockDevice(device, info));
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new Lacking(
@@ -31,4 +33,59 @@ export async function checkDevice(device: string, node: string): Promise<void> {
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
       "lazily or is mounted in a container. Stop the processes that use it",
   );
+}
+
+/** The message for a `device` that is another type of file. */
+export function whyNoBlockDevice(device: string, { isDirectory }: Deno.FileInfo): string {
+  const fix = isDirectory
+    ? `For a bind mount, write bind = "${device}" instead of device`
+    : "Correct the device setting";
+  return `${device} is not a block device. ${fix}`;
+}
+
+/** Rejects if a path of a bind mount, which may be a directory or a file, cannot be used. */
+export async function checkBindPath(path: string, role: "mount point" | "source"): Promise<void> {
+  try {
+    const real = await Deno.realPath(path);
+    if (real !== path) throw new Error(whyNotReal(path, real, role));
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    throw new Lacking(whyNotReal(path, undefined, role));
+  }
+}
+
+/** The reason why `source` cannot be bound to `path`, or null. */
+export async function whyNotBindable(
+  source: string,
+  path: string,
+  signal: AbortSignal,
+): Promise<string | null> {
+  for (const [each, role] of [[source, "source"], [path, "mount point"]] as const) {
+    // A child resolves the path, because a thread that waits for a frozen volume cannot be killed.
+    let real: string | undefined;
+    const { code, text } = await runCommand({
+      command: ["realpath", "-e", each],
+      environment: { LC_ALL: "C" },
+      onLine: (line, from) => real = from === "stdout" ? line : real,
+    }, signal);
+    if (code !== 0 && !text.includes("No such file")) return text;
+    if (real !== each) return whyNotReal(each, real, role);
+  }
+  return await whyKindsDiffer(source, path);
+}
+
+/** The kernel binds a directory only to a directory, and a file only to a file. */
+export async function whyKindsDiffer(source: string, path: string): Promise<string | null> {
+  const kindOf = async (each: string) => (await Deno.stat(each)).isDirectory ? "directory" : "file";
+  const [from, to] = [await kindOf(source), await kindOf(path)];
+  if (from === to) return null;
+  return `the source ${source} is a ${from}, but the mount point ${path} is a ${to}. Replace the ` +
+    `mount point with an empty ${from}`;
+}
+
+/** The mount table lists resolved paths, and a symbolic link could also lead off the volume. */
+function whyNotReal(path: string, real: string | undefined, role: string): string {
+  if (real !== undefined) return `${path} resolves to ${real}. Use ${real} as the ${role}`;
+  return `the ${role} ${path} does not exist. Create it with "mkdir -p ${path}", or with ` +
+    `"touch ${path}" to bind a single file`;
 }

@@ -7,6 +7,8 @@
 export interface Mount {
   /** MAJOR:MINOR of the device; of its own make for a file system like btrfs. */
   readonly device: string;
+  /** The place in the file system that is mounted. It is `/` except for bind mounts and subvolumes. */
+  readonly root: string;
   readonly path: string;
   /** Of the file system. */
   readonly type: string;
@@ -98,11 +100,12 @@ export function parseMountTable(text: string): Mount[] {
   return text.split("\n").flatMap((line) => {
     // 36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue
     const [mount = "", system = ""] = line.split(" - ");
-    const [, , device, , path, own] = mount.split(" ");
+    const [, , device, root = "", path, own] = mount.split(" ");
     const [type, source, common] = system.split(" ");
     if (device === undefined || path === undefined || source === undefined) return [];
     return [{
       device,
+      root: unescape(root),
       path: unescape(path),
       type: type!,
       source: unescape(source),
@@ -124,6 +127,12 @@ export function isWithin(path: string, directory: string): boolean {
 /** MAJOR:MINOR of a block device's file, as `Deno.stat` describes it. */
 export function deviceNumber({ rdev }: Deno.FileInfo): string {
   return majorAndMinor(rdev ?? 0);
+}
+
+/** MAJOR:MINOR of the block device on this path, or null if the path does not lead to one. */
+export async function blockDeviceNumber(path: string): Promise<string | null> {
+  const info = await Deno.stat(path).catch(() => null);
+  return info?.isBlockDevice ? deviceNumber(info) : null;
 }
 
 /** MAJOR:MINOR of a device's number, as stat(2) gives it. */

@@ -14,6 +14,8 @@
  */
 
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
+import { isBind } from "../../config/groups/bind_mounts.ts";
+import { BindMountKind } from "../mount/bind_mount.ts";
 import { CommandKind } from "../kinds/command.ts";
 import { ContainerKind } from "../kinds/container.ts";
 import type { GroupContext } from "./group_ports.ts";
@@ -34,7 +36,7 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
     case "volume":
       return new VolumeKind(config, context);
     case "mount":
-      return new MountKind(config, context);
+      return isBind(config) ? new BindMountKind(config, context) : new MountKind(config, context);
     case "ip":
       return new IpKind(config, context);
     case "process":
