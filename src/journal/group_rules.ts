@@ -201,6 +201,10 @@ export const RESOURCE_RULES = {
     "A resource was stopped by force.",
     "If the resource only needs more time to stop, increase its `stop_timeout`.",
   ),
+  "check-failed": news(
+    "A health check failed, but fewer than `fall` checks have failed in a row, so no action is " +
+      "taken yet.",
+  ),
   "resource-back": news("A resource that failed in maintenance mode is running again."),
   "restart": soon(
     "A resource failed and is being restarted on the same node.",

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
 import type { ResourceConfig } from "../../src/config/types.ts";
 import { bad, configOf, edited, problemsOf } from "./sample.ts";
 
@@ -94,7 +95,7 @@ refused('"systemd:web.slice"', [
 ]);
 refused('{ kind = "systemd", name = "nginx" }', [
   '3: groups.web.resources[2].unit: this key is missing; add unit = "nginx.service"',
-  "23: groups.web.resources[2].name: unknown key; the valid keys are kind, unit, monitor_interval, monitor_timeout, start_timeout, stop_timeout, restarts, restart_window",
+  "23: groups.web.resources[2].name: unknown key; the valid keys are kind, unit, monitor_interval, monitor_timeout, fall, rise, start_timeout, stop_timeout, restarts, restart_window",
 ]);
 refused('"lsb:/etc/init.d/nginx"', [
   '3: groups.web.resources[2]: "/etc/init.d/nginx" cannot be the name of a script in /etc/init.d/; write the script\'s name, or { kind = "lsb", script = "/opt/web/init" } for a script in another directory',
@@ -191,4 +192,19 @@ Deno.test("configuration: a container that a command runs outside the group's cg
       assert.match(said, isLoose ? /run starts a container outside .* "container:NAME"/ : /^$/);
     }
   }
+});
+
+Deno.test("configuration: fall and rise need a health check, and 1 changes nothing", () => {
+  const parsed = (table: string) => parseConfig(edited(['"ip:192.0.2.3/24"', `{ ${table} }`]), "");
+  const unit = 'kind = "systemd", unit = "nginx"';
+  const { fall, rise } = parsed(`${unit}, fall = 3, rise = 2`).config!.groups[0]!.resources[2]!;
+  assert.deepEqual([fall, rise], [3, 2]);
+  assert.equal(parsed(`${unit}, fall = 1, rise = 1`).config!.hash, parsed(unit).config!.hash);
+  const cases: [string, RegExp][] = [
+    [`${unit}, fall = 0`, /1 .* 100/],
+    [`${unit}, rise = 2, monitor_interval = "0s"`, /disables health checks/],
+    ['kind = "ip", address = "192.0.2.3/24", fall = 2, monitor_interval = "0s"', /disables/],
+    ['kind = "process", name = "p", command = ["/bin/p"], fall = 2', /add health = /],
+  ];
+  for (const [table, why] of cases) assert.match(parsed(table).problems[0]!.message, why);
 });

@@ -2,7 +2,7 @@
  * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
  * but not for groups that cannot start.
  */
-import { stopTimeOf } from "./stop_time.ts";
+import { startTimeOf, stopTimeOf } from "./stop_time.ts";
 import { wait } from "../ownership/decision.ts";
 import { resyncsFirst } from "../ownership/resync_first.ts";
 import type { Decision } from "../protocol/decision.ts";
@@ -39,7 +39,7 @@ export function canCome(state: ClusterState, group: Group): boolean {
 /** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
 export function timeFor(groups: readonly Group[]): number {
   return groups.flatMap(({ config: { resources, candidates }, volumes }) =>
-    resources.map((each) => (each.startTimeout + stopTimeOf(each, volumes)) * candidates.length)
+    resources.map((each) => (startTimeOf(each) + stopTimeOf(each, volumes)) * candidates.length)
   ).reduce((sum, time) => sum + time, 0);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Computes how long a stop may take. The value is not stored in the resource, because the hash of a
- * configuration must remain the same as in earlier releases.
+ * Computes how long a stop or a start may take. The values are not stored in the resource, because
+ * the hash of a configuration must remain the same as in earlier releases.
  */
 import type { ResourceConfig, VolumeConfig } from "../../config/types.ts";
 
@@ -21,4 +21,10 @@ export function replicaWait(volumes: Volumes, volume: string): number {
 export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
   const least = resource.kind === "volume" ? replicaWait(volumes, resource.volume) : 0;
   return Math.max(resource.stopTimeout, least);
+}
+
+/** The milliseconds that a start may take, including the wait for `rise` successful health checks. */
+export function startTimeOf(resource: ResourceConfig): number {
+  const { startTimeout, monitorInterval, monitorTimeout, fall = 1, rise = 1 } = resource;
+  return startTimeout + (rise === 1 ? 0 : rise * fall * (monitorInterval + monitorTimeout));
 }

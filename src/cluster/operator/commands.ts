@@ -3,7 +3,7 @@
  * record, so it can be run on any node and survives restarts. The affected node acts on the chosen
  * record.
  */
-import { stopTimeOf } from "../groups/stop_time.ts";
+import { startTimeOf, stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
 import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
@@ -41,7 +41,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   let patience = 10 * deadtime + 5000;
   for (const group of movedBy(state, command)) {
     for (const each of group.config.resources) {
-      patience += stopTimeOf(each, state.config.volumes) + each.startTimeout;
+      patience += stopTimeOf(each, state.config.volumes) + startTimeOf(each);
     }
   }
   const known = Object.fromEntries(

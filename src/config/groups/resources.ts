@@ -57,6 +57,8 @@ const MOUNT_TIMEOUT = 3_600_000;
 
 const MAX_RESTARTS = 1000;
 
+const MAX_CHECKS = 100;
+
 /** Reads one resource in either form. */
 export function resource(context: ResourceContext): Reader<ResourceConfig> {
   return (value, problems) => {
@@ -193,7 +195,7 @@ function volumeResource(
 function readIp(reader: TableReader, context: ResourceContext): IpResource | undefined {
   const address = reader.required("address", text, `"192.0.2.3/24"`);
   const device = reader.optional("interface", interfaces(context.nodes));
-  const base = readTimes(reader, true);
+  const base = readTimes(reader, true, context);
   if (address === undefined) return undefined;
   return ipResource(address, base, device && { interface: device.value }, context);
 }
@@ -312,7 +314,14 @@ function readTimes(
     ? reader.optional("monitor_interval", duration(0))
     : undefined;
   const timeout = monitored || probe ? reader.optional("monitor_timeout", duration()) : undefined;
-  for (const field of [interval, timeout]) {
+  const fall = monitored || probe ? reader.optional("fall", integer(1, MAX_CHECKS)) : undefined;
+  const rise = monitored || probe ? reader.optional("rise", integer(1, MAX_CHECKS)) : undefined;
+  for (const count of monitored && interval?.value === 0 ? [fall, rise] : []) {
+    if (count === undefined) continue;
+    const fix = "remove this key or set a monitor_interval";
+    context?.problems.error(count.at, `monitor_interval = "0s" disables health checks; ${fix}`);
+  }
+  for (const field of [interval, timeout, fall, rise]) {
     if (!monitored && probe !== undefined && field !== undefined) {
       context?.problems.error(
         field.at,
@@ -325,6 +334,9 @@ function readTimes(
     stopTimeout: reader.optional("stop_timeout", duration())?.value ?? base.stopTimeout,
     monitorInterval: interval?.value ?? base.monitorInterval,
     monitorTimeout: timeout?.value ?? base.monitorTimeout,
+    // The defaults are omitted so that older versions compute the same configuration hash.
+    ...(fall !== undefined && fall.value > 1 && { fall: fall.value }),
+    ...(rise !== undefined && rise.value > 1 && { rise: rise.value }),
     restarts: reader.optional("restarts", integer(0, MAX_RESTARTS))?.value ?? base.restarts,
     restartWindow: reader.optional("restart_window", duration())?.value ?? base.restartWindow,
   };

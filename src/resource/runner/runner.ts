@@ -13,6 +13,7 @@
 import {
   backoff,
   type Finished,
+  isRising,
   type Operation,
   type Replacement,
   type ResourceState,
@@ -24,6 +25,7 @@ import {
   type Start,
   stateOf,
 } from "./runner_types.ts";
+import { beginCounting, countFailure, countSuccess, markFailed } from "./check_counts.ts";
 import { Orders } from "./runner_orders.ts";
 
 /** Drives the resources of one group. */
@@ -199,7 +201,7 @@ export class Runner {
   #handleDied(now: number, resource: number, reason: string): void {
     const slot = this.#slots[resource];
     if (slot?.state !== "running" || slot.operation !== null) return;
-    slot.state = "failed";
+    markFailed(slot);
     this.#do.dropMonitor(slot, "it exited");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
@@ -216,7 +218,7 @@ export class Runner {
     this.#rewindTo(now, Math.min(...resources), "the lease expired");
   }
 
-  #handleFinished(now: number, id: number, { failure, unclean, hard }: Finished): void {
+  #handleFinished(now: number, id: number, { failure, unclean, hard = false }: Finished): void {
     const resource = this.#slots.findIndex((slot) =>
       slot.operation?.id === id || slot.monitor?.id === id
     );
@@ -227,9 +229,9 @@ export class Runner {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
       slot.nextMonitor = now + slot.config.monitorInterval;
-      if (why === undefined) return this.#monitoredWell(slot, resource);
-      if (slot.state === "failed") return;
-      slot.state = "failed";
+      if (why === undefined) return countSuccess(slot, resource, this.#do);
+      if (!countFailure(slot, resource, this.#do, { why, hard })) return;
+      markFailed(slot);
       return this.#fail(now, resource, why, hard);
     }
     const operation = slot.operation!;
@@ -248,14 +250,6 @@ export class Runner {
     }
   }
 
-  /** In maintenance an operator may have mended what had failed. */
-  #monitoredWell(slot: Slot, resource: number): void {
-    if (slot.state !== "failed") return;
-    slot.state = "running";
-    slot.pending = null;
-    this.#do.note("info", "resource-back", resource, `${slot.config.id} is running again`);
-  }
-
   #startEnded(
     now: number,
     resource: number,
@@ -264,7 +258,7 @@ export class Runner {
   ): void {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
-      slot.state = "running";
+      beginCounting(slot);
       this.#do.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
       if (this.#suspended && slot.config.suspends) {
@@ -403,12 +397,12 @@ export class Runner {
       const next = this.#slots.findIndex((slot, index) =>
         slot.state === "stopped" && this.#isWanted(index)
       );
-      if (next >= 0) return this.#do.run(now, next, "start");
+      if (next >= 0 && !this.#slots.some(isRising)) return this.#do.run(now, next, "start");
     }
     const isUp = this.#slots.every((slot, index) =>
       slot.state === "running" || (this.#held && slot.pending !== null) || !this.#isWanted(index)
     );
-    if (!this.#started && isUp) {
+    if (!this.#started && isUp && !this.#slots.some(isRising)) {
       this.#started = true;
       this.#do.add({ type: "started" });
     }
@@ -451,7 +445,7 @@ export class Runner {
 
   #mayMonitor(slot: Slot): boolean {
     const watched = slot.state === "running" || (this.#held && slot.state === "failed");
-    return slot.config.monitorInterval > 0 && watched && this.#started &&
+    return slot.config.monitorInterval > 0 && watched && (this.#started || isRising(slot)) &&
       this.#goal === "up" && !this.#suspended && !this.#halted &&
       (this.#rewind === Infinity || this.#held);
   }

@@ -115,6 +115,10 @@ export interface Slot {
   operation: Operation | null;
   monitor: Operation | null;
   nextMonitor: number;
+  /** Failed health checks that count towards `fall`. */
+  failures: number;
+  /** Successful health checks that are still needed to reach `rise`. */
+  awaited: number;
   /** Times of the restarts in place that still count. */
   restarts: number[];
   /** Went down while the group was suspended. */
@@ -131,10 +135,17 @@ export function slotOf(config: RunnerResource): Slot {
     operation: null,
     monitor: null,
     nextMonitor: Infinity,
+    failures: 0,
+    awaited: 0,
     restarts: [],
     pending: null,
     givenUp: false,
   };
+}
+
+/** Whether it has started, but has not yet passed `rise` health checks. */
+export function isRising(slot: Slot): boolean {
+  return slot.state === "running" && slot.awaited > 0;
 }
 
 /** What `status` shows of it. */
@@ -142,7 +153,7 @@ export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
   if (slot.operation !== null) {
     return slot.operation.action === "start" ? "starting" : "stopping";
   }
-  if (slot.state === "left") return "starting";
+  if (slot.state === "left" || isRising(slot)) return "starting";
   const suspended = isFrozen && slot.state === "running" && slot.config.suspends;
   return suspended ? "suspended" : slot.state;
 }

@@ -1,0 +1,45 @@
+/** Counts the results of a resource's health checks against its `fall` and `rise`. Pure. */
+
+import type { Orders } from "./runner_orders.ts";
+import type { Slot } from "./runner_types.ts";
+
+/** The resource has started. The start counts as its first successful check. */
+export function beginCounting(slot: Slot): void {
+  slot.failures = 0;
+  slot.awaited = slot.state === "left" ? 0 : (slot.config.rise ?? 1) - 1;
+  slot.state = "running";
+}
+
+/** Counts a successful check. In maintenance mode, an administrator may have repaired the resource. */
+export function countSuccess(slot: Slot, resource: number, orders: Orders): void {
+  slot.awaited = Math.max(0, slot.awaited - 1);
+  // Otherwise a resource whose checks alternate could remain in the state "starting" for ever.
+  if (slot.awaited > 0) return;
+  slot.failures = 0;
+  if (slot.state !== "failed") return;
+  slot.state = "running";
+  slot.pending = null;
+  orders.note("info", "resource-back", resource, `${slot.config.id} is running again`);
+}
+
+/** Counts a failed check. Returns whether the resource has failed because of it. */
+export function countFailure(
+  slot: Slot,
+  resource: number,
+  orders: Orders,
+  { why, hard }: { readonly why: string; readonly hard: boolean },
+): boolean {
+  const { id, fall = 1, rise = 1 } = slot.config;
+  if (slot.awaited > 0) slot.awaited = rise;
+  if (slot.state === "failed") return false;
+  if (++slot.failures >= fall || hard) return true;
+  const text = `${id}: health check failed (${slot.failures} of ${fall}): ${why}`;
+  orders.note("info", "check-failed", resource, text);
+  return false;
+}
+
+/** The resource has failed, and needs `rise` successful checks to count as running again. */
+export function markFailed(slot: Slot): void {
+  slot.state = "failed";
+  slot.awaited = slot.config.rise ?? 1;
+}
