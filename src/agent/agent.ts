@@ -29,8 +29,9 @@ import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
 import { FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups, type GroupsPorts } from "./groups/groups.ts";
+import { HealthWatch } from "./health/health_watch.ts";
 import { KeyRing } from "./links/key_ring.ts";
-import { Links } from "./links/links.ts";
+import { linkNote, Links } from "./links/links.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
@@ -41,7 +42,7 @@ import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { SelfFences, selfFenceTexts } from "./fencing/self_fences.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
-import { type VolumeEvents } from "./volumes/volume_ports.ts";
+import { volumeEvents } from "./volumes/volume_ports.ts";
 import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore, VoterStoreOpening } from "./state/voter_store.ts";
 import { WatchdogKeeper } from "./fencing/watchdog.ts";
@@ -76,6 +77,8 @@ const RECORD_PATIENCE = 3000;
 
 /** One node of the cluster. */
 export class Agent {
+  /** Evaluates the health of the cluster, and offers a subscription to it. */
+  readonly health: HealthWatch;
   readonly #init: AgentInit;
   readonly #store: VoterStore;
   readonly #seenVotes: SeenVotesFile;
@@ -104,8 +107,9 @@ export class Agent {
   #readiness: Readiness | undefined;
   #failed = false;
 
-  private constructor(init: AgentInit, api: (agent: Agent) => StatusApi) {
-    this.#init = init;
+  private constructor(given: AgentInit, api: (agent: Agent) => StatusApi) {
+    this.health = this.#watchHealth(given);
+    const init = this.#init = { ...given, note: this.health.following(given.note) };
     const { config, node, keys } = init;
     this.#store = init.voter.store;
     this.#seenVotes = new SeenVotesFile(config.paths.state);
@@ -136,16 +140,13 @@ export class Agent {
       this.#keys = new KeyRing(config.cluster, keys, { changed, ...reporter });
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
-      this.#volumes = new Volumes(own, this.#volumeEvents());
+      this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
       this.#reception = new Reception(state, this.#keys, init.note);
       this.#links = new Links(config, node, {
         received: (link, ...came) => this.#received(link, this.#reception.open(link, ...came)),
-        state: (link, error) => this.#linkState(link, error),
+        state: (link, error) => this.#note(...linkNote(node, link, error)),
       });
-      this.#network = new NetworkWatch({
-        event: (event) => this.#dispatch(event),
-        ...reporter,
-      });
+      this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
       this.#port = new StatusPort({
         status: () => this.status(),
@@ -163,6 +164,7 @@ export class Agent {
       });
       this.#dispatch({ type: "tick" });
     } catch (error) {
+      this.health.close();
       this.#store.close();
       void this.#stateWatch.close();
       void serving?.close();
@@ -194,6 +196,14 @@ export class Agent {
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);
     return agent;
+  }
+
+  #watchHealth({ config, node }: AgentInit): HealthWatch {
+    return new HealthWatch(config, node.name, {
+      document: () => this.#document(),
+      opening: (volume) => this.#volumes.engine(volume),
+      announce: (findings) => this.#reception.findings = findings,
+    });
   }
 
   #serve(): StatusApi {
@@ -237,6 +247,10 @@ export class Agent {
 
   /** The status document of the contract. */
   status(): StatusDocument {
+    return this.health.status();
+  }
+
+  #document(): StatusDocument {
     const document = statusDocument(
       this.#shell.state.config,
       this.#shell.state,
@@ -274,18 +288,6 @@ export class Agent {
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
       selfFence: (group, left) => this.#selfFence(group, left),
       event: (event) => this.#dispatch(event),
-      note: this.#init.note,
-    };
-  }
-
-  #volumeEvents(): VolumeEvents {
-    return {
-      report: (volume, report) => this.#dispatch({ type: "replica", volume, report }),
-      ask: (volume, ask) => {
-        if (ask.type === "minted" || ask.type === "shrink" || ask.type === "grow") {
-          this.#dispatch({ ...ask, volume });
-        }
-      },
       note: this.#init.note,
     };
   }
@@ -437,13 +439,6 @@ export class Agent {
     if (frame !== null) this.#dispatch({ type: "frame", link, frame });
   }
 
-  #linkState(link: number, error: string | null): void {
-    const { name, links } = this.#init.node;
-    const what = `Heartbeat link ${links[link]?.address ?? link} on ${name}`;
-    if (error === null) this.#note("info", "link-bound", `${what} is open`);
-    else this.#note("warning", "link-unbound", `${what} is unusable: ${error}. Retrying`);
-  }
-
   #note(level: Note["level"], rule: Rule, text: string): void {
     this.#init.note({ level, rule, node: this.#init.node.name, text, known: {} });
   }
@@ -452,6 +447,7 @@ export class Agent {
     if (this.#failed) return;
     this.#failed = true;
     clearTimeout(this.#wake);
+    this.health.close();
     this.#watchdog.close();
     await this.#fences.close();
     this.#network.close();

@@ -9,9 +9,16 @@ import { missedPush } from "../cluster/groups/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
 import { searchingNodes } from "../cluster/groups/search.ts";
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
+import { hasJustStarted } from "../cluster/register/silent_voters.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
-import type { GroupStatus, LatencyStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
+import type {
+  GroupStatus,
+  LatencyStatus,
+  NodeStatus,
+  StatusDocument,
+  VolumeStatus,
+} from "../status/types.ts";
 import type { ConnectionState, VolumeReport } from "../volume/types.ts";
 import { type FileState, UNCHANGED } from "./config_file.ts";
 import type { WorkerReady } from "./dataplane/control/messages.ts";
@@ -49,30 +56,14 @@ export function statusDocument(
     node: seen.node,
     version: meta.version,
     incarnation: seen.incarnation,
+    ...(hasJustStarted(state) && { starting: true }),
+    paths: { config: config.file, key: config.cluster.keyFile },
     quorum: seen.quorum,
-    nodes: seen.nodes.map(({ name, state, role, links, ...node }) => ({
-      name,
-      state,
-      role: role === "witness" ? "witness" : "data",
-      voter: node.voter,
-      heardAgo: node.heardAgo,
-      silence: node.silence,
-      sameConfig: node.sameConfig,
-      config: node.configHash,
-      reach: node.reach,
-      speaks: node.speaks,
-      unfit: node.unfit,
-      voteTime: node.voteTime,
-      links: links.map(({ index, up }) => ({
-        address: config.nodes.find((node) => node.name === name)?.links[index]?.address ?? "",
-        up: name === seen.node ? own.bound(index) : up,
-        ...(own.isNarrow(name, index) && { narrow: true }),
-      })),
+    nodes: nodeStatuses(config, state, seen, own),
+    groups: seen.groups.map((group) => ({
+      ...groupStatus(group, config, groups),
+      ...surroundings(state, group.name),
     })),
-    groups: seen.groups.map((group) => {
-      const searching = searchingNodes(state, state.groups.get(group.name)!);
-      return { ...groupStatus(group, config, groups), ...(searching.length > 0 && { searching }) };
-    }),
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const device = volumes.device?.(name)?.path;
@@ -97,6 +88,54 @@ export function statusDocument(
       waitsFor: seen.config.waitsFor,
       voters: seen.config.voters,
     },
+  };
+}
+
+function nodeStatuses(
+  config: Config,
+  core: ClusterState,
+  seen: ClusterView,
+  own: Pick<Links, "bound" | "isNarrow">,
+): NodeStatus[] {
+  return seen.nodes.map(({ name, state, role, links, ...node }) => ({
+    name,
+    state,
+    role: role === "witness" ? "witness" : "data",
+    voter: node.voter,
+    heardAgo: node.heardAgo,
+    silence: node.silence,
+    sameConfig: node.sameConfig,
+    config: node.configHash,
+    reach: node.reach,
+    speaks: node.speaks,
+    unfit: node.unfit,
+    voteTime: node.voteTime,
+    ...announced(core, name),
+    links: links.map(({ index, up }) => ({
+      address: config.nodes.find((node) => node.name === name)?.links[index]?.address ?? "",
+      up: name === seen.node ? own.bound(index) : up,
+      ...(own.isNarrow(name, index) && { narrow: true }),
+    })),
+  }));
+}
+
+/** What a node reported about itself in its last heartbeat. */
+function announced(state: ClusterState, node: string): Pick<NodeStatus, "stopping" | "findings"> {
+  const heartbeat = state.membership.peers.get(node)?.heartbeat;
+  const phase = node === state.self.node ? state.phase : heartbeat?.phase;
+  return {
+    ...(phase === "stopping" && { stopping: true }),
+    ...(heartbeat?.findings && { findings: heartbeat.findings }),
+  };
+}
+
+function surroundings(state: ClusterState, name: string): Pick<GroupStatus, "searching" | "ties"> {
+  const group = state.groups.get(name)!;
+  const searching = searchingNodes(state, group);
+  const { placed, partners, rivals } = group.ties;
+  return {
+    ...(searching.length > 0 && { searching }),
+    ...(placed.length > 1 && { ties: { placed, partners, rivals } }),
   };
 }
 

@@ -12,6 +12,8 @@ import type {
   GroupState,
   NodeState,
 } from "../cluster/protocol/messages.ts";
+import type { Finding } from "../cluster/protocol/config_hints.ts";
+import type { ClusterHealth } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
   ConnectionState,
@@ -32,6 +34,12 @@ export interface StatusDocument {
   readonly version?: string;
   /** Of this run of the agent that answers. */
   readonly incarnation?: number;
+  /** The verdict, the problems and the failover forecast. Older agents do not report it. */
+  readonly health?: ClusterHealth;
+  /** The agent has started so recently that it may not have heard from every running node. */
+  readonly starting?: true;
+  /** The paths of the configuration file and the key file. */
+  readonly paths?: { readonly config: string; readonly key: string };
   readonly quorum: QuorumStatus;
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupStatus[];
@@ -42,6 +50,8 @@ export interface StatusDocument {
   readonly watchdog?: WatchdogStatus;
   /** Somebody who names this cluster seals with a key that the answering node does not have. */
   readonly otherKey?: true;
+  /** With `otherKey`: the offline nodes that those heartbeats name as their sender. */
+  readonly otherKeyFrom?: readonly string[];
   /** By node that was heard: ids of the keys that its agent holds. */
   readonly keys?: Readonly<Record<string, readonly number[]>>;
   /** Nodes that use a key which was removed from the key file of the answering node; absent: none. */
@@ -165,6 +175,10 @@ export interface NodeStatus {
   readonly unfit?: string | null;
   /** Milliseconds that its votes take to be durable; of other nodes only where that is long. */
   readonly voteTime?: number;
+  /** The node has announced that its agent is shutting down. This remains while it is offline. */
+  readonly stopping?: true;
+  /** The conditions that only that node can see. Absent for the reporting node and older agents. */
+  readonly findings?: readonly Finding[];
 }
 
 /** One heartbeat link of a node. */
@@ -215,6 +229,12 @@ export interface GroupStatus {
   readonly why?: DecisionStatus;
   /** Most wanted first. */
   readonly candidates?: readonly CandidateStatus[];
+  /** Its colocation constraints: the groups that are placed with it, in order of priority. */
+  readonly ties?: {
+    readonly placed: readonly string[];
+    readonly partners: readonly string[];
+    readonly rivals: readonly string[];
+  };
 }
 
 /** A decision as data. */
@@ -260,6 +280,8 @@ export interface VolumeStatus {
   readonly memory?: { readonly bitmap: number; readonly log: number };
   /** Why the replica here is not served, where it is not. */
   readonly failure?: string;
+  /** The backing file that the replica has open was deleted or replaced, as a sentence. */
+  readonly fileLost?: string;
   /** By node: why its disk is believed to have been changed outside bascule. */
   readonly changed?: Readonly<Record<string, string>>;
   /** Why the replicas are not connected, and no connection is tried. */

@@ -166,6 +166,15 @@ export function openFrame(
   }
 }
 
+/**
+ * Returns the sender's name in a datagram that `openFrame` refused with `key` or `hmac`. The name is
+ * not authenticated, so it may only be used to explain why a node is unreachable.
+ */
+export function claimedSender(datagram: Uint8Array): string | undefined {
+  const bytes = new DataView(datagram.buffer, datagram.byteOffset).getUint16(6);
+  return decoded(datagram.subarray(HEADER_BYTES, HEADER_BYTES + Math.min(bytes, NODE_MAX)));
+}
+
 function decoded(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);

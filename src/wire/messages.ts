@@ -165,6 +165,9 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   oldFile: optional(list(name)),
   unready: optional(map(name, text(0, TEXT_MAX))),
   files: optional(map(name, id)),
+  findings: optional(
+    list(object({ code: name, name: text(0, TEXT_MAX), detail: text(0, TEXT_MAX) }, "drop")),
+  ),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
   voterId: id,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
-import { shellLine } from "../../src/cli/base/shell_line.ts";
+import { shellLine } from "../../src/status/shell_line.ts";
 import { configOf } from "../config/sample.ts";
 import { sh } from "../shell.ts";
 import { NODES, withMachines } from "./machines.ts";

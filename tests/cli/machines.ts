@@ -2,7 +2,7 @@
  * Three machines in namespaces, each with its own name, address and `home`, and no network between them.
  * ssh starts their sshd itself, on a pipe: nothing listens, and no other host can be reached.
  */
-import { shellLine } from "../../src/cli/base/shell_line.ts";
+import { shellLine } from "../../src/status/shell_line.ts";
 import { basculeExecutable } from "../executable.ts";
 import { ran, sh, testWhere } from "../shell.ts";
 

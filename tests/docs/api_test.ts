@@ -46,6 +46,8 @@ Deno.test("the API reference lists every metric with its type", () => {
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Events": ["JournalEntry"],
   "Status document": ["StatusDocument", "FileStatus", "RemovedKey"],
+  "Health": ["ClusterHealth", "Readiness", "SingleFailure"],
+  "Problems": ["Problem", "Subject", "Remedy", "Step"],
   "Quorum": ["QuorumStatus"],
   "Nodes": ["NodeStatus"],
   "Links": ["LinkStatus"],
@@ -59,7 +61,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 Deno.test("the API reference lists every key of the status document and of an event", () => {
-  const files = ["types.ts", "journal_entries.ts", "failovers/types.ts"];
+  const files = ["types.ts", "journal_entries.ts", "failovers/types.ts", "health_types.ts"];
   const source = codeOf(files.map((file) => textOf(`src/status/${file}`)).join(""));
   const interfaces = source.matchAll(/^export interface (\w+) \{(.*?)^\}/gms);
   const bodies = new Map([...interfaces].map(([, name, body]) => [name!, body!]));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/cli/base/shell_line.ts";
+import { shellLine } from "../../src/status/shell_line.ts";
 import { ran, testWhere } from "../shell.ts";
 
 testWhere(

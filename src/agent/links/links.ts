@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
 import { openSerial } from "./serial_link.ts";
@@ -25,6 +26,18 @@ export interface LinkEvents {
 
 /** A link on which nothing came for so many heartbeats may lose what is long. */
 const SILENT_BEATS = 3;
+
+/** Returns the level, rule and text of the event for a link that was opened or has failed. */
+export function linkNote(
+  { name, links }: NodeConfig,
+  link: number,
+  error: string | null,
+): [Note["level"], Note["rule"], string] {
+  const what = `Heartbeat link ${links[link]?.address ?? link} on ${name}`;
+  return error === null
+    ? ["info", "link-bound", `${what} is open`]
+    : ["warning", "link-unbound", `${what} is unusable: ${error}. Retrying`];
+}
 
 /** All heartbeat links of this node. */
 export class Links {

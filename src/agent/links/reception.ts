@@ -1,5 +1,8 @@
 /** Authenticates and filters incoming datagrams before the cluster core sees them. */
 import type { ClusterState } from "../../cluster/cluster.ts";
+import type { Finding } from "../../cluster/protocol/config_hints.ts";
+import { isAlive } from "../../cluster/state/peer_state.ts";
+import { claimedSender } from "../../wire/frame.ts";
 import type { Frame, Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -12,8 +15,11 @@ import { RefusedFrames } from "./refused_frames.ts";
 
 /** Opens datagrams, and tells of senders who do not belong here. */
 export class Reception {
+  /** The findings that this node's heartbeats carry. */
+  findings: readonly Finding[] = [];
   readonly #state: ClusterState;
   readonly #node: string;
+  readonly #peers: ClusterState["membership"]["peers"];
   readonly #keys: KeyRing;
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
@@ -24,6 +30,7 @@ export class Reception {
   constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
     this.#state = state;
     this.#node = state.self.node;
+    this.#peers = state.membership.peers;
     this.#keys = keys;
     this.#note = (said) => note({ node: state.self.node, ...said });
     this.#outsiders = new Outsiders(state, note);
@@ -33,8 +40,12 @@ export class Reception {
 
   /** The datagram of a frame for any node, with what the reception there wants to know. */
   sealer(frame: Frame): (node: string) => Uint8Array {
-    this.#meter.keep((node) => this.#state.membership.peers.has(node));
-    return this.#keys.sealer(this.#meter.stamp(this.#files.told(frame), boottimeMs()));
+    this.#meter.keep((node) => this.#peers.has(node));
+    const { body } = frame;
+    const whole = body.type === "HEARTBEAT"
+      ? { ...frame, body: { ...body, findings: this.findings } }
+      : frame;
+    return this.#keys.sealer(this.#meter.stamp(this.#files.told(whole), boottimeMs()));
   }
 
   /** The frame in a datagram; null: there is none for the core. */
@@ -50,8 +61,10 @@ export class Reception {
       this.#measure(frame, link, arrived);
       return frame;
     }
-    if (!this.#refused.add(opened.error, boottimeMs())) return null;
-    const advice = opened.error === "key" || opened.error === "hmac"
+    const isOtherKey = opened.error === "key" || opened.error === "hmac";
+    const sender = isOtherKey ? this.#peers.get(claimedSender(datagram) ?? "")?.node : undefined;
+    if (!this.#refused.add(opened.error, boottimeMs(), sender)) return null;
+    const advice = isOtherKey
       ? `. A node probably has a different cluster key. Run "bascule status" on ${this.#node}`
       : "";
     this.#note({
@@ -81,7 +94,7 @@ export class Reception {
       keys: this.#keys.holders(document.node),
       files: this.#files.status(document.nodes),
       frames: { ...document.frames, ...this.#refused.counts },
-      ...(this.#refused.hasOtherKey(boottimeMs()) && { otherKey: true as const }),
+      ...this.#otherKeys(boottimeMs()),
       ...(unknownTo.length > 0 && { unknownTo }),
     };
   }
@@ -93,5 +106,13 @@ export class Reception {
     if (peer?.incarnation !== frame.incarnation) return;
     const own = config.nodes.find(({ name }) => name === this.#node)?.links.length ?? 0;
     this.#meter.hear(frame, link, Math.min(own, peer.links.length), now);
+  }
+
+  #otherKeys(now: number): Pick<StatusDocument, "otherKey" | "otherKeyFrom"> {
+    const suspects = this.#refused.suspects(now, (node) => this.#peers.get(node)?.lastHeard ?? 0);
+    if (suspects.length === 0 && !this.#refused.hasOtherKey(now)) return {};
+    const offline = [...this.#peers.values()].filter((peer) => !isAlive(peer));
+    const otherKeyFrom = offline.map(({ node }) => node).filter((node) => suspects.includes(node));
+    return { otherKey: true, otherKeyFrom };
   }
 }

@@ -19,16 +19,19 @@ export class RefusedFrames {
   #toldAt = -Infinity;
   #refusedAt = -Infinity;
   #otherKeyAt = -Infinity;
+  /** When the last heartbeat with a different key named each configured node as its sender. */
+  readonly #suspects = new Map<string, number>();
 
   /** How many there were since the start, by cause. */
   get counts(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#counts);
   }
 
-  /** One came; gives whether it is worth a line. */
-  add(error: FrameError, now: number): boolean {
+  /** Counts a datagram, and returns whether to log it. `sender` is the peer that it names. */
+  add(error: FrameError, now: number, sender?: string): boolean {
     this.#counts.set(error, (this.#counts.get(error) ?? 0) + 1);
-    if (error === "key" || error === "hmac") this.#otherKeyAt = now;
+    if (sender !== undefined) this.#suspects.set(sender, now);
+    else if (error === "key" || error === "hmac") this.#otherKeyAt = now;
     // After a calm it is news again.
     if (now - this.#refusedAt >= CALM && now - this.#toldAt >= this.#pause) {
       this.#pause = PAUSES.first;
@@ -40,7 +43,13 @@ export class RefusedFrames {
     return true;
   }
 
-  /** Whether somebody who names this cluster seals with another key, just now. */
+  /** Returns the peers that recently used a different key and have not been heard since. */
+  suspects(now: number, lastHeard: (node: string) => number): string[] {
+    return [...this.#suspects].filter(([node, at]) => now - at < RECENT && lastHeard(node) < at)
+      .map(([node]) => node);
+  }
+
+  /** Whether a machine that names no peer has recently used a different key for this cluster. */
   hasOtherKey(now: number): boolean {
     return now - this.#otherKeyAt < RECENT;
   }

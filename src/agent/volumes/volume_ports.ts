@@ -1,4 +1,5 @@
 /** The interfaces between the agent and its volumes. */
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
@@ -21,4 +22,20 @@ export interface VolumesInit {
   /** The cluster's keys, with the one that seals for a node. */
   keys(node: string): ClusterKeys;
   readonly bootId: string;
+}
+
+/** Returns the events that pass what the volumes report and ask for to the cluster core. */
+export function volumeEvents(
+  dispatch: (event: ClusterEvent) => void,
+  note: (note: Note) => void,
+): VolumeEvents {
+  return {
+    report: (volume, report) => dispatch({ type: "replica", volume, report }),
+    ask: (volume, ask) => {
+      if (ask.type === "minted" || ask.type === "shrink" || ask.type === "grow") {
+        dispatch({ ...ask, volume });
+      }
+    },
+    note,
+  };
 }

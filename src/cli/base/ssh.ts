@@ -4,7 +4,7 @@ import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { CommandError } from "./exit.ts";
-import { shellLine } from "./shell_line.ts";
+import { shellLine } from "../../status/shell_line.ts";
 
 /** The exit code of ssh when it fails itself. */
 export const SSH_FAILED = 255;

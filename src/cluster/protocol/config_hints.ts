@@ -28,6 +28,15 @@ export interface FileMemory {
   readonly reservations: readonly Reservation[];
 }
 
+/** A condition that only the affected node can see. It is for display and affects no decision. */
+export interface Finding {
+  /** The code of the problem. A receiver ignores a code that it does not know. */
+  readonly code: string;
+  /** The group, volume or link that it concerns. It is empty for the node itself. */
+  readonly name: string;
+  readonly detail: string;
+}
+
 /** Those keys of a HEARTBEAT. */
 export interface ConfigHints {
   /** Of the configuration that runs. */
@@ -46,6 +55,8 @@ export interface ConfigHints {
   readonly unready?: Readonly<Record<string, string>>;
   /** Digests of some scripts and certificates, for people: see `agent/links/file_digests.ts`. */
   readonly files?: Readonly<Record<string, string>>;
+  /** See `status/health/findings.ts`. It is sent even if empty, because earlier releases send none. */
+  readonly findings?: readonly Finding[];
   /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

@@ -1,0 +1,114 @@
+/**
+ * Evaluates the cluster's health in the agent: once a second, and shortly after every logged event.
+ * It remembers when each problem began, and tells its subscribers about each evaluation.
+ *
+ * @module
+ */
+import type { Finding } from "../../cluster/protocol/config_hints.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config } from "../../config/types.ts";
+import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
+import { healthOf } from "../../status/health/health.ts";
+import type { ClusterHealth } from "../../status/health/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { BackingFiles } from "./backing_files.ts";
+
+/** Milliseconds between two evaluations while nothing happens, and after an event. */
+const PAUSES = { idle: 1000, event: 50 } as const;
+
+/** Receives every evaluation, whether or not anything has changed. It must not throw. */
+export type HealthListener = (health: ClusterHealth, document: StatusDocument) => void;
+
+/** What the watch needs from the agent. */
+export interface HealthPorts {
+  /** Returns the status document without `health`. */
+  document(): StatusDocument;
+  /** Returns an object that stays the same while a replica is open, or null if it is not open. */
+  opening(volume: string): object | null;
+  /** Receives the findings that the next heartbeats should carry. */
+  announce(findings: readonly Finding[]): void;
+}
+
+/** The health of the cluster over time, as this node sees it. */
+export class HealthWatch {
+  readonly #ports: HealthPorts;
+  readonly #files: BackingFiles;
+  readonly #listeners = new Set<HealthListener>();
+  /** The time at which each current problem was first seen, by id. */
+  #since = new Map<string, string>();
+  /** The offline nodes that announced their shutdown. */
+  #stopped = new Set<string>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isHurried = false;
+  #closed = false;
+
+  constructor(config: Config, node: string, ports: HealthPorts) {
+    this.#files = new BackingFiles(config, node, ports.opening);
+    this.#ports = ports;
+    this.#schedule(PAUSES.idle);
+  }
+
+  /** Returns the current status document, including `health`. */
+  status(): StatusDocument & { readonly health: ClusterHealth } {
+    const document = this.#withStops(this.#files.described(this.#ports.document()));
+    const found = healthOf(document);
+    const now = new Date().toISOString();
+    this.#since = new Map(found.problems.map(({ id }) => [id, this.#since.get(id) ?? now]));
+    const problems = found.problems.map((each) => ({ ...each, since: this.#since.get(each.id)! }));
+    return { ...document, health: { ...found, problems } };
+  }
+
+  /** Calls `listener` after every evaluation. Returns the function that ends the subscription. */
+  subscribe(listener: HealthListener): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Wraps the function that logs events, so that an evaluation follows each of them. */
+  following(log: (note: Note) => void): (note: Note) => void {
+    return (note) => {
+      log(note);
+      if (note.level !== "debug") this.hurry();
+    };
+  }
+
+  /** Brings the next evaluation forward. A burst of events causes only one evaluation. */
+  hurry(): void {
+    if (this.#isHurried) return;
+    this.#isHurried = true;
+    this.#schedule(PAUSES.event);
+  }
+
+  /** Ends the evaluations. */
+  close(): void {
+    this.#closed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #schedule(pause: number): void {
+    clearTimeout(this.#timer);
+    if (this.#closed) return;
+    this.#timer = setTimeout(() => this.#evaluate(), pause);
+    Deno.unrefTimer(this.#timer);
+  }
+
+  #evaluate(): void {
+    this.#isHurried = false;
+    this.#schedule(PAUSES.idle);
+    void this.#files.look().then((changed) => changed && this.hurry());
+    const document = this.status();
+    this.#ports.announce(forHeartbeat(findingsOf(document)));
+    for (const listener of this.#listeners) listener(document.health, document);
+  }
+
+  /** The core forgets a shutdown at the first frame of the next agent, before the node is online. */
+  #withStops(document: StatusDocument): StatusDocument {
+    const nodes = document.nodes.map((node) =>
+      node.state === "offline" && this.#stopped.has(node.name)
+        ? { ...node, stopping: true as const }
+        : node
+    );
+    this.#stopped = new Set(nodes.filter(({ stopping }) => stopping).map(({ name }) => name));
+    return { ...document, nodes };
+  }
+}

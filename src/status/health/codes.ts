@@ -1,0 +1,104 @@
+/**
+ * Every kind of problem, with its severity and its explanation. The metrics and the reference page
+ * docs/reference/problems.md are made from this table. A code is never renamed or reused.
+ *
+ * @module
+ */
+import type { Severity } from "./types.ts";
+
+/** What all problems with one code have in common. */
+export interface CodeInfo {
+  /** The usual severity. The explanation mentions any exception. */
+  readonly severity: Severity;
+  /** Whether such a problem is always planned, and therefore never an alarm. */
+  readonly planned?: true;
+  readonly explanation: string;
+}
+
+const critical = (explanation: string): CodeInfo => ({ severity: "critical", explanation });
+const warning = (explanation: string): CodeInfo => ({ severity: "warning", explanation });
+const planned = (explanation: string): CodeInfo => ({ ...warning(explanation), planned: true });
+const info = (explanation: string): CodeInfo => ({ severity: "info", explanation });
+
+const TABLE = {
+  "no-quorum": critical(
+    "The reporting node reaches too few voters, so it cannot start, move or take over a group.",
+  ),
+  "waiting-for-peer": critical(
+    "A node of a two-node cluster has not reached its peer since its agent started. It does not " +
+      "serve alone, because the peer may have newer data.",
+  ),
+  "not-a-member": critical("The configuration of the other nodes does not contain this node."),
+  "voters-blocked": critical(
+    "The reachable voters cannot make decisions, for example because they have lost their state.",
+  ),
+  "fencing-pending": critical("The peer is being fenced. I/O waits until fencing is confirmed."),
+  "fencing-failed": critical("The fence command did not confirm that the peer is powered off."),
+  "key-mismatch": warning(
+    "A node uses a different cluster key, so its heartbeats are ignored. The problem is critical " +
+      "on a node that has no quorum because of it.",
+  ),
+  "key-removed": warning("A node uses a key that was removed from the key file."),
+  "foreign-key": info(
+    "A machine that is not a missing node sends heartbeats for this cluster with a different key.",
+  ),
+  "maintenance": planned("Maintenance mode is on, so no group is started, stopped or moved."),
+  "node-unreachable": warning(
+    "No heartbeat arrives from a node. This includes the loss of its links, replicas and vote.",
+  ),
+  "node-stopped": planned("The agent on a node was shut down cleanly."),
+  "node-standby": planned("A node is in standby mode and runs no groups."),
+  "node-joining": planned("A node is online, but has not yet been admitted as a voter."),
+  "node-unfit": critical("A node cannot run any group, for example without its required watchdog."),
+  "watchdog-resetting": critical("A node is being reset by its watchdog."),
+  "watchdog-failed": warning("The optional watchdog of a node cannot be used."),
+  "state-directory": critical("The state directory of a node is full, unwritable or deleted."),
+  "slow-votes": warning("A node needs a long time to store a vote, which delays failovers."),
+  "link-down": warning("A heartbeat link is down between nodes that are online."),
+  "link-mtu": warning("Only short packets arrive over a heartbeat link."),
+  "ping-failed": warning("A node cannot reach a ping target."),
+  "config-invalid": warning("The configuration file of a node has an error."),
+  "config-not-applied": warning(
+    "The configuration file of a node differs from the configuration that the node runs.",
+  ),
+  "config-mismatch": warning("A node runs a different configuration from the rest of the cluster."),
+  "restart-required": warning("A pushed configuration takes effect only after agents restart."),
+  "voters-outdated": warning("The voters differ from the nodes in the configuration file."),
+  "push-waiting": warning("A change of the voters has begun and is waiting for a node."),
+  "file-differs": info("A script or certificate differs between nodes, which may be intended."),
+  "group-down": critical("A group that should run is not running on any reachable node."),
+  "group-failed": critical("A group has failed on every reachable node that could run it."),
+  "group-frozen": critical("A group is suspended, because its active node has no lease."),
+  "group-in-transition": planned("A group is being started, stopped or taken over."),
+  "group-stopped": planned("An administrator has stopped a group."),
+  "group-banned": warning("A group failed on a node, and cannot fail over to that node."),
+  "group-unready": warning("A node is missing a program, unit, user or interface of a group."),
+  "failover-blocked": warning("A group cannot fail over, and no other problem explains why."),
+  "no-failover-target": info("The configuration leaves a group no other node to fail over to."),
+  "resource-failed": critical("A resource has failed or could not be stopped."),
+  "stray-copy": critical("A copy of a service runs outside the cluster and cannot be stopped."),
+  "stray-search": info("A group waits until the nodes have searched for stray copies."),
+  "split-brain": critical("Both replicas of a volume were written independently."),
+  "disk-failed": critical("The disk of a replica has failed, is missing or was rejected."),
+  "disk-file-lost": critical("The backing file of an open replica was deleted or replaced."),
+  "disk-full": critical("The disk of a replica is full, so writes are suspended."),
+  "disk-changed": warning(
+    "The disk of a replica was used outside bascule. The problem is critical if no unchanged " +
+      "replica is up to date.",
+  ),
+  "volume-frozen": critical("I/O on a volume is suspended, so its clients are waiting."),
+  "volume-cannot-grow": warning("A volume cannot grow to its configured size."),
+  "replication-down": warning("The replicas of a volume cannot connect although both are online."),
+  "replication-stopped": warning(
+    "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
+  ),
+  "replication-mtu": warning("The replication network does not carry packets of the full size."),
+  "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
+  "resync-running": planned("A replica is being resynchronized, and cannot take over until then."),
+} as const;
+
+/** The code of a problem that this version reports. */
+export type Code = keyof typeof TABLE;
+
+/** All codes. Among problems of one severity, this order is also the order of the list. */
+export const CODES: Readonly<Record<Code, CodeInfo>> = TABLE;

@@ -1,0 +1,156 @@
+/** The problems of configuration files, and of the scripts and certificates that they name. */
+import type { StatusDocument } from "../types.ts";
+import { copy, listed, manual, problem, remedy, restart, run } from "./problem.ts";
+import type { Report, Survey } from "./survey.ts";
+import type { Problem, Remedy } from "./types.ts";
+
+const DEFAULT_FILE = "/etc/bascule/bascule.toml";
+
+/** Returns the problems of the configuration. */
+export function configProblems(survey: Survey): Problem[] {
+  const { config, cluster, node } = survey.document;
+  const found = [
+    ...survey.reports("config-invalid").map((each) => invalid(survey, each)),
+    ...survey.reports("config-not-applied").map((each) => notApplied(survey, each)),
+    ...restartRequired(survey),
+    ...mismatches(survey),
+    ...differingFiles(survey.document),
+  ];
+  if (config?.voters) {
+    found.push(problem("voters-outdated", "cluster", cluster, {
+      summary: config.voters,
+      consequence: "The quorum is counted among the previous voters",
+      remedies: [remedy("Update the voters", run(node, "Apply the file", "bascule config push"))],
+    }));
+  }
+  if (config?.waitsFor) {
+    found.push(problem("push-waiting", "cluster", cluster, {
+      summary: `The cluster is waiting for ${config.waitsFor}`,
+      consequence: "The change of the voters is not complete",
+    }));
+  }
+  return found;
+}
+
+/** Returns the nodes that do not run configuration `hash` yet, with the passive nodes first. */
+export function restartSequence(
+  { nodes, groups }: Pick<StatusDocument, "nodes" | "groups">,
+  hash: string,
+): string[] {
+  const isActive = (name: string) => Number(groups.some(({ owner }) => owner === name));
+  return nodes.filter(({ state, config }) => state !== "offline" && config && config !== hash)
+    .map(({ name }) => name).sort((a, b) => isActive(a) - isActive(b));
+}
+
+/** The cluster's configuration is the pushed one. Before any push, it is the most common one. */
+function reference({ document: { config, groups }, online }: Survey): string | null {
+  if (config?.pushed) return config.pushed;
+  const weight = (hash: string) =>
+    online.filter(({ config }) => config === hash)
+      .reduce((sum, { name }) => sum + (groups.some(({ owner }) => owner === name) ? 1.01 : 1), 0);
+  return online.flatMap(({ config }) => config ?? []).sort((a, b) => weight(b) - weight(a))[0] ??
+    null;
+}
+
+/** Returns a node whose file holds the cluster's configuration. */
+function source(survey: Survey): string | undefined {
+  const edited = [...survey.reports("config-invalid"), ...survey.reports("config-not-applied")];
+  const hash = reference(survey);
+  return survey.online.find(({ name, config }) =>
+    config === hash && !edited.some(({ node }) => node === name)
+  )?.name ?? survey.reports("restart-required")[0]?.node;
+}
+
+function restoreFile(survey: Survey, node: string, text: string, restarts = false): Remedy[] {
+  const from = source(survey);
+  if (from === undefined || from === node) return [];
+  const step = copy(survey.document.paths?.config ?? DEFAULT_FILE, from, node);
+  return [remedy(`${text} the file of ${from}`, step, ...(restarts ? [restart(node)] : []))];
+}
+
+function pushFile(node: string): Remedy {
+  return remedy(
+    `If the file on ${node} is the correct one, apply it to all nodes`,
+    run(node, "Copy and apply the file", "bascule config push --copy"),
+  );
+}
+
+function invalid(survey: Survey, { node, detail }: Report): Problem {
+  return problem("config-invalid", "node", node, {
+    summary: `The configuration file on ${node} is invalid: ${detail}`,
+    consequence: `The agent on ${node} keeps its running configuration, but could not restart`,
+    remedies: [
+      remedy("Correct the file", manual(node, 'Fix the errors that "bascule check" reports')),
+      ...restoreFile(survey, node, "To undo the change, restore"),
+    ],
+  });
+}
+
+function notApplied(survey: Survey, { node, detail }: Report): Problem {
+  const undo = restoreFile(survey, node, "To undo the change, restore");
+  const edit = remedy("Undo the change", manual(node, "Restore the previous file"));
+  return problem("config-not-applied", "node", node, {
+    summary: `The configuration file on ${node} differs from the running configuration` +
+      (detail && ` and cannot be pushed: ${detail}`),
+    consequence: `The agent on ${node} would use the changed file after a restart`,
+    remedies: detail === "" ? [pushFile(node), ...undo] : undo.length > 0 ? undo : [edit],
+  });
+}
+
+function restartRequired(survey: Survey): Problem[] {
+  const { document } = survey;
+  const reports = survey.reports("restart-required");
+  const nodes = restartSequence(document, document.config?.pushed ?? "")
+    .filter((name) => reports.some(({ node }) => node === name));
+  if (nodes.length === 0) return [];
+  return [problem("restart-required", "cluster", document.cluster, {
+    summary: `The pushed configuration takes effect on ${listed(nodes)} only after the agent is ` +
+      `restarted: ${reports[0]!.detail}`,
+    consequence: "Until then, the previous configuration remains in effect",
+    remedies: [remedy(
+      nodes.length === 1 ? "Restart the agent" : "Restart the agents of passive nodes first. " +
+        "Before each restart, wait until the previous node is online and all replicas are UpToDate",
+      ...nodes.map(restart),
+    )],
+  })];
+}
+
+function mismatches(survey: Survey): Problem[] {
+  const { config, groups } = survey.document;
+  const hash = reference(survey);
+  if (config === undefined || hash === null) return [];
+  const waiting = survey.reports("restart-required").map(({ node }) => node);
+  const cluster = config.pushed === null ? "the other nodes" : "the one that was pushed";
+  return restartSequence(survey.document, hash)
+    .filter((node) => !config.leaving.includes(node) && !waiting.includes(node))
+    .map((node) => {
+      const barred = groups.filter(({ oldFile }) => oldFile?.includes(node));
+      const fixes = restoreFile(survey, node, `Give ${node}`, true);
+      return problem("config-mismatch", "node", node, {
+        summary: `${node} runs a different configuration from ${cluster}`,
+        consequence: barred.length === 0
+          ? `After a failover, ${node} would use its own version`
+          : `${listed(barred.map(({ name }) => name))} cannot fail over to ${node}, whose ` +
+            "outdated configuration has different addresses or volumes",
+        remedies: [...fixes, pushFile(node)],
+      });
+    });
+}
+
+function differingFiles({ files = [], cluster }: StatusDocument): Problem[] {
+  return files.flatMap(({ path, hashes }) => {
+    const entries = Object.entries(hashes);
+    if (new Set(Object.values(hashes)).size < 2) return [];
+    const versions = Map.groupBy(
+      entries.filter(([, hash]) => /^[\da-f]+$/.test(hash)),
+      (e) => e[1],
+    );
+    const each = entries.map(([node, hash]) => `${node}: ${hash}`).join(", ");
+    return [problem("file-differs", "cluster", cluster, {
+      at: path,
+      summary: `${path} differs between nodes (${each})`,
+      consequence: "Unless this is intended, a group may behave differently after a failover",
+      remedies: [...versions.values()].map((holders) => pushFile(holders[0]![0])),
+    })];
+  });
+}

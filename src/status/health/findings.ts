@@ -1,0 +1,125 @@
+/**
+ * Findings are the conditions that only the affected node can see, such as a full state directory.
+ * Each node sends its findings in its heartbeats, and every node builds the same problems from them.
+ *
+ * @module
+ */
+import type { Finding } from "../../cluster/protocol/config_hints.ts";
+import { count, formatBytes } from "../amounts.ts";
+import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
+import type { Code } from "./codes.ts";
+
+/** The findings in a heartbeat must not slow down a serial link. These are the limits. */
+const MOST_SENT = 12;
+const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
+
+function found(code: Code, name: string, detail = ""): Finding {
+  return { code, name, detail };
+}
+
+/** Returns the findings of the reporting node, the most important first. */
+export function findingsOf(document: StatusDocument): Finding[] {
+  const { stateDirectory, watchdog, groups, volumes } = document;
+  return [
+    ...volumes.flatMap(diskFindings),
+    ...groups.flatMap((group) => groupFindings(group, document.node)),
+    ...(stateDirectory === undefined ? [] : [found("state-directory", "", stateDirectory)]),
+    ...(watchdog?.state === "resetting" ? [found("watchdog-resetting", "")] : []),
+    // A required watchdog that fails makes the node unfit, which the heartbeat already reports.
+    ...(watchdog?.state === "failed" && !watchdog.required
+      ? [found("watchdog-failed", "", watchdog.problem ?? "")]
+      : []),
+    ...linkFindings(document),
+    ...configFindings(document),
+    ...volumes.flatMap(replicationFindings),
+  ];
+}
+
+/** Shortens findings so that they fit into a heartbeat. */
+export function forHeartbeat(findings: readonly Finding[]): Finding[] {
+  const sent = findings.slice(0, MOST_SENT);
+  const texts = sent.filter(({ detail }) => detail.length > 40).length;
+  const room = Math.min(DETAIL_CHARACTERS.each, Math.floor(DETAIL_CHARACTERS.all / texts));
+  return sent.map((each) =>
+    each.detail.length <= room ? each : { ...each, detail: `${each.detail.slice(0, room - 1)}…` }
+  );
+}
+
+function diskFindings({ name, failure, fileLost, full, split, discard }: VolumeStatus): Finding[] {
+  const blocks = split?.blocks == null ? "all blocks" : `up to ${count(split.blocks, "block")}`;
+  return [
+    ...(failure === undefined ? [] : [found("disk-failed", name, failure)]),
+    ...(fileLost === undefined ? [] : [found("disk-file-lost", name, fileLost)]),
+    ...(full ? [found("disk-full", name)] : []),
+    ...(split === undefined ? [] : [
+      found("split-brain", name, discard ? DISCARDED : `${blocks} may differ (${split.reason})`),
+    ]),
+  ];
+}
+
+/** The detail of a split brain on the node whose changes are about to be overwritten. */
+export const DISCARDED = "discarded";
+
+function replicationFindings(volume: VolumeStatus): Finding[] {
+  const { name, frozen, standAlone, split, growth, peers, connection } = volume;
+  const findings = frozen ? [found("volume-frozen", name)] : [];
+  if (standAlone !== undefined && split === undefined) {
+    findings.push(found("replication-stopped", name, standAlone));
+  }
+  if (growth !== undefined && growth.problem !== null) {
+    const detail = `${formatBytes(growth.size)} yet: ${growth.problem}`;
+    findings.push(found("volume-cannot-grow", name, detail));
+  }
+  for (const { why, path, resync } of peers) {
+    if (why !== undefined) findings.push(found("replication-down", name, why));
+    if (path !== undefined) findings.push(found("replication-mtu", name, path));
+    if (resync !== undefined || connection.startsWith("Sync")) {
+      findings.push(found("resync-running", name));
+    }
+  }
+  return findings;
+}
+
+function groupFindings(group: GroupStatus, node: string): Finding[] {
+  const { name, state, owner, resources, strays = [] } = group;
+  return [
+    ...(state === "frozen" && owner === node ? [found("group-frozen", name)] : []),
+    ...strays.map((stray) => found("stray-copy", name, stray)),
+    ...resources.flatMap(({ id, state }) =>
+      state === "failed" || state === "unclean"
+        ? [found("resource-failed", name, `${state} ${id}`)]
+        : []
+    ),
+  ];
+}
+
+/** A link is named by its position in `links`. The detail lists the nodes that it does not reach. */
+function linkFindings({ node, nodes }: StatusDocument): Finding[] {
+  const own = nodes.find(({ name }) => name === node)?.links ?? [];
+  const peers = nodes.filter(({ name }) => name !== node);
+  return own.flatMap(({ up }, index) => {
+    const links = peers.flatMap(({ name, links }) =>
+      links[index] ? [{ name, ...links[index] }] : []
+    );
+    const down = links.filter((link) => !up || !link.up).map(({ name }) => name);
+    const narrow = links.filter((link) => link.narrow).map(({ name }) => name);
+    return [
+      ...(down.length > 0 ? [found("link-down", String(index), down.join(" "))] : []),
+      ...(narrow.length > 0 ? [found("link-mtu", String(index), narrow.join(" "))] : []),
+    ];
+  });
+}
+
+/** Heartbeats are not encrypted, and problems leave the node, so no configured value is quoted. */
+function configFindings({ config }: StatusDocument): Finding[] {
+  if (config === undefined) return [];
+  const { problem, file, pushed, restart, refused } = config;
+  const key = (line = "") => line.replace(/ was .*$/s, " changes");
+  if (problem !== null) {
+    return [found("config-invalid", "", problem.replace(/(:\d+:\d+): .*$/s, "$1"))];
+  }
+  if (file === null) return [];
+  if (file !== pushed) return [found("config-not-applied", "", key(refused[0]))];
+  const [first] = [...refused, ...restart];
+  return first === undefined ? [] : [found("restart-required", "", key(first))];
+}

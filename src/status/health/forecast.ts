@@ -1,0 +1,144 @@
+/**
+ * Forecasts which single failures each group would survive. The forecast removes one node, disk or
+ * link from the present state and applies the rules of quorum, replication and placement to the
+ * rest. A test compares it with what happens in the simulator.
+ *
+ * @module
+ */
+import { place } from "../../config/ties/placement.ts";
+import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
+import type { Survey } from "./survey.ts";
+import type { Readiness, SingleFailure } from "./types.ts";
+
+/** The objections that depend on where other groups run, and therefore change with a failure. */
+const CONSTRAINT = /\((together|never)_with\)$/;
+
+/** Returns the forecast for one group. */
+export function readinessOf(survey: Survey, group: GroupStatus): Readiness {
+  const { name, owner } = group;
+  if (owner === null || !survey.isServing(group)) {
+    return { group: name, ready: false, reason: "the group is not running", stoppedBy: [] };
+  }
+  const stoppedBy = failuresOf(survey, group)
+    .filter((failure) => !new Aftermath(survey, failure).serves(group));
+  const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
+  const reason = ready ? null : new Aftermath(survey, { kind: "node", node: owner }).reason(group);
+  return { group: name, ready, reason, stoppedBy };
+}
+
+/** Returns every part that works now and could affect the group. */
+export function failuresOf(survey: Survey, group: GroupStatus): SingleFailure[] {
+  const { online } = survey;
+  return [
+    ...online.map(({ name: node }) => ({ kind: "node", node } as const)),
+    ...survey.volumesOf(group).flatMap((volume) =>
+      survey.replicasOf(volume).filter((node) => survey.isOnline(node))
+        .map((node) => ({ kind: "disk", node, name: volume.name } as const))
+    ),
+    ...online.flatMap(({ name: node, links }) =>
+      links.map(({ address }) => ({ kind: "link", node, name: address } as const))
+    ),
+  ];
+}
+
+/** The cluster after one more failure. */
+class Aftermath {
+  readonly #survey: Survey;
+  readonly #failure: SingleFailure;
+  readonly #alive: readonly NodeStatus[];
+
+  constructor(survey: Survey, failure: SingleFailure) {
+    this.#survey = survey;
+    this.#failure = failure;
+    this.#alive = survey.online.filter(({ name }) =>
+      failure.kind !== "node" || name !== failure.node
+    );
+  }
+
+  /** Whether the group would be serving again without an administrator. */
+  serves(group: GroupStatus): boolean {
+    if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
+    const claims = group.ties.placed.flatMap((name) => {
+      const each = this.#survey.document.groups.find((other) => other.name === name);
+      if (each?.ties === undefined || each.why?.rule === "operator-stop") return [];
+      const at = this.#stays(each) ? each.owner! : undefined;
+      const nodes = [...(at === undefined ? [] : [at]), ...this.#takers(each)];
+      return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
+    });
+    return place(claims).has(group.name);
+  }
+
+  /** Explains why no other node would take over a group. */
+  reason(group: GroupStatus): string {
+    if (this.#survey.document.maintenance) return "the cluster is in maintenance mode";
+    const others = (group.candidates ?? []).filter(({ node }) => node !== group.owner);
+    if (others.length === 0) return "no other node is configured to run it";
+    return others.map((each) => `${each.node} ${this.#objection(group, each) ?? each.against}`)
+      .join("; ");
+  }
+
+  /** Whether the active node would keep the group. */
+  #stays(group: GroupStatus): boolean {
+    const { owner } = group;
+    if (owner === null || group.state !== "running" || !this.#node(owner)) return false;
+    const volumes = this.#survey.volumesOf(group);
+    const copies = volumes.map((volume) =>
+      volume.upToDate.filter((node) => this.#holds(volume.name, node))
+    );
+    // An active node whose disk has failed serves from the disk of its peer.
+    if (copies.some((nodes) => nodes.length === 0)) return false;
+    const isSole = volumes.length > 0 &&
+      volumes.every(({ upToDate }) => upToDate.length === 1 && upToDate[0] === owner);
+    return isSole || this.#hasQuorum(owner);
+  }
+
+  /** The other nodes that could start the group. */
+  #takers(group: GroupStatus): string[] {
+    if (this.#survey.document.maintenance) return [];
+    return (group.candidates ?? [])
+      .filter((each) => each.node !== group.owner && this.#objection(group, each) === null)
+      .map(({ node }) => node);
+  }
+
+  #objection(group: GroupStatus, { node, against }: CandidateStatus): string | null {
+    if (against !== null && !CONSTRAINT.test(against)) return against;
+    if (!this.#node(node)) return "is unreachable";
+    const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
+    if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
+    const lacks = group.unready?.[node];
+    if (lacks !== undefined) return `would fail to start it (${lacks})`;
+    return this.#hasQuorum(node) ? null : "would have no quorum";
+  }
+
+  #node(name: string): NodeStatus | undefined {
+    return this.#alive.find((node) => node.name === name);
+  }
+
+  #holds(volume: string, node: string): boolean {
+    const { kind, node: failed, name } = this.#failure;
+    if (!this.#node(node) || kind === "disk" && failed === node && name === volume) return false;
+    const status = this.#survey.document.volumes.find(({ name }) => name === volume)!;
+    return this.#survey.isInSync(status, node);
+  }
+
+  #hasQuorum(name: string): boolean {
+    const { mode, expected, have, joint, solo } = this.#survey.document.quorum;
+    // One node of a pair continues alone, after fencing its peer if the mode requires that.
+    if (mode !== "majority") return solo === undefined ? have && joint !== false : solo === name;
+    const node = this.#node(name)!;
+    const votes = this.#alive.filter((other) =>
+      other.voter !== false && (other === node || this.#isConnected(node, other))
+    );
+    return 2 * votes.length > expected;
+  }
+
+  #isConnected(one: NodeStatus, other: NodeStatus): boolean {
+    const { kind, node, name } = this.#failure;
+    return one.links.some((_, index) =>
+      index < other.links.length && !this.#survey.isLinkDown(index, one.name, other.name) &&
+      ![one, other].some((end) =>
+        kind === "link" && end.name === node && end.links[index]!.address === name
+      )
+    );
+  }
+}

@@ -1,0 +1,180 @@
+/** The problems of groups: a group is not serving, or could not run on one of its nodes. */
+import type { GroupStatus } from "../types.ts";
+import { confirmed, destructive, listed, manual, problem, remedy, run } from "./problem.ts";
+import { restoreSteps } from "./quorum_problems.ts";
+import { isStoppedByOperator, type Survey } from "./survey.ts";
+import type { Problem, Remedy } from "./types.ts";
+
+/** The decisions after which a group starts without an administrator. */
+const ABOUT_TO_START = [
+  "take",
+  "resync-first",
+  "quorum-new",
+  "booting",
+  "other-takes",
+  "after-you",
+];
+
+/** Returns the problems of a group. `isExplained`: another problem says why it is not serving. */
+export function groupProblems(survey: Survey, group: GroupStatus, isExplained: boolean): Problem[] {
+  const state = isExplained || survey.isServing(group) ? [] : [stateProblem(survey, group)];
+  const hasFailed = state[0]?.code === "group-failed";
+  return [
+    ...state,
+    ...(hasFailed ? [] : [...bans(group), ...failedResources(survey, group)]),
+    ...Object.entries(group.unready ?? {}).map(([node, lacks]) =>
+      problem("group-unready", "group", group.name, {
+        at: node,
+        summary: `Group ${group.name} would fail on ${node}: ${lacks}`,
+        consequence: `A failover to ${node} would be attempted, but would not succeed`,
+        remedies: [remedy(`Prepare ${node}`, manual(node, "Install or create what is missing"))],
+      })
+    ),
+    ...strays(survey, group),
+  ];
+}
+
+function stateProblem(survey: Survey, group: GroupStatus): Problem {
+  const { name, owner, state, reason, why, failed = {} } = group;
+  const { node, starting } = survey.document;
+  const [where, cause] = [owner === null ? "" : ` on ${owner}`, reason ? `: ${reason}` : ""];
+  const down = { consequence: `Clients of ${name} are not served`, stops: [name] };
+  if (isStoppedByOperator(group)) {
+    return problem("group-stopped", "group", name, {
+      summary: `Group ${name} was stopped by an administrator`,
+      consequence: down.consequence,
+      remedies: [remedy("Start the group", run(node, "Start the group", `bascule start ${name}`))],
+    });
+  }
+  if (state === "frozen" || state === "running") {
+    return problem("group-frozen", "group", name, {
+      ...down,
+      summary: `Group ${name} is suspended${where}, because its lease has expired`,
+    });
+  }
+  const isMoving = ["taking", "starting", "stopping"].includes(state);
+  if (isMoving || ABOUT_TO_START.includes(why?.rule ?? "")) {
+    const summary = isMoving
+      ? `Group ${name} is ${state === "taking" ? "being taken over" : state}${where}`
+      : `Group ${name} is about to start${cause}`;
+    return problem("group-in-transition", "group", name, { ...down, summary });
+  }
+  if (state === "failed" && Object.keys(failed).length > 0) {
+    const reasons = Object.entries(failed).map(([node, reason]) => `on ${node} (${reason})`);
+    return problem("group-failed", "group", name, {
+      ...down,
+      summary: `Group ${name} has failed ${listed(reasons)}`,
+      remedies: [cleanup(name, Object.keys(failed))],
+    });
+  }
+  const is = state === "unknown" ? `may or may not be running${where}` : "is not running";
+  return problem("group-down", "group", name, {
+    ...down,
+    summary: `Group ${name} ${is}${cause}`,
+    remedies: waysToStart(survey, group),
+    planned: starting || isEmptied(survey, group),
+  });
+}
+
+/** Whether an administrator has shut down or emptied every node that could run the group. */
+function isEmptied({ document }: Survey, { candidates = [] }: GroupStatus): boolean {
+  return candidates.length > 0 &&
+    candidates.every(({ node }) =>
+      document.nodes.some(({ name, state, stopping }) =>
+        name === node && (stopping || state === "standby")
+      )
+    );
+}
+
+/** Other causes, such as a ban or standby mode, are problems with remedies of their own. */
+function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
+  const lost = survey.offline.filter(({ name }) =>
+    group.candidates?.some(({ node }) => node === name)
+  );
+  const names = listed(lost.map(({ name }) => name));
+  const restore = names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : [];
+  const [volume] = survey.volumesOf(group);
+  // The decision offers a promotion only if a usable replica is left and nothing else would help.
+  if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;
+  const replicas = survey.replicasOf(volume);
+  const promotions = replicas.filter((node) => survey.isOnline(node)).map((node) => {
+    const other = replicas.find((each) => each !== node) ?? node;
+    const isLost = !survey.isOnline(other);
+    return destructive(
+      other,
+      `If ${isLost ? `${other} is permanently lost` : `${node} has the newest data`}, continue ` +
+        `with the data on ${node}. Writes that only ${other} has are lost`,
+      ...(isLost ? [manual(other, `Make sure that ${other} is powered off`)] : []),
+      confirmed(node, "Promote the replica", `bascule volume promote ${volume.name} --force`),
+    );
+  });
+  return [...restore, ...promotions];
+}
+
+function cleanup(group: string, nodes: readonly string[]): Remedy {
+  return remedy(
+    "Fix the cause, and let the cluster try again",
+    ...nodes.map((node) =>
+      manual(node, `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`)
+    ),
+    run(nodes[0]!, "Lift the ban", `bascule cleanup ${group}`),
+  );
+}
+
+function bans({ name, failed = {} }: GroupStatus): Problem[] {
+  return Object.entries(failed).map(([node, reason]) =>
+    problem("group-banned", "group", name, {
+      at: node,
+      summary: `Group ${name} failed on ${node}: ${reason}`,
+      consequence: `${name} cannot fail over to ${node} while that node is banned`,
+      remedies: [cleanup(name, [node])],
+    })
+  );
+}
+
+function failedResources(survey: Survey, { name, failed = {} }: GroupStatus): Problem[] {
+  return survey.reports("resource-failed", name).flatMap(({ node, detail }) => {
+    const isUnclean = detail.startsWith("unclean ");
+    const id = detail.slice(detail.indexOf(" ") + 1);
+    // The ban already reports the failure that caused it.
+    if (!isUnclean && failed[node] !== undefined) return [];
+    return [problem("resource-failed", "group", name, {
+      at: `${node}:${id}`,
+      summary: `Resource ${id} of group ${name} ` +
+        `${isUnclean ? "could not be stopped" : "has failed"} on ${node}`,
+      consequence: isUnclean
+        ? `It may still be running on ${node}`
+        : "The agent restarts the resource or moves the group",
+      remedies: !isUnclean ? [] : [stopManually(name, node)],
+    })];
+  });
+}
+
+function stopManually(group: string, node: string): Remedy {
+  return remedy(
+    "Stop it manually",
+    manual(node, "End the remaining processes, or reboot the node"),
+    run(node, "Let the agent check again", `bascule cleanup ${group}`),
+  );
+}
+
+function strays(survey: Survey, { name, searching }: GroupStatus): Problem[] {
+  const byNode = Map.groupBy(survey.reports("stray-copy", name), ({ node }) => node);
+  const found = [...byNode].map(([node, reports]) =>
+    problem("stray-copy", "group", name, {
+      at: node,
+      summary: `A stray copy of ${name} may be running on ${node}, and cannot be stopped: ` +
+        reports.map(({ detail }) => detail).join("; "),
+      consequence: "The service may run twice",
+      remedies: [stopManually(name, node)],
+    })
+  );
+  if (searching === undefined) return found;
+  return [
+    ...found,
+    problem("stray-search", "group", name, {
+      summary: `The search for stray copies of ${name} has not finished on ${listed(searching)}`,
+      consequence: `${name} cannot start until then`,
+    }),
+  ];
+}

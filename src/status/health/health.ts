@@ -1,0 +1,77 @@
+/**
+ * The model of health: a pure function from the status document to a verdict, a list of problems
+ * and a failover forecast. The command line, the status page, the notifications and the metrics all
+ * report this result and judge nothing themselves.
+ *
+ * @module
+ */
+import type { GroupStatus, StatusDocument } from "../types.ts";
+import { CODES } from "./codes.ts";
+import { configProblems } from "./config_problems.ts";
+import { readinessOf } from "./forecast.ts";
+import { groupProblems } from "./group_problems.ts";
+import { nodeProblems } from "./node_problems.ts";
+import { manual, problem, remedy } from "./problem.ts";
+import { quorumProblems } from "./quorum_problems.ts";
+import { Survey } from "./survey.ts";
+import type { ClusterHealth, Problem, Readiness, Verdict } from "./types.ts";
+import { volumeProblems } from "./volume_problems.ts";
+
+export { isAlarm } from "./problem.ts";
+
+const SEVERITIES = ["critical", "warning", "info"];
+const ORDER = Object.keys(CODES);
+
+/** Computes the health from the rest of the document. Every `since` is null. */
+export function healthOf(document: StatusDocument): ClusterHealth {
+  const survey = new Survey(document);
+  const membership = quorumProblems(survey);
+  const explained = membership.flatMap(({ stops = [] }) => stops);
+  const found = [
+    ...membership,
+    ...nodeProblems(survey),
+    ...configProblems(survey),
+    ...document.groups.flatMap((group) =>
+      groupProblems(survey, group, explained.includes(group.name))
+    ),
+    ...document.volumes.flatMap((volume) => volumeProblems(survey, volume)),
+  ];
+  const failover = document.groups.map((group) => readinessOf(survey, group));
+  if (verdictOf(found) === "OK") {
+    found.push(...document.groups.flatMap((group, at) => blocked(survey, group, failover[at]!)));
+  }
+  const problems = found.sort((a, b) =>
+    SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
+    ORDER.indexOf(a.code) - ORDER.indexOf(b.code)
+  );
+  return { verdict: verdictOf(problems), problems, failover };
+}
+
+/** Returns the health that the agent reported, or computes it if the agent is too old for that. */
+export function reportedHealth(document: StatusDocument): ClusterHealth {
+  return document.health ?? healthOf(document);
+}
+
+function verdictOf(problems: readonly Problem[]): Verdict {
+  if (problems.some(({ stops }) => stops !== undefined)) return "DOWN";
+  return problems.some(({ severity }) => severity !== "info") ? "DEGRADED" : "OK";
+}
+
+/** Makes sure that a cluster is never reported as OK while a failover is unexpectedly impossible. */
+function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readiness): Problem[] {
+  const { name, owner, candidates = [] } = group;
+  if (ready || owner === null) return [];
+  const others = candidates.filter(({ node }) => node !== owner);
+  const isConfigured = others.every(({ against }) => /_with\)$/.test(against ?? ""));
+  // A node that has announced its shutdown is reported as stopped a moment later.
+  const planned = survey.document.starting || survey.online.some(({ stopping }) => stopping);
+  return [problem(isConfigured ? "no-failover-target" : "failover-blocked", "group", name, {
+    summary: `Group ${name} cannot fail over: ${reason}`,
+    consequence: `${name} stops if ${owner} fails`,
+    planned,
+    remedies: isConfigured ? [] : [remedy(
+      "Find the cause",
+      manual(owner, `Remove the obstacle that "bascule explain ${name}" shows`),
+    )],
+  })];
+}

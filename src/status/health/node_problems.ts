@@ -1,0 +1,173 @@
+/** The problems of reachable nodes and of the heartbeat links between them. */
+import type { NodeStatus } from "../types.ts";
+import { listed, manual, problem, remedy, restart, run } from "./problem.ts";
+import { restoreSteps } from "./quorum_problems.ts";
+import type { Report, Survey } from "./survey.ts";
+import type { Problem } from "./types.ts";
+
+/** Votes that take this many milliseconds are reported, because a failover needs several. */
+const SLOW_VOTE = 250;
+
+/** Returns the problems of maintenance mode, of the reachable nodes and of their links. */
+export function nodeProblems(survey: Survey): Problem[] {
+  const { online, document } = survey;
+  const links = Math.max(0, ...online.map(({ links }) => links.length));
+  return [
+    ...(document.maintenance ? [maintenance(survey)] : []),
+    ...online.flatMap((node) => [...roleProblems(survey, node), ...hostProblems(node)]),
+    ...survey.reports("state-directory").map(stateDirectory),
+    ...survey.reports("watchdog-resetting").map(({ node }) =>
+      problem("watchdog-resetting", "node", node, {
+        summary: `${node} is being reset by its watchdog`,
+        consequence: "Its groups fail over when the node is down",
+      })
+    ),
+    ...survey.reports("watchdog-failed").map(({ node, detail }) =>
+      problem("watchdog-failed", "node", node, {
+        summary: `${node} has no watchdog: ${detail}`,
+        consequence: `${node} is not reset if its agent hangs`,
+        remedies: [remedy("Repair the watchdog", manual(node, "Make the device available"))],
+      })
+    ),
+    ...Array.from({ length: links }, (_, index) => linkDown(survey, index)).flat(),
+    ...narrowLinks(survey),
+  ];
+}
+
+function maintenance({ document, offline }: Survey): Problem {
+  const { groups, quorum, node, cluster } = document;
+  const end = run(node, "End maintenance mode", "bascule maintenance off");
+  // A node decides alone only after its peer was fenced or has stopped cleanly.
+  const lost = offline.filter(({ name }) =>
+    quorum.solo !== node && groups.some(({ state, owner }) => state === "unknown" && owner === name)
+  );
+  const names = listed(lost.map(({ name }) => name));
+  const obstacle = `. ${names} is unreachable and may still be running a group, so ` +
+    `"bascule maintenance off" ${
+      quorum.mode === "fencing" ? `has to fence ${names} first` : "is refused"
+    }`;
+  const forced = remedy(
+    `If no group is running on ${names}, end maintenance mode anyway`,
+    ...lost.map(({ name }) => manual(name, `Make sure that no group is running on ${name}`)),
+    { ...end, command: `${end.command}${quorum.mode === "fencing" ? "" : " --force"}` },
+  );
+  return problem("maintenance", "cluster", cluster, {
+    summary: "Maintenance mode is on",
+    consequence: `No group is started, stopped, moved or failed over${names && obstacle}`,
+    remedies: [
+      remedy("When the work is finished, end maintenance mode", ...lost.flatMap(restoreSteps), end),
+      ...(lost.length > 0 ? [forced] : []),
+    ],
+  });
+}
+
+function roleProblems({ document }: Survey, { name, state, voter, config }: NodeStatus): Problem[] {
+  const found: Problem[] = [];
+  if (state === "standby") {
+    found.push(problem("node-standby", "node", name, {
+      summary: `${name} is in standby mode`,
+      consequence: `${name} runs no groups, and no group can fail over to it`,
+      remedies: [remedy(
+        "When the work is finished, end standby mode",
+        run(name, "End standby mode", `bascule unstandby ${name}`),
+      )],
+    }));
+  }
+  const isExplained = document.config?.voters || document.config?.waitsFor;
+  if (voter === false && config !== null && document.quorum.have && !isExplained) {
+    found.push(problem("node-joining", "node", name, {
+      summary: `${name} is not a voter yet`,
+      consequence: "Its vote does not count until the other voters have admitted it automatically",
+    }));
+  }
+  return found;
+}
+
+function hostProblems({ name, unfit, voteTime = 0, reach = {} }: NodeStatus): Problem[] {
+  const found: Problem[] = [];
+  if (unfit) {
+    found.push(problem("node-unfit", "node", name, {
+      summary: `${name} cannot run any group: ${unfit}`,
+      consequence: `No group can start on ${name} or fail over to it`,
+      remedies: [remedy(`Repair ${name}`, manual(name, "Remove the cause"))],
+    }));
+  }
+  if (voteTime >= SLOW_VOTE) {
+    found.push(problem("slow-votes", "node", name, {
+      summary: `${name} takes ${voteTime} ms to store a vote`,
+      consequence: "Failovers are delayed",
+      remedies: [remedy(
+        "Give the state directory a faster disk",
+        manual(name, "Put the state directory (paths.state) on a disk that has no other load"),
+      )],
+    }));
+  }
+  const lost = Object.keys(reach).filter((target) => !reach[target]);
+  if (lost.length > 0) {
+    found.push(problem("ping-failed", "node", name, {
+      summary: `${name} cannot ping ${listed(lost)}`,
+      consequence: "Groups prefer a node that reaches more of their ping targets",
+      remedies: [remedy("Repair the network", manual(name, `Check the route to ${listed(lost)}`))],
+    }));
+  }
+  return found;
+}
+
+function stateDirectory({ node, detail }: Report): Problem {
+  const isDeleted = detail.includes("was DELETED");
+  const [summary = detail] = detail.split(/\. (?=Events are|While all|The agent may)/);
+  return problem("state-directory", "node", node, {
+    summary,
+    consequence: isDeleted
+      ? `${node} loses its vote when its agent stops`
+      : `Events are being lost, and the agent on ${node} may be unable to restart`,
+    remedies: [
+      isDeleted
+        ? remedy(`While all other nodes are online, let them admit ${node} again`, restart(node))
+        : remedy(
+          "Make the state directory writable",
+          manual(node, detail.includes("IS FULL") ? "Free space on its disk" : "Repair its disk"),
+        ),
+    ],
+  });
+}
+
+/** One problem stands for a whole heartbeat network, because its two ends cannot tell who is at fault. */
+function linkDown(survey: Survey, index: number): Problem[] {
+  const nodes = survey.online.filter(({ links }) => index < links.length);
+  const pairs = nodes.flatMap((one, at) => nodes.slice(at + 1).map((other) => [one, other]))
+    .filter(([one, other]) => survey.isLinkDown(index, one!.name, other!.name));
+  if (pairs.length === 0) return [];
+  const common = nodes.filter((node) => pairs.every((pair) => pair.includes(node)));
+  const ends = common.length > 0 ? common : nodes.filter((node) => pairs.flat().includes(node));
+  const named = listed(ends.map(({ name, links }) => `${name} (${links[index]!.address})`));
+  return [problem("link-down", "link", String(index), {
+    summary: `Heartbeat link ${index} is down ${ends.length === 1 ? "at" : "between"} ${named}`,
+    consequence: "Heartbeats depend on the remaining links",
+    remedies: [remedy(
+      "Repair the network",
+      ...ends.map(({ name, links }) =>
+        manual(name, `Check the cable, switch port and firewall for ${links[index]!.address}`)
+      ),
+    )],
+  })];
+}
+
+function narrowLinks(survey: Survey): Problem[] {
+  return [...Map.groupBy(survey.reports("link-mtu"), ({ name }) => name)].flatMap(
+    ([index, reports]) => {
+      const senders = survey.online.filter(({ name }) =>
+        reports.some(({ detail }) => detail.split(" ").includes(name))
+      );
+      const named = senders.map(({ name, links }) => `${name} (${links[Number(index)]?.address})`);
+      return senders.length === 0 ? [] : [problem("link-mtu", "link", index, {
+        summary: `MTU mismatch: only short packets arrive from ${listed(named)}`,
+        consequence: "Heartbeats are split into small packets, and other traffic may stall",
+        remedies: [remedy(
+          "Correct the MTU",
+          manual(senders[0]!.name, "Set the same MTU on all interfaces and switches on that path"),
+        )],
+      })];
+    },
+  );
+}

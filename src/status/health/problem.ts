@@ -1,0 +1,86 @@
+/** Builds problems and their remedies. */
+import { shellLine } from "../shell_line.ts";
+import { type Code, CODES } from "./codes.ts";
+import type { Problem, Remedy, Severity, Step, Subject } from "./types.ts";
+
+/** The parts of a problem that its code does not determine. */
+export interface Details {
+  /** Distinguishes problems with the same code and subject, such as the node of a replica. */
+  readonly at?: string;
+  readonly summary: string;
+  readonly consequence: string;
+  readonly remedies?: readonly Remedy[];
+  readonly severity?: Severity;
+  readonly planned?: boolean;
+  readonly stops?: readonly string[];
+}
+
+/** Returns a problem whose id depends only on the code, the subject and `at`. */
+export function problem(
+  code: Code,
+  kind: Subject["kind"],
+  name: string,
+  { at, summary, consequence, remedies = [], severity, planned, stops = [] }: Details,
+): Problem {
+  return {
+    id: [code, name, ...(at === undefined ? [] : [at])].join(":"),
+    code,
+    severity: severity ?? CODES[code].severity,
+    subject: { kind, name },
+    since: null,
+    summary: sentence(summary),
+    consequence: sentence(consequence),
+    remedies,
+    ...((planned || CODES[code].planned) && { planned: true }),
+    ...(stops.length > 0 && { stops }),
+  };
+}
+
+/** Returns a remedy that destroys nothing. */
+export function remedy(text: string, ...steps: Step[]): Remedy {
+  return { text: sentence(text), destroys: null, steps };
+}
+
+/** Returns a remedy that destroys data on `node`. */
+export function destructive(node: string, text: string, ...steps: Step[]): Remedy {
+  return { ...remedy(text, ...steps), destroys: node };
+}
+
+/** Returns a step that runs a command. */
+export function run(node: string, text: string, command: string): Step {
+  return { node, text: sentence(text), command };
+}
+
+/** Returns a step whose command asks for confirmation. */
+export function confirmed(node: string, text: string, command: string): Step {
+  return { ...run(node, text, command), confirms: true };
+}
+
+/** Returns a step that no command can perform. */
+export function manual(node: string, text: string): Step {
+  return { node, text: sentence(text), command: null };
+}
+
+/** Returns the step that restarts an agent, and with it the node's groups. */
+export function restart(node: string): Step {
+  return run(node, "Restart the agent", "systemctl restart bascule");
+}
+
+/** Returns the step that copies a file to the same path on another node. */
+export function copy(path: string, from: string, to: string): Step {
+  return run(from, `Copy the file to ${to}`, shellLine("scp", "-p", path, `root@${to}:${path}`));
+}
+
+/** Joins names as in "node1, node2 and witness". */
+export function listed(names: readonly string[]): string {
+  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+}
+
+/** Whether a problem should wake somebody up. */
+export function isAlarm({ severity, planned }: Problem): boolean {
+  return severity !== "info" && planned !== true;
+}
+
+function sentence(text: string): string {
+  return /[.?]$/.test(text) ? text : `${text}.`;
+}

@@ -1,0 +1,106 @@
+/** Answers the questions about a status document that several kinds of problems have in common. */
+import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
+import type { Code } from "./codes.ts";
+import { findingsOf } from "./findings.ts";
+
+/** A finding together with the node that reports it. */
+export interface Report {
+  readonly node: string;
+  readonly code: string;
+  readonly name: string;
+  readonly detail: string;
+}
+
+/** A status document with the findings of all reachable nodes. */
+export class Survey {
+  readonly document: StatusDocument;
+  /** The nodes that are not offline, including the reporting node. */
+  readonly online: readonly NodeStatus[];
+  readonly offline: readonly NodeStatus[];
+  readonly #reports: readonly Report[];
+
+  constructor(document: StatusDocument) {
+    this.document = document;
+    const isOnline = ({ name, state }: NodeStatus) => state !== "offline" || name === document.node;
+    this.online = document.nodes.filter(isOnline);
+    this.offline = document.nodes.filter((node) => !isOnline(node));
+    this.#reports = this.online.flatMap(({ name: node, findings = [] }) =>
+      (node === document.node ? findingsOf(document) : findings).map((each) => ({ ...each, node }))
+    );
+  }
+
+  /** Returns the findings with this code, or only those about the group or volume `name`. */
+  reports(code: Code, name?: string): Report[] {
+    return this.#reports.filter((each) => each.code === code && each.name === (name ?? each.name));
+  }
+
+  /** Whether the node is reachable. */
+  isOnline(node: string): boolean {
+    return this.online.some(({ name }) => name === node);
+  }
+
+  /** Whether the node is reachable and is neither late nor shutting down. */
+  isSteady(node: string): boolean {
+    return this.online.some(({ name, state, stopping }) =>
+      name === node && state !== "late" && !stopping
+    );
+  }
+
+  /** Whether either node reports that it does not receive the other's heartbeats over a link. */
+  isLinkDown(index: number, one: string, other: string): boolean {
+    return this.isSteady(one) && this.isSteady(other) &&
+      this.reports("link-down", String(index)).some(({ node, detail }) =>
+        (node === one || node === other) && detail.split(" ").includes(node === one ? other : one)
+      );
+  }
+
+  /** Returns the volumes of a group. */
+  volumesOf({ resources }: GroupStatus): VolumeStatus[] {
+    return this.document.volumes.filter(({ name }) =>
+      resources.some(({ id }) => id === `volume:${name}`)
+    );
+  }
+
+  /** Returns the group that contains a volume. */
+  groupOf({ name }: VolumeStatus): GroupStatus | undefined {
+    return this.document.groups.find(({ resources }) =>
+      resources.some(({ id }) => id === `volume:${name}`)
+    );
+  }
+
+  /** Returns the nodes that have a replica of a volume, in the order of the configuration. */
+  replicasOf(volume: VolumeStatus): string[] {
+    const names = replicaNodes(volume, this.document.node);
+    return this.document.nodes.map(({ name }) => name).filter((name) => names.includes(name));
+  }
+
+  /** Whether a node is online, and its replica works and has every acknowledged write. */
+  isInSync({ name, upToDate }: VolumeStatus, node: string): boolean {
+    return this.isOnline(node) && upToDate.includes(node) &&
+      !this.reports("disk-failed", name).some((each) => each.node === node);
+  }
+
+  /** Whether a group is serving its clients. */
+  isServing({ name, state }: GroupStatus): boolean {
+    return state === "running" && this.reports("group-frozen", name).length === 0;
+  }
+
+  /** The names of the groups that should be serving but are not. */
+  get stopped(): string[] {
+    return this.document.groups
+      .filter((group) => !this.isServing(group) && !isStoppedByOperator(group))
+      .map(({ name }) => name);
+  }
+}
+
+/** Whether a group is at rest after `bascule stop`. */
+export function isStoppedByOperator({ state, why }: GroupStatus): boolean {
+  return state === "stopped" && why?.rule === "operator-stop";
+}
+
+/** Returns the nodes that have a replica of a volume, given the status as `node` reports it. */
+export function replicaNodes({ role, peers }: VolumeStatus, node: string): string[] {
+  const others = peers.map((peer) => peer.node);
+  // A node that does not serve a replica lists all of them.
+  return role === "Unknown" || others.includes(node) ? others : [node, ...others];
+}

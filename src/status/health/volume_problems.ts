@@ -1,0 +1,261 @@
+/** The problems of a volume: its disks, its replication, split brain and redundancy. */
+import type { VolumeStatus } from "../types.ts";
+import { DISCARDED } from "./findings.ts";
+import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
+import type { Report, Survey } from "./survey.ts";
+import type { Problem, Remedy } from "./types.ts";
+
+/** Returns the problems of a volume. Only the first cause of missing redundancy is reported. */
+export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const causes = [
+    ...failedDisks(survey, volume).map((each) => diskFailed(survey, volume, each)),
+    ...changedDisks(survey, volume),
+    ...splitBrain(survey, volume),
+  ];
+  return [
+    ...causes,
+    ...(causes.length > 0 ? [] : replication(survey, volume)),
+    ...survey.reports("disk-file-lost", name).map((each) => fileLost(survey, volume, each)),
+    ...suspensions(survey, volume),
+    ...survey.reports("replication-mtu", name).slice(0, 1).map(({ node, detail }) =>
+      problem("replication-mtu", "volume", name, {
+        summary: `MTU mismatch on the replication path of volume ${name}: ${detail}`,
+        consequence: "Replication uses smaller packets",
+        remedies: [remedy(
+          "Correct the MTU",
+          manual(node, "Set the same MTU on all interfaces and switches on that path"),
+        )],
+      })
+    ),
+    ...survey.reports("volume-cannot-grow", name).map(({ node, detail }) =>
+      problem("volume-cannot-grow", "volume", name, {
+        at: node,
+        summary: `Volume ${name} on ${node} cannot grow to ${detail}`,
+        consequence: "The volume keeps its present size",
+        remedies: [remedy("Make room for the volume", manual(node, "Remove the cause"))],
+      })
+    ),
+  ];
+}
+
+/** An older agent sends no findings, but the state of its disk is known. */
+function failedDisks(survey: Survey, { name, peers, upToDate }: VolumeStatus): Report[] {
+  const reports = survey.reports("disk-failed", name);
+  const silent = peers.filter(({ node, disk }) =>
+    disk === "Diskless" && upToDate.length > 0 && !upToDate.includes(node) &&
+    survey.online.some((each) => each.name === node && each.findings === undefined) &&
+    !reports.some((each) => each.node === node)
+  );
+  const detail = "the replica is Diskless";
+  return [...reports, ...silent.map(({ node }) => ({ node, code: "disk-failed", name, detail }))];
+}
+
+/** Returns another node from which the replica on `node` could be rebuilt now. */
+function goodPeer(survey: Survey, volume: VolumeStatus, node: string): string | undefined {
+  return survey.replicasOf(volume).find((each) => each !== node && survey.isInSync(volume, each));
+}
+
+function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Report): Problem {
+  const { name, upToDate } = volume;
+  const peer = goodPeer(survey, volume, node);
+  const group = survey.groupOf(volume);
+  const create = run(node, "Create an empty replica", `bascule volume create ${name}`);
+  // A disk is never opened while the replica is Primary.
+  const away = group?.owner === node && peer !== undefined ? group.name : undefined;
+  const rebuild = remedy(
+    `Replace the disk. The replica is then resynchronized from ${peer}`,
+    ...(away ? [run(node, `Move the group to ${peer}`, `bascule move ${away} ${peer}`)] : []),
+    manual(node, "Replace the disk, or remove the unusable backing file"),
+    create,
+    ...(away ? [run(node, "Remove the constraint", `bascule unmove ${away}`)] : []),
+  );
+  const repair = remedy("Restore the disk", manual(node, "Reconnect or repair the disk"));
+  return problem("disk-failed", "volume", name, {
+    at: node,
+    summary: `The disk of volume ${name} on ${node} is not in use: ${detail}`,
+    consequence: peer === undefined
+      ? "No reachable replica is known to have all writes"
+      : `Only ${peer} has the data, and no group with this volume can fail over to ${node}`,
+    remedies: peer !== undefined
+      ? [rebuild]
+      : upToDate.length > 0
+      ? [repair]
+      : [repair, remedy("If the volume is new, create its replica", create)],
+  });
+}
+
+function fileLost(survey: Survey, volume: VolumeStatus, { node, detail }: Report): Problem {
+  const { name } = volume;
+  const peer = goodPeer(survey, volume, node);
+  const isSafe = peer !== undefined &&
+    !survey.reports("disk-file-lost", name).some((each) => each.node === peer);
+  const create = `bascule volume create ${name}`;
+  const rebuild = detail.endsWith("was replaced")
+    ? destructive(
+      node,
+      `Overwrite the new file on ${node} with the data of ${peer}`,
+      confirmed(node, "Create an empty replica", `${create} --force`),
+      restart(node),
+    )
+    : remedy(
+      `Create the file again. The replica is then resynchronized from ${peer}`,
+      run(node, "Create an empty replica", create),
+      restart(node),
+    );
+  const rescue = remedy(
+    `Do not stop the agent on ${node}`,
+    manual(node, "Move the original file back, or back up the data while the volume is open"),
+  );
+  return problem("disk-file-lost", "volume", name, {
+    at: node,
+    summary: `The backing file of volume ${name} on ${node} is gone: ${detail}`,
+    consequence: `The agent still uses the original file, but loses it when it stops. ` +
+      (isSafe ? `Only ${peer} then has the data` : "No other replica could restore the data"),
+    remedies: [isSafe ? rebuild : rescue],
+  });
+}
+
+function changedDisks(survey: Survey, { name, changed = {}, upToDate }: VolumeStatus): Problem[] {
+  const good = upToDate.find((node) => changed[node] === undefined);
+  return Object.entries(changed).map(([node, reason]) => {
+    const summary = `The disk of volume ${name} on ${node} was used outside bascule: ${reason}`;
+    const source = good ?? (upToDate.includes(node) ? undefined : upToDate[0]);
+    if (source !== undefined) {
+      return problem("disk-changed", "volume", name, {
+        at: node,
+        summary,
+        consequence: `${node} cannot take over until it has been resynchronized from ${source}, ` +
+          `which happens automatically when ${source} serves the volume`,
+        remedies: [remedy(
+          "Prevent a recurrence",
+          manual(node, 'Remove the cause that "bascule check --host" reports'),
+        )],
+      });
+    }
+    const volume = survey.document.volumes.find((each) => each.name === name)!;
+    const other = survey.replicasOf(volume).find((each) => each !== node) ?? node;
+    return problem("disk-changed", "volume", name, {
+      at: node,
+      severity: "critical",
+      summary,
+      consequence: "No unchanged replica is known to be up to date, so the volume cannot start",
+      remedies: [destructive(
+        other,
+        `Continue with the disk of ${node}, including the outside changes`,
+        manual(node, "Check the data"),
+        confirmed(node, "Accept the disk", `bascule volume accept ${name}`),
+      )],
+    });
+  });
+}
+
+function splitBrain(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const reports = survey.reports("split-brain", name);
+  if (reports.length === 0) return [];
+  const replicas = survey.replicasOf(volume);
+  const active = survey.groupOf(volume)?.owner ?? volume.upToDate[0];
+  const kept = replicas.find((node) => node === active) ?? replicas[0]!;
+  const lost = replicas.find((node) => node !== kept) ?? kept;
+  const discarded = reports.find(({ detail }) => detail === DISCARDED)?.node;
+  const summary = `Split brain on volume ${name}: the replicas on ${replicas.join(" and ")} have ` +
+    "diverged";
+  if (discarded !== undefined) {
+    const consequence = `The changes on ${discarded} have been marked for discarding. A resync ` +
+      "will overwrite them";
+    return [problem("split-brain", "volume", name, { summary, consequence })];
+  }
+  return [problem("split-brain", "volume", name, {
+    summary: `${summary}, and ${reports[0]!.detail}`,
+    consequence: "Replication is stopped until you choose one replica. To compare them, run " +
+      `"bascule volume status ${name}" on ${kept}`,
+    remedies: [keep(name, kept, lost, false), keep(name, lost, kept, true)],
+  })];
+}
+
+/** A Primary refuses `volume discard`, so the other replica must take over first if `swaps`. */
+function keep(volume: string, kept: string, lost: string, swaps: boolean): Remedy {
+  return destructive(
+    lost,
+    `Keep the data on ${kept} and DESTROY the changes on ${lost}`,
+    ...(!swaps ? [] : [
+      run(lost, "Stop the agent", "systemctl stop bascule"),
+      confirmed(kept, "Promote the replica", `bascule volume promote ${volume} --force`),
+      run(lost, "Start the agent", "systemctl start bascule"),
+    ]),
+    confirmed(lost, "Discard the changes", `bascule volume discard ${volume}`),
+  );
+}
+
+function replication(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name, upToDate } = volume;
+  const replicas = survey.replicasOf(volume);
+  const behind = replicas.find((node) => upToDate.length > 0 && !upToDate.includes(node));
+  const consequence = behind === undefined
+    ? "The replica that misses the next write cannot take over"
+    : `Only ${upToDate.join(", ")} has all writes, so ${behind} cannot take over`;
+  const stopped = survey.reports("replication-stopped", name).map(({ node, detail }) =>
+    problem("replication-stopped", "volume", name, {
+      at: node,
+      summary: `Replication of volume ${name} is stopped: ${detail.replace(/\. To resume.*/, "")}`,
+      consequence,
+      remedies: [remedy(
+        "Resume replication",
+        run(node, "Connect the replica", `bascule volume connect ${name}`),
+      )],
+    })
+  );
+  // A node that is missing or shutting down explains why its replica is not connected.
+  const isWhole = survey.document.quorum.have && replicas.every((node) => survey.isSteady(node));
+  if (stopped.length > 0 || !isWhole) return stopped;
+  const [down] = survey.reports("replication-down", name);
+  if (down !== undefined) {
+    return [problem("replication-down", "volume", name, {
+      summary: `Volume ${name} has no connection between ${replicas.join(" and ")}: ${down.detail}`,
+      consequence,
+      remedies: [remedy(
+        "Repair the replication network. The resync then continues automatically",
+        manual(down.node, "Check the route and the firewall to the other replica's address"),
+      )],
+    })];
+  }
+  if (behind === undefined) return [];
+  const copying = survey.reports("resync-running", name).length > 0;
+  return [problem(copying ? "resync-running" : "replica-out-of-sync", "volume", name, {
+    at: behind,
+    summary: `The replica of volume ${name} on ${behind} is ` +
+      (copying ? "being resynchronized" : "out of sync"),
+    consequence: copying
+      ? consequence
+      : `${consequence}. A resync starts automatically while ${upToDate[0]} serves the volume`,
+  })];
+}
+
+function suspensions(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const group = survey.groupOf(volume);
+  const isServing = group !== undefined && survey.isServing(group);
+  const stops = isServing ? [group.name] : [];
+  const full = survey.reports("disk-full", name).map(({ node }) =>
+    problem("disk-full", "volume", name, {
+      at: node,
+      summary: `The disk of volume ${name} on ${node} is full`,
+      consequence: "Writes are suspended",
+      remedies: [remedy("Make room", manual(node, "Free space on the file system of the disk"))],
+      stops: group?.owner === node ? stops : [],
+    })
+  );
+  // A group that is not serving has a problem of its own, which includes its volumes.
+  const frozen = !isServing ? [] : survey.reports("volume-frozen", name).slice(0, 1);
+  return [
+    ...full,
+    ...frozen.map(({ node }) =>
+      problem("volume-frozen", "volume", name, {
+        summary: `I/O on volume ${name} is frozen on ${node}`,
+        consequence: "Clients are waiting",
+        stops,
+      })
+    ),
+  ];
+}
