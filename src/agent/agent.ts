@@ -15,6 +15,7 @@
 import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
 import type { Frame, GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
@@ -96,7 +97,7 @@ export class Agent {
   readonly #fences: FenceRunner;
   readonly #api: StatusApi;
   readonly #port: StatusPort;
-  readonly #ended = Promise.withResolvers<"stopped" | "parked">();
+  readonly #ended = Promise.withResolvers<ShutdownAction | "stopped" | "parked">();
   /** Resolves when a majority has told the cluster's record, or does not answer. */
   readonly #known = Promise.withResolvers<void>();
   readonly #began = boottimeMs();
@@ -218,8 +219,8 @@ export class Agent {
     });
   }
 
-  /** Resolves when the agent is over: after `stop`, or for a restart in place. Rejects with what it could not survive. */
-  get ended(): Promise<"stopped" | "parked"> {
+  /** Resolves to the way in which the agent has ended. Rejects with an error that it could not survive. */
+  get ended(): Promise<ShutdownAction | "stopped" | "parked"> {
     return this.#ended.promise;
   }
 
@@ -461,6 +462,6 @@ export class Agent {
     this.#links.close();
     this.#store.close();
     this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);
-    this.#ended.resolve("stopped");
+    this.#ended.resolve(this.#shell.state.shutdown?.plan?.action ?? "stopped");
   }
 }

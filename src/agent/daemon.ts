@@ -13,6 +13,7 @@ import { runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
 import { ResourceLogs } from "../status/resource_logs.ts";
+import { afterShutdown } from "./after_shutdown.ts";
 import { Agent } from "./agent.ts";
 import { inDirectory } from "./agent_error.ts";
 import { Alerts, type End } from "./alerts.ts";
@@ -74,7 +75,8 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     // Its count goes on through a restart in place, which is to have all of the interval.
     feed();
     if (program.stops) stop();
-    if (await agent.ended === "parked") {
+    const outcome = await agent.ended;
+    if (outcome === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);
       agent.leave();
@@ -82,6 +84,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
       program.become(stops);
     }
     end = agent.leavesSomething ? "left" : "in order";
+    if (outcome !== "parked" && outcome !== "stopped") await afterShutdown(outcome, node.name);
   } finally {
     clearInterval(watchdog);
     for (const signal of signals) Deno.removeSignalListener(signal, stop);

@@ -33,6 +33,7 @@ import { quorumForceCommand } from "./operate/quorum_force.ts";
 import { reportCommand } from "./inspect/report.ts";
 import { restartCommand } from "./operate/restart.ts";
 import { runCommand } from "./run.ts";
+import { shutdownCommand } from "./operate/shutdown.ts";
 import { simulateCommand } from "./simulate/simulate.ts";
 import { statusCommand } from "./inspect/status.ts";
 import { versionCommand } from "./inspect/version.ts";
@@ -65,6 +66,7 @@ export const commands: readonly Command[] = [
   stopCommand,
   startCommand,
   drillCommand,
+  shutdownCommand,
   cleanupCommand,
   confirmOffCommand,
   commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [

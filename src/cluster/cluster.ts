@@ -36,6 +36,7 @@ import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts"
 import { followMaintenance } from "./groups/maintenance.ts";
 import { driveMissedPush } from "./groups/missed_push.ts";
 import { driveSearch, handleSearched } from "./groups/search.ts";
+import { beginShutdown } from "./groups/shutdown_plan.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
@@ -56,7 +57,7 @@ import {
   tickRegister,
 } from "./register/proposer.ts";
 import { hasQuorum } from "./register/quorum.ts";
-import { beginShutdown, driveShutdown } from "./shutdown.ts";
+import { driveShutdown } from "./shutdown.ts";
 import {
   type ClusterInit,
   type ClusterState,

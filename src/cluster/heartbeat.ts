@@ -5,6 +5,7 @@ import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./group
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
 import { statedSearches } from "./groups/search.ts";
+import { hearShutdown } from "./groups/shutdown_plan.ts";
 import { hearLaterEpochs } from "./groups/superseded.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import { statedVolumeUses } from "./groups/volume_uses.ts";
@@ -59,6 +60,7 @@ export function sendHeartbeat(state: ClusterState): void {
     speaks: state.speaks,
     ...(ownEra(state) > 0 ? { era: ownEra(state) } : {}),
     phase: state.phase,
+    ...(state.shutdown?.plan && { shutdown: state.shutdown.plan }),
     replicas: ownReplicas(state),
     ...statedGroups(state),
     ...statedVolumeUses(state),
@@ -115,6 +117,7 @@ export function handleHeartbeat(
   const run: NodeRun = { node: peer.node, incarnation: peer.incarnation };
   hearVotes(state, peer, heartbeat);
   seeMembers(state, heartbeat);
+  hearShutdown(state, heartbeat);
   if ((heartbeat.era ?? 0) !== ownEra(state)) return;
   noteParted(state, peer, heartbeat);
   noteUnfit(state, peer, heartbeat);

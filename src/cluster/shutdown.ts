@@ -1,7 +1,8 @@
 /**
- * A planned shutdown of the agent: announce it, stop and release all local groups, and exit within
- * a time limit.
+ * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
+ * it, or after a time limit. `groups/shutdown_plan.ts` begins the shutdown.
  */
+import { awaitsFollowers, awaitsTurn } from "./groups/shutdown_plan.ts";
 import { stopTimeOf } from "./groups/stop_time.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
@@ -11,38 +12,25 @@ import { isAlive } from "./state/peer_state.ts";
 import { handOver } from "./voters/solo.ts";
 import { seconds } from "./protocol/wording.ts";
 
-/** Announces the stop. The groups stop by themselves from now on, see `groups/lifecycle.ts`. */
-export function beginShutdown(state: ClusterState): void {
-  if (state.shutdown) return;
-  state.shutdown = { at: state.now, stoppedAt: null, idleAt: null, done: false };
-  state.phase = "stopping";
-  state.urgent = true;
-  note(
-    state,
-    "info",
-    "shutdown",
-    `The agent on ${state.self.node} is shutting down and stops its groups`,
-    {},
-    {
-      node: state.self.node,
-    },
-  );
-}
-
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
 export function driveShutdown(state: ClusterState): void {
   const { shutdown, timing, now } = state;
   if (!shutdown || shutdown.done) return;
   // An older program in its place would not know of the hold.
   if (now < state.acceptor.hold.until) return;
+  if (awaitsFollowers(state)) return;
   const groups = [...state.groups.values()];
   const busy = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
   if (busy.length === 0 && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isCounted(state);
     if (!isSettled && now - shutdown.idleAt < 3 * timing.deadtime) return;
-    if (isNeeded(state) && now - shutdown.at < patienceOf(state)) return;
+    if ((isNeeded(state) || awaitsTurn(state)) && now - shutdown.at < patienceOf(state)) return;
     if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
+    if (shutdown.plan !== null && !shutdown.plan.done) {
+      shutdown.plan = { ...shutdown.plan, done: true };
+      state.urgent = true;
+    }
     // Ended without a last word, the others would learn of the release only after deadtime.
     if (state.urgent || state.lastHeartbeat < shutdown.idleAt) return;
     shutdown.done = true;

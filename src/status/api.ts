@@ -13,6 +13,7 @@
  * @module
  */
 import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
+import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import type { Journal } from "./journal.ts";
@@ -282,6 +283,7 @@ export function checkCommand(value: unknown): AgentCommand {
     "start",
     "maintenance",
     "push",
+    "shutdown",
     "confirmOff",
     "forceQuorum",
     "promote",
@@ -324,6 +326,11 @@ export function checkCommand(value: unknown): AgentCommand {
       return object({ type: oneOf("stop", "start"), group: name }, "refuse")(value, "command");
     case "cleanup":
       return object({ type: oneOf("cleanup"), group: name }, "refuse")(value, "command");
+    case "shutdown":
+      return object(
+        { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
+        "refuse",
+      )(value, "command");
     case "confirmOff":
       return object({ type: oneOf("confirmOff"), node: name }, "refuse")(value, "command");
     case "forceQuorum":

@@ -25,6 +25,7 @@ import type {
   ReplicaHealth,
   VoterLogRecord,
 } from "../cluster/protocol/messages.ts";
+import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import {
   count,
   flag,
@@ -177,6 +178,12 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   speaks: object({ least: count, newest: count }, "drop"),
   era: optional(count),
   phase: oneOf("starting", "running", "stopping"),
+  shutdown: optional(object({
+    runs: map(name, count),
+    action: oneOf(...SHUTDOWN_ACTIONS),
+    turn: count,
+    done: optional(flag),
+  }, "drop")),
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),
   searching: optional(list(name)),

@@ -35,6 +35,7 @@ import {
 } from "./ending.ts";
 import { hasRivalHere, isPlaced } from "./places.ts";
 import { noteStartWithout, retryWithEarlier } from "./start_order.ts";
+import { isShutDown } from "./shutdown_plan.ts";
 import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
 import { startUnderMark } from "./under_mark.ts";
@@ -54,7 +55,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
   if (mustGiveWay(state, group)) yieldToConflict(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
-  if (state.shutdown) leave(state, group, "the agent is shutting down");
+  if (isShutDown(state, group)) leave(state, group, "the agent is shutting down");
   const register = state.registers.get(group.register)!;
   if (group.frozenSince !== null && readAgain(state, group)) register.wantRead = true;
   if (startUnderMark(state, group)) return;

@@ -29,6 +29,7 @@ import { hold } from "./hold.ts";
 import { objectionToEnd } from "./maintenance.ts";
 import { clusterChange, isCurrent } from "./progress.ts";
 import { push } from "./push.ts";
+import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
 import { failureText, requestText } from "../protocol/wording.ts";
 
@@ -143,7 +144,7 @@ function isInVain(state: ClusterState, pending: PendingCommand): boolean {
   pending.noQuorumSince ??= state.now;
   const waited = state.now - pending.noQuorumSince;
   const { type } = pending.command;
-  return type !== "promote" && type !== "forceQuorum" &&
+  return type !== "promote" && type !== "forceQuorum" && type !== "shutdown" &&
     waited >= Math.max(QUORUM_PATIENCE, 2 * state.timing.deadtime);
 }
 
@@ -167,6 +168,8 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
       return withGroup(state, command.group, (group) => stopOrStart(state, pending, group));
     case "hold":
       return hold(state, pending);
+    case "shutdown":
+      return shutDown(state, pending, command);
     case "confirmOff":
       return confirmOff(state, pending, command.node);
     case "forceQuorum":

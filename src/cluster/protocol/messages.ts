@@ -7,6 +7,7 @@
  */
 import type { ConfigHints } from "./config_hints.ts";
 import type { GroupHints } from "./group_hints.ts";
+import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
@@ -199,6 +200,8 @@ export interface Heartbeat extends ConfigHints, GroupHints {
   /** Of the cluster's record that this voter accepted last, if it is not 0. */
   readonly era?: number;
   readonly phase: AgentPhase;
+  /** See `groups/shutdown_plan.ts`. */
+  readonly shutdown?: StatedShutdown;
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
   /** Groups that may not run here for now. */
   readonly failed: Readonly<Record<string, GroupFailure>>;

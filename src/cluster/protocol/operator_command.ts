@@ -1,4 +1,5 @@
 /** The commands that administrators send to the cluster core. */
+import type { ShutdownAction } from "./shutdown_plan.ts";
 
 /** What an operator asks for. Answered by a `commandDone` effect. */
 export type OperatorCommand =
@@ -15,6 +16,8 @@ export type OperatorCommand =
   | { readonly type: "push"; readonly hash: string }
   /** The voters hold this node's groups for a restart in place. Once that is done, this run has to end. */
   | { readonly type: "hold" }
+  /** Stops this agent, or with `all` every agent, without a failover between them. */
+  | { readonly type: "shutdown"; readonly all: boolean; readonly action: ShutdownAction }
   /** A person states that this node is off. */
   | { readonly type: "confirmOff"; readonly node: string }
   /** Without a quorum: a new era begins with the node that is asked as its only voter. */

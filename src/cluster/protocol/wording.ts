@@ -42,6 +42,8 @@ export function requestText(command: OperatorCommand): string {
       return "a configuration push";
     case "hold":
       return "a restart of the agent";
+    case "shutdown":
+      return `a shutdown of ${command.all ? "the cluster" : "one node"}`;
     case "confirmOff":
       return `that ${command.node} be treated as powered off`;
     case "forceQuorum":

@@ -19,6 +19,7 @@ import type {
   VoterLogRecord,
 } from "../protocol/messages.ts";
 import type { Random } from "../protocol/random.ts";
+import type { StatedShutdown } from "../protocol/shutdown_plan.ts";
 import { protocolOf } from "../protocol/versions.ts";
 import type { Config } from "../../config/types.ts";
 import type { Acceptor } from "./acceptor_state.ts";
@@ -114,6 +115,8 @@ export interface ClusterState {
     /** Since when nothing is left to be released. */
     idleAt: number | null;
     done: boolean;
+    /** Null: the agent was stopped by a signal. */
+    plan: StatedShutdown | null;
   } | null;
   /** A restart in place: the hold is asked for; then it is there, and nothing new is begun. */
   restart: "asking" | "parked" | null;

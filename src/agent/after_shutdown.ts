@@ -1,0 +1,36 @@
+/** Tells systemd what has to follow `bascule shutdown`, after the agent has stopped its groups. */
+import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
+import { cgroupNameOf } from "../os/process/cgroup.ts";
+import { showUnit, systemctl } from "../resource/kinds/systemctl.ts";
+import { AgentError } from "./agent_error.ts";
+
+/** Milliseconds within which systemd has to accept the request. */
+const PATIENCE = 30_000;
+
+/**
+ * Powers the machine off, reboots it, or stops the agent's unit, which would otherwise restart the
+ * agent.
+ *
+ * @throws {AgentError} if systemd does not accept the request
+ */
+export async function afterShutdown(action: ShutdownAction, node: string): Promise<void> {
+  const signal = AbortSignal.timeout(PATIENCE);
+  const unit = action === "stop" ? await ownUnit(signal) : null;
+  if (action === "stop" && unit === null) return;
+  const args = unit === null ? [action] : ["stop", "--", unit];
+  const { code, text } = await systemctl(["--no-block", ...args], signal)
+    .catch(() => ({ code: null, text: "systemd is not running or does not respond" }));
+  if (code === 0) return;
+  throw new AgentError(
+    `the agent on ${node} has stopped, but the request to systemd failed: ${text}. Run ` +
+      `"systemctl ${args.join(" ")}" on ${node}`,
+  );
+}
+
+/** The unit whose main process this is. An agent that was started from a shell has none. */
+async function ownUnit(signal: AbortSignal): Promise<string | null> {
+  const unit = cgroupNameOf("self").split("/").findLast((name) => name.endsWith(".service"));
+  if (unit === undefined) return null;
+  const state = await showUnit(unit, signal).catch(() => null);
+  return state?.MainPID === `${Deno.pid}` ? unit : null;
+}

@@ -1,0 +1,119 @@
+/**
+ * `bascule shutdown`: stops one node or the whole cluster in a safe order.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { option } from "@optique/core/primitives";
+import { pause } from "../../resource/process/process_group.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import type { GlobalOptions } from "../base/options.ts";
+import { printLine } from "../base/output.ts";
+import { confirm, yesOption } from "./by_hand.ts";
+import { laggingReplicas, shutdownSteps } from "./shutdown_steps.ts";
+
+/** Milliseconds between two looks at the agent. */
+const POLL = 200;
+/** Milliseconds that a resync may stand still before the command gives up. */
+const STALL_LIMIT = 60_000;
+
+interface ShutdownOptions extends GlobalOptions {
+  readonly all: boolean;
+  readonly poweroff: boolean;
+  readonly reboot: boolean;
+  readonly dryRun: boolean;
+  readonly noWait: boolean;
+  readonly yes: boolean | undefined;
+}
+
+/** The command `shutdown`. */
+export const shutdownCommand = defineCommand(
+  "shutdown",
+  {
+    brief: message`Shut down the local node or the whole cluster in a safe order.`,
+    description:
+      `The command first waits until the replicas are in sync. Without --all, the groups of the
+      local node then move to another node. With --all, every group stops where it runs, and the passive
+      node, the active node and the witness stop in that order. Nothing has to be undone afterwards: the
+      groups start when the agents are started again, in any order.`,
+  },
+  object({
+    all: option("--all", { description: message`Shut down every node of the cluster.` }),
+    poweroff: option("--poweroff", {
+      description: message`Power off each machine after its agent has stopped.`,
+    }),
+    reboot: option("--reboot", {
+      description: message`Reboot each machine after its agent has stopped.`,
+    }),
+    dryRun: option("--dry-run", { description: message`Print the steps and change nothing.` }),
+    noWait: option("--no-wait", {
+      description:
+        message`Do not wait for a resync. Until it has finished, only the node with the newest data can run the group.`,
+    }),
+    yes: yesOption,
+  }),
+  runShutdown,
+);
+
+/** Exit code 0 when the local agent has stopped; otherwise throws a `CommandError`. */
+export async function runShutdown(options: ShutdownOptions): Promise<number> {
+  const { all, poweroff, reboot } = options;
+  if (poweroff && reboot) {
+    throw new CommandError("--poweroff and --reboot cannot be used together", EXIT.usage);
+  }
+  const action = poweroff ? "poweroff" : reboot ? "reboot" : "stop";
+  const directory = runtimeDirectory(options);
+  const status = await statusOf(directory);
+  for (const line of shutdownSteps(status, all, action, !options.noWait)) printLine(line);
+  if (options.dryRun) return EXIT.done;
+  confirm(`Shut down ${all ? `cluster ${status.cluster}` : status.node}?`, options.yes === true);
+  if (!options.noWait) await awaitResync(directory);
+  await askAgent(directory, "POST", "/v1/command", { type: "shutdown", all, action });
+  printLine("The shutdown has begun. It continues even if this command is interrupted.");
+  // The agent limits the duration of its own shutdown.
+  while (hasSocket(directory) && await isSameAgent(directory, status)) await pause(POLL);
+  printLine(`The agent on ${status.node} has stopped.`);
+  if (action === "stop") {
+    printLine(
+      `To start again, run "systemctl start bascule" on ${all ? "every node" : status.node}.`,
+    );
+  }
+  return EXIT.done;
+}
+
+function statusOf(directory: string): Promise<StatusDocument> {
+  return askAgent(directory, "GET", "/v1/status") as Promise<StatusDocument>;
+}
+
+async function isSameAgent(directory: string, { incarnation }: StatusDocument): Promise<boolean> {
+  return (await statusOf(directory).catch(() => null))?.incarnation === incarnation;
+}
+
+/** Waits while the groups are still serving, so that the wait adds nothing to their downtime. */
+async function awaitResync(directory: string): Promise<void> {
+  let [progress, progressAt] = ["", performance.now()];
+  for (;; await pause(POLL)) {
+    const status = await statusOf(directory);
+    const [lag] = laggingReplicas(status);
+    if (lag === undefined) return;
+    const peers = status.volumes.flatMap((volume) => volume.peers);
+    // A witness sees the state of a disk, but not the progress of its resync.
+    const isUnseen = status.volumes.some(({ role, peers }) =>
+      role === "Unknown" && peers.some(({ disk }) => disk === "Inconsistent")
+    );
+    const now = peers.map(({ resync }) => resync?.doneBytes).join();
+    if (isUnseen || now !== progress) [progress, progressAt] = [now, performance.now()];
+    if (performance.now() - progressAt < STALL_LIMIT) continue;
+    throw new CommandError(
+      `nothing was shut down, because the resync of volume ${lag.volume} to ${lag.node} has made no ` +
+        `progress for ${
+          STALL_LIMIT / 1000
+        } s. Run "bascule status" on ${lag.node} for the reason, ` +
+        "or repeat the command with --no-wait",
+    );
+  }
+}
