@@ -28,6 +28,7 @@ import { StatusPort } from "../status/web/port.ts";
 import { AgentError } from "./agent_error.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
+import { Exchange } from "./exchange/exchange.ts";
 import { FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups, type GroupsPorts } from "./groups/groups.ts";
 import { HealthWatch } from "./health/health_watch.ts";
@@ -86,6 +87,7 @@ export class Agent {
   readonly #stateWatch: StateWatch;
   readonly #shell: ClusterShell;
   readonly #links: Links;
+  readonly #exchange: Exchange;
   readonly #volumes: Volumes;
   readonly #groups: Groups;
   readonly #network: NetworkWatch;
@@ -145,8 +147,10 @@ export class Agent {
       this.#reception = new Reception(state, this.#keys, init.note);
       this.#links = new Links(config, node, {
         received: (link, ...came) => this.#received(link, this.#reception.open(link, ...came)),
+        aside: (datagram) => this.#exchange.receive(datagram),
         state: (link, error) => this.#note(...linkNote(node, link, error)),
       });
+      this.#exchange = new Exchange(state, init.journal, this.#keys, this.#links, this.health);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
       this.#port = new StatusPort({
@@ -216,6 +220,7 @@ export class Agent {
       },
       command: (command) => this.#requests.command(command),
       journal: this.#init.journal,
+      allEvents: (cursor) => this.#exchange.merged(cursor),
     });
   }
 
@@ -458,7 +463,7 @@ export class Agent {
     this.#keys.close();
     await this.#volumes.close();
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
-    await Promise.all(parts.map((part) => part.close()));
+    await Promise.all([...parts, this.#exchange].map((part) => part.close()));
     this.#links.close();
     this.#store.close();
     this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);

@@ -5,6 +5,7 @@
  * - `api.ts` is the server, and `client.ts` is its client.
  * - `types.ts` defines the status document. `metrics.ts`, `warnings.ts` and `progress.ts` derive
  *   the metrics, the warnings and the progress bars from it.
+ * - `timeline/` merges the event logs of all nodes.
  * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.
  *
  * The routes are described in docs/reference/api.md. An error is returned as `{error}` with an HTTP
@@ -18,6 +19,7 @@ import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import type { Journal } from "./journal.ts";
 import { METRICS_TYPE, metricsText } from "./metrics.ts";
+import type { MergedLog } from "./timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
 
 /** Name of the socket in the runtime directory. */
@@ -60,6 +62,8 @@ export interface StatusProvider {
   /** Resolves to null when it is done, else to why it was refused. */
   command(command: AgentCommand): Promise<string | null>;
   readonly journal: Pick<Journal, "page" | "last">;
+  /** The newest events of all nodes, or those that have arrived since the cursor was returned. */
+  allEvents?(cursor: string | null): MergedLog;
 }
 
 /** Explains why the API cannot be served, and how to fix that. */
@@ -222,6 +226,7 @@ export const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ["/v1/metrics", { method: "GET", answer: ({ provider }) => metrics(provider.status()) }],
   ["/v1/config", { method: "GET", answer: ({ provider }) => Response.json(provider.config()) }],
   ["/v1/events", { method: "GET", answer: answerEvents }],
+  ["/v1/events/all", { method: "GET", answer: answerAllEvents }],
   ["/v1/command", { method: "POST", answer: answerCommand }],
 ]);
 
@@ -239,6 +244,11 @@ async function answerEvents({ url, provider }: Asked): Promise<Response> {
   return new Response(`{"events":${events},"last":${journal.last}}`, {
     headers: { "content-type": "application/json" },
   });
+}
+
+function answerAllEvents({ url, provider }: Asked): Response {
+  const log = provider.allEvents?.(url.searchParams.get("cursor"));
+  return log === undefined ? refusal(404, `unknown path ${url.pathname}`) : Response.json(log);
 }
 
 async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {

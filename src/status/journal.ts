@@ -33,6 +33,7 @@ export class Journal {
   readonly #file: JournalFile;
   #recent: JournalEntry[] = [];
   #nextId: number;
+  readonly #watchers: ((entry: JournalEntry) => void)[] = [];
 
   private constructor(
     dir: string,
@@ -89,7 +90,13 @@ export class Journal {
     this.#recent.push(entry);
     if (this.#recent.length > 2 * RECENT) this.#recent = this.#recent.slice(-RECENT);
     this.#file.append(JSON.stringify(entry));
+    for (const watcher of this.#watchers) watcher(entry);
     return entry;
+  }
+
+  /** Calls `watcher` with each entry that is added from now on. */
+  watch(watcher: (entry: JournalEntry) => void): void {
+    this.#watchers.push(watcher);
   }
 
   /** A JSON array of the entries with an id above `after`, oldest first, at most {@linkcode PAGE}. */

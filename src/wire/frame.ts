@@ -2,6 +2,7 @@
  * The codecs for everything that leaves a node, as pure functions between typed values and bytes.
  *
  * - `frame.ts`: authenticated UDP frames between agents, for heartbeats and register messages;
+ * - `exchange.ts`: encrypted UDP datagrams between agents, for copies of their event logs;
  * - `link_auth.ts`: the mutual authentication that opens a replication link;
  * - `replication.ts`: the frames on that link;
  * - `voter_log.ts`: the append-only log in which a voter stores its promises;

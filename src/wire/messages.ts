@@ -169,6 +169,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   findings: optional(
     list(object({ code: name, name: text(0, TEXT_MAX), detail: text(0, TEXT_MAX) }, "drop")),
   ),
+  exchange: optional(count),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
   voterId: id,

@@ -29,6 +29,13 @@ withApi("events shows the newest, of a level and about a group", async ({ dir, j
   ]);
 });
 
+withApi("events --all explains why it cannot be used", async ({ dir }) => {
+  const at = ["--all", "--runtime-dir", dir];
+  const [code, , err] = await bascule("events", ...at);
+  assert.deepEqual([code, /agent is too old for --all/.test(err)], [1, true]);
+  assert.equal((await bascule("events", "--with", "-", ...at))[0], 2);
+});
+
 withDirectory("without an agent events reads what the last one left", async (dir) => {
   const at = ["--runtime-dir", dir, "--state-dir", `${dir}/state`];
   const [none, , why] = await bascule("events", ...at);

@@ -45,6 +45,7 @@ Deno.test("the API reference lists every metric with its type", () => {
 /** By section: the interface whose keys are its rows, then those that it describes in the text. */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Events": ["JournalEntry"],
+  "Events of all nodes": ["MergedLog", "MergedEvent", "LogSource"],
   "Status document": ["StatusDocument", "FileStatus", "RemovedKey"],
   "Health": ["ClusterHealth", "Readiness", "SingleFailure"],
   "Problems": ["Problem", "Subject", "Remedy", "Step"],
@@ -61,9 +62,15 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 Deno.test("the API reference lists every key of the status document and of an event", () => {
-  const files = ["types.ts", "journal_entries.ts", "failovers/types.ts", "health_types.ts"];
+  const files = [
+    "types.ts",
+    "journal_entries.ts",
+    "failovers/types.ts",
+    "timeline/types.ts",
+    "health_types.ts",
+  ];
   const source = codeOf(files.map((file) => textOf(`src/status/${file}`)).join(""));
-  const interfaces = source.matchAll(/^export interface (\w+) \{(.*?)^\}/gms);
+  const interfaces = source.matchAll(/^export interface (\w+) [\w ]*\{(.*?)^\}/gms);
   const bodies = new Map([...interfaces].map(([, name, body]) => [name!, body!]));
   assert.deepEqual(Object.values(SECTIONS).flat().sort(), [...bodies.keys()].sort());
   for (const [title, names] of Object.entries(SECTIONS)) {

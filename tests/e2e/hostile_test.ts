@@ -14,7 +14,11 @@ const [PCAP_HEADER, PACKET_HEADER, ETHERNET_IP_UDP] = [24, 16, 14 + 20 + 8];
 async function capture(cluster: Cluster): Promise<Uint8Array[]> {
   const { network } = cluster;
   const file = `${network.directory}/heartbeats.pcap`;
-  const filter = `udp dst port 6940 and src host ${network.address("beta", 0)}`.split(" ");
+  // The magic "BSCL" excludes the datagrams of the event exchange, which use the same port.
+  const filter = [
+    "udp dst port 6940 and udp[8:4] = 0x4253434c",
+    `and src host ${network.address("beta", 0)}`,
+  ];
   const command = ["tcpdump", "-Z", "root", "-i", "eth0", "-c", "10", "-w", file, ...filter];
   await must(network.on("alpha", command));
   const bytes = Deno.readFileSync(file);

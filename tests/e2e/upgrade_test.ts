@@ -123,6 +123,11 @@ async function operateMixedCluster(upgrade: Upgrade): Promise<void> {
   await upgrade.move();
   await say(beta, "unmove", "web");
   assert.doesNotMatch(beta.log, /search-overdue|stray-/);
+  assert.match(
+    (await beta.bascule("events", "--all")).stderr,
+    /The events of alpha are missing, because alpha runs an older version of bascule/,
+  );
+  assert.doesNotMatch(upgrade.cluster.alpha.log, /frames-refused/);
 }
 
 e2eTest(

@@ -12,6 +12,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "curl": ["curl"],
   "dosfstools": ["mkfs.vfat", "mkfs.fat"],
   "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs", "e2fsck"],
+  "faketime": ["faketime"],
   "fdisk": ["sfdisk"],
   "fio": ["fio"],
   "fuse3": ["fusermount3"],

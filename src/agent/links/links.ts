@@ -9,6 +9,7 @@
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
+import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
 import { openSerial } from "./serial_link.ts";
 import { openUdp } from "./udp_link.ts";
@@ -20,6 +21,8 @@ const REOPEN_INTERVAL = 1000;
 export interface LinkEvents {
   /** A datagram came in over link number `link`. */
   received(link: number, datagram: Uint8Array, reply?: Reply): void;
+  /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
+  aside?(datagram: Uint8Array): void;
   /** The link was opened, or could not be: `error` says why. Called on changes only. */
   state(link: number, error: string | null): void;
 }
@@ -73,6 +76,13 @@ export class Links {
     }
   }
 
+  /** Sends a datagram of the event exchange. Serial links are too slow to carry it as well. */
+  sendAside(to: string, datagram: Uint8Array): void {
+    this.#peers.find(({ name }) => name === to)?.links.forEach((address, link) => {
+      if (!("device" in address) && this.bound(link)) this.#carriers[link]!.send(address, datagram);
+    });
+  }
+
   /** Sends to these nodes from now on. The own links stay as they are. */
   follow(nodes: readonly NodeConfig[]): void {
     this.#peers = nodes.filter((peer) => peer.name !== this.#self.name);
@@ -102,7 +112,9 @@ export class Links {
     const current = () => !this.#closed && this.#carriers[link] === carrier;
     const events: CarrierEvents = {
       received: (datagram, reply) => {
-        if (current()) this.#events.received(link, datagram, reply);
+        if (!current()) return;
+        if (isExchange(datagram)) this.#events.aside?.(datagram);
+        else this.#events.received(link, datagram, reply);
       },
       opened: () => {
         if (current()) this.#report(link, null);

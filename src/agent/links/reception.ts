@@ -6,6 +6,7 @@ import { claimedSender } from "../../wire/frame.ts";
 import type { Frame, Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import { EXCHANGE_VERSION } from "../../wire/exchange.ts";
 import type { Reply } from "./carrier.ts";
 import { FileDigests } from "./file_digests.ts";
 import type { KeyRing } from "./key_ring.ts";
@@ -43,7 +44,7 @@ export class Reception {
     this.#meter.keep((node) => this.#peers.has(node));
     const { body } = frame;
     const whole = body.type === "HEARTBEAT"
-      ? { ...frame, body: { ...body, findings: this.findings } }
+      ? { ...frame, body: { ...body, findings: this.findings, exchange: EXCHANGE_VERSION } }
       : frame;
     return this.#keys.sealer(this.#meter.stamp(this.#files.told(whole), boottimeMs()));
   }

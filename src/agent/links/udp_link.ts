@@ -3,6 +3,7 @@ import dgram from "node:dgram";
 import type { LinkConfig, UdpLinkConfig } from "../../config/types.ts";
 import { formatIp, parseIp } from "../../os/net/address.ts";
 import { monotonicMs } from "../../os/clock.ts";
+import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
 import { isPiece, Pieces } from "./pieces.ts";
 
@@ -18,6 +19,8 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
     lookup: (literal, _options, found) => found(null, literal, family),
   });
   socket.on("message", (datagram, { address, port }) => {
+    // These are always short, so their arrival must not hide the loss of long heartbeats.
+    if (isExchange(datagram)) return events.received(datagram);
     const path = paths.get(placeOf(address, port));
     // One that asks for pieces may have started before this node has sent anything.
     if (path === undefined && isPiece(datagram)) return;
@@ -34,6 +37,7 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
   return {
     send(to: LinkConfig, datagram: Uint8Array): void {
       if ("device" in to) return;
+      if (isExchange(datagram)) return socket.send(datagram, to.port, to.host, () => {});
       const now = monotonicMs();
       const place = placeOf(to.host, to.port);
       const path = paths.get(place) ?? new Pieces(silence, now);

@@ -23,6 +23,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
+import { caveatLines, followAllEvents, readAllEvents } from "./all_events.ts";
 
 /** Time between two looks while following, in milliseconds. */
 const FOLLOW_INTERVAL = 500;
@@ -34,7 +35,7 @@ const LEVELS = ["info", "warning", "error"] as const;
 export const eventsCommand = defineCommand(
   "events",
   {
-    brief: message`Show the local node's event log.`,
+    brief: message`Show the event log of the local node, or of all nodes.`,
     description:
       `The event log records what the agent observed and decided, oldest entry first, and is
       kept across restarts. If the agent is not running, the log is read from the state directory.
@@ -43,6 +44,10 @@ export const eventsCommand = defineCommand(
   object({
     group: optional(argument(groupName, {
       description: message`Show only the events of this group. Default: all events.`,
+    })),
+    all: optional(option("--all", {
+      description:
+        message`Merge the newest 1000 events of every node, corrected for differences between their clocks. Missing events and wrong clocks are reported on standard error.`,
     })),
     last: withDefault(
       option("--last", integer({ metavar: "N", min: 0 }), {
@@ -70,6 +75,7 @@ export const eventsCommand = defineCommand(
 
 type Events = GlobalOptions & {
   readonly group: string | undefined;
+  readonly all: boolean | undefined;
   readonly last: number;
   readonly level: typeof LEVELS[number];
   readonly with: readonly string[];
@@ -87,6 +93,7 @@ export async function runEvents(options: Events): Promise<number> {
       printLine(options.json === true ? JSON.stringify(entry) : formatEntry(entry));
     }
   };
+  if (options.all === true) return await showAll(options, matches, print);
   const directory = runtimeDirectory(options);
   const others = options.with.map((file) => entriesOf(file).filter(matches));
   const { entries: own, last } = await lastEntries(directory, options, matches);
@@ -102,6 +109,32 @@ export async function runEvents(options: Events): Promise<number> {
     print(page.filter(matches));
     seen = page.at(-1)?.id ?? seen;
   }
+}
+
+async function showAll(
+  options: Events,
+  matches: (entry: JournalEntry) => boolean,
+  print: (entries: readonly JournalEntry[]) => void,
+): Promise<number> {
+  if (options.with.length > 0) {
+    throw new CommandError(
+      "--all cannot be combined with --with, because it already includes the other nodes",
+      EXIT.usage,
+    );
+  }
+  const show = (entries: readonly JournalEntry[]) =>
+    print(options.json === true ? entries : entries.map(namingObserver));
+  const log = await readAllEvents(options, options.follow === true);
+  const found = newest(log.events.filter(matches), options.last);
+  show(found);
+  // If there are fewer events than were requested, any older event might have matched.
+  const caveats = caveatLines(log, found.length < options.last ? "" : found[0]?.time);
+  for (const line of caveats) printError(line);
+  if (options.follow === true) {
+    await followAllEvents(options, log, FOLLOW_INTERVAL, (events) => show(events.filter(matches)));
+  }
+  if (found.length > 0 || options.last === 0) return EXIT.done;
+  throw new CommandError(`the event logs have no entries ${aboutWhat(options)}`);
 }
 
 function aboutWhat({ group, level }: Events): string {
@@ -129,9 +162,12 @@ function readFile(file: string): Uint8Array {
 
 /** In the order of the nodes' clocks. What a node saw of another one says who saw it. */
 function merged(journals: readonly (readonly JournalEntry[])[]): JournalEntry[] {
-  return journals.flat()
-    .map((entry) => entry.by ? { ...entry, text: `${entry.text} (seen by ${entry.by})` } : entry)
+  return journals.flat().map(namingObserver)
     .sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0);
+}
+
+function namingObserver(entry: JournalEntry): JournalEntry {
+  return entry.by ? { ...entry, text: `${entry.text} (seen by ${entry.by})` } : entry;
 }
 
 /** From the agent; without one, from what it left on the disk. */

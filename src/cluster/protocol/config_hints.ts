@@ -57,6 +57,8 @@ export interface ConfigHints {
   readonly files?: Readonly<Record<string, string>>;
   /** See `status/health/findings.ts`. It is sent even if empty, because earlier releases send none. */
   readonly findings?: readonly Finding[];
+  /** The version of the event exchange that the sender supports: see `agent/exchange/exchange.ts`. */
+  readonly exchange?: number;
   /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

@@ -1,0 +1,256 @@
+/**
+ * Copies the newest events of every node to every other node as they are logged, so that any node
+ * can show what a failed node logged last. The exchange only reads the cluster core's state, and no
+ * decision depends on it.
+ *
+ * - `session.ts` is the protocol between two agents, and `message.ts` defines its message.
+ * - `clock_offset.ts` measures the difference between their clocks.
+ * - This file connects the sessions to the heartbeat links, a timer and the state directory.
+ *
+ * @module
+ */
+import type { NodeRun } from "../../cluster/protocol/messages.ts";
+import type { ClusterState } from "../../cluster/state/cluster_state.ts";
+import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";
+import type { Journal } from "../../status/journal.ts";
+import { logText } from "../../status/logging.ts";
+import { mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
+import { asLogged, KEPT, NodeLog } from "../../status/timeline/node_log.ts";
+import { SteadyClock } from "../../status/timeline/steady_clock.ts";
+import { COPIES_FILE, copiesText, readCopies } from "../../status/timeline/stored_copies.ts";
+import type { MergedLog, SourceState } from "../../status/timeline/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { type NodeReport, reportOf } from "../../status/web/node_report.ts";
+import {
+  claimsOf,
+  type Fragment,
+  NONCE_BYTES,
+  openFragment,
+  sealFragment,
+} from "../../wire/exchange.ts";
+import type { HealthWatch } from "../health/health_watch.ts";
+import type { KeyRing } from "../links/key_ring.ts";
+import type { Links } from "../links/links.ts";
+import { LazyFile } from "../state/lazy_file.ts";
+import { INTERVAL, Session, type SessionHost } from "./session.ts";
+
+/** A copy is stored after this much silence, so that the write does not compete with a failover. */
+const STORE_AFTER = 10_000;
+
+/** The parts of the agent that the exchange uses. */
+interface ExchangeParts {
+  readonly state: Pick<ClusterState, "self" | "config" | "membership">;
+  readonly keys: Pick<KeyRing, "keysFor">;
+  readonly links: Pick<Links, "sendAside">;
+}
+
+/** The exchange with all peers. */
+export class Exchange {
+  readonly #parts: ExchangeParts;
+  readonly #clock = new SteadyClock();
+  readonly #host: SessionHost;
+  readonly #copies: Map<string, NodeLog>;
+  readonly #sessions = new Map<string, { readonly run: NodeRun; readonly session: Session }>();
+  readonly #file: LazyFile;
+  #arrivals = 0;
+  /** The highest arrival number that the file contains. */
+  #stored = 0;
+  #report: NodeReport | null = null;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timerAt = Infinity;
+  #closed = false;
+
+  constructor(
+    state: ExchangeParts["state"],
+    journal: Pick<Journal, "newest" | "last" | "watch">,
+    keys: ExchangeParts["keys"],
+    links: ExchangeParts["links"],
+    health: Pick<HealthWatch, "subscribe">,
+  ) {
+    this.#parts = { state, keys, links };
+    const { self, config: { paths } } = state;
+    const own = new NodeLog(self.node);
+    own.restore(asLogged(journal.newest(KEPT)), this.#clock.now());
+    own.clockOffset = 0;
+    this.#copies = new Map(readCopies(paths.state, Date.now()).map((log) => [log.node, log]));
+    this.#file = new LazyFile(`${paths.state}/${COPIES_FILE}`);
+    this.#host = {
+      own,
+      firstId: journal.last + 1,
+      step: () => this.#clock.step(),
+      report: () => this.#report,
+      nextArrival: () => ++this.#arrivals,
+    };
+    health.subscribe((_, document) => {
+      const isWanted = state.config.status !== undefined;
+      this.#report = isWanted ? reportOf(document, this.#clock.now()) : null;
+    });
+    journal.watch((entry) => {
+      own.add({ at: Date.parse(entry.time) - this.#clock.step(), entry }, ++this.#arrivals);
+      this.#wakeAt(this.#clock.now());
+    });
+    this.#wakeAt(this.#clock.now());
+  }
+
+  /** Processes a datagram of the exchange. It is ignored unless it is authentic. */
+  receive(datagram: Uint8Array): void {
+    this.#guarded(() => {
+      const { state: { self, config, membership }, keys } = this.#parts;
+      const { node, keyId } = claimsOf(datagram);
+      const peer = membership.peers.get(node);
+      const key = peer && keys.keysFor(node).keys.get(keyId);
+      if (!peer?.confirmed || key === undefined) return;
+      const direction = { cluster: config.cluster.name, from: peer, to: self };
+      const fragment = openFragment(key, direction, datagram);
+      if (fragment === null) return;
+      const session = this.#sessionWith(peer);
+      session.receive(fragment, this.#clock.now());
+      this.#wakeAt(session.dueAt());
+    });
+  }
+
+  /** The events of all nodes, or only those that have arrived since an earlier call. */
+  merged(cursor: string | null): MergedLog {
+    const { self, membership: { peers } } = this.#parts.state;
+    const [now, step] = [this.#clock.now(), this.#clock.step()];
+    // All times change when the local clock is set, so that invalidates a cursor too.
+    const prefix = `${self.incarnation}_${step}_`;
+    const after = cursor?.startsWith(prefix) ? Number(cursor.slice(prefix.length)) : NaN;
+    const full = !Number.isSafeInteger(after);
+    const { own } = this.#host;
+    own.completeAt = now;
+    const others = [...peers.values()].map((peer) => ({
+      log: this.#copyOf(peer.node),
+      state: this.#stateOf(peer, now),
+    }));
+    const all = [{ log: own, state: "current" as const }, ...others];
+    return {
+      node: self.node,
+      events: mergeLogs(all.map(({ log }) => log), step, full ? -1 : after),
+      sources: all.map(({ log, state }) => sourceOf(log, state, step)),
+      cursor: `${prefix}${this.#arrivals}`,
+      full,
+    };
+  }
+
+  /** The current report of each node that has sent one, including the local node. */
+  reports(document: StatusDocument): [node: string, report: NodeReport][] {
+    const now = this.#clock.now();
+    const others = [...this.#sessions].flatMap(([node, { session }]) => {
+      const report = this.#isAlive(node) ? session.report(now) : null;
+      return report === null ? [] : [[node, report] as [string, NodeReport]];
+    });
+    return [[document.node, reportOf(document, now)], ...others];
+  }
+
+  /** Sends the last events and stores the copies. The links must still be open. */
+  async close(): Promise<void> {
+    this.#guarded(() => {
+      for (const peer of this.#recipients()) {
+        for (const each of this.#sessionWith(peer).last(this.#clock.now())) this.#send(peer, each);
+      }
+      if (this.#unstored().length > 0) this.#store();
+    });
+    this.#closed = true;
+    clearTimeout(this.#timer);
+    await this.#file.written();
+  }
+
+  #pump(): void {
+    const now = this.#clock.now();
+    this.#timerAt = Infinity;
+    this.#wakeAt(now + INTERVAL);
+    for (const peer of this.#recipients()) {
+      const session = this.#sessionWith(peer);
+      const fragment = session.next(now);
+      if (fragment !== null) this.#send(peer, fragment);
+      this.#wakeAt(session.dueAt());
+    }
+    const isSilent = ({ node, completeAt }: NodeLog) =>
+      now - (completeAt ?? now) > STORE_AFTER && !this.#isAlive(node);
+    if (this.#unstored().some(isSilent)) this.#store();
+  }
+
+  #wakeAt(time: number): void {
+    if (this.#closed || time >= this.#timerAt) return;
+    clearTimeout(this.#timer);
+    const now = this.#clock.now();
+    this.#timerAt = Math.max(time, now);
+    this.#timer = setTimeout(() => this.#guarded(() => this.#pump()), this.#timerAt - now);
+  }
+
+  /** An older agent would report the datagrams as foreign traffic, so it is sent none. */
+  #recipients(): Peer[] {
+    return [...this.#parts.state.membership.peers.values()].filter((peer) =>
+      peer.liveness === "alive" && peer.confirmed && peer.heartbeat?.exchange !== undefined
+    );
+  }
+
+  #send(to: NodeRun, fragment: Fragment): void {
+    const { state: { self, config }, keys, links } = this.#parts;
+    const { active, keys: all } = keys.keysFor(to.node);
+    const direction = { cluster: config.cluster.name, from: self, to };
+    const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
+    const key = { id: active, key: all.get(active)! };
+    links.sendAside(to.node, sealFragment(key, direction, nonce, fragment));
+  }
+
+  #sessionWith({ node, incarnation }: NodeRun): Session {
+    const known = this.#sessions.get(node);
+    if (known?.run.incarnation === incarnation) return known.session;
+    const session = new Session(this.#host, this.#copyOf(node));
+    this.#sessions.set(node, { run: { node, incarnation }, session });
+    return session;
+  }
+
+  #copyOf(node: string): NodeLog {
+    const copy = this.#copies.get(node) ?? new NodeLog(node);
+    this.#copies.set(node, copy);
+    return copy;
+  }
+
+  #isAlive(node: string): boolean {
+    const peer = this.#parts.state.membership.peers.get(node);
+    return peer !== undefined && isAlive(peer);
+  }
+
+  #stateOf(peer: Peer, now: number): SourceState {
+    if (!isAlive(peer)) return "unreachable";
+    if (peer.heartbeat !== null && peer.heartbeat.exchange === undefined) return "unsupported";
+    if (this.#sessionWith(peer).isCurrent(now)) return "current";
+    const { links = [] } = this.#parts.state.config.nodes.find(({ name }) => name === peer.node) ??
+      {};
+    const working = links.filter((_, index) => peer.links[index]?.up);
+    return working.length > 0 && working.every((link) => "device" in link) ? "serial" : "behind";
+  }
+
+  #unstored(): NodeLog[] {
+    return [...this.#copies.values()].filter(({ events }) =>
+      (events.at(-1)?.arrival ?? 0) > this.#stored
+    );
+  }
+
+  #store(): void {
+    const { peers } = this.#parts.state.membership;
+    const copies = [...this.#copies.values()].filter(({ node }) => peers.has(node));
+    this.#file.keep(copiesText(copies, this.#clock.step()));
+    this.#stored = this.#arrivals;
+  }
+
+  /** The cluster does not depend on the exchange, so an error in it must not stop the agent. */
+  #guarded(work: () => void): void {
+    if (this.#closed) return;
+    try {
+      work();
+    } catch (error) {
+      this.#closed = true;
+      clearTimeout(this.#timer);
+      const { node } = this.#parts.state.self;
+      logText(
+        "error",
+        `${node} has stopped exchanging events with the other nodes: ${error}. Groups are not ` +
+          `affected. Run "bascule restart" on ${node}, and report this as a bug`,
+      );
+    }
+  }
+}
