@@ -14,7 +14,7 @@
  */
 import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
-import type { Frame, GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
@@ -146,7 +146,10 @@ export class Agent {
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
       this.#reception = new Reception(state, this.#keys, init.note);
       this.#links = new Links(config, node, {
-        received: (link, ...came) => this.#received(link, this.#reception.open(link, ...came)),
+        received: (link, ...came) => {
+          const frame = this.#reception.open(link, ...came);
+          if (frame !== null) this.#dispatch({ type: "frame", link, frame });
+        },
         aside: (datagram) => this.#exchange.receive(datagram),
         state: (link, error) => this.#note(...linkNote(node, link, error)),
       });
@@ -439,10 +442,6 @@ export class Agent {
       );
     }
     return this.#volumes.promote(volume, record, lineage, entry);
-  }
-
-  #received(link: number, frame: Frame | null): void {
-    if (frame !== null) this.#dispatch({ type: "frame", link, frame });
   }
 
   #note(level: Note["level"], rule: Rule, text: string): void {
