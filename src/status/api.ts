@@ -3,7 +3,7 @@
  * The read-only status port for other machines is in `web/`.
  *
  * - `api.ts` is the server, and `client.ts` is its client.
- * - `types.ts` defines the status document. `metrics.ts`, `warnings.ts` and `progress.ts` derive
+ * - `types.ts` defines the status document. `metrics/`, `warnings.ts` and `progress.ts` derive
  *   the metrics, the warnings and the progress bars from it.
  * - `timeline/` merges the event logs of all nodes.
  * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.
@@ -18,7 +18,7 @@ import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import type { Journal } from "./journal.ts";
-import { METRICS_TYPE, metricsText } from "./metrics.ts";
+import { METRICS_TYPE, metricsText } from "./metrics/text.ts";
 import type { MergedLog } from "./timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
 

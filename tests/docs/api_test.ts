@@ -1,7 +1,7 @@
 /** Checks that the API reference lists exactly the routes, keys and metrics that the code has. */
 import assert from "node:assert/strict";
 import { ROUTES } from "../../src/status/api.ts";
-import { METRICS } from "../../src/status/metrics.ts";
+import { METRICS } from "../../src/status/metrics/text.ts";
 import { VOLUME_OPERATIONS } from "../../src/volume/types.ts";
 import { codeOf, textOf } from "../../tools/source_tree.ts";
 
@@ -35,11 +35,11 @@ Deno.test("the API reference lists the paths of the status port", () => {
   assert.deepEqual(rows("Status port"), [...matches(source, /case "(\/.*)":/g), ...named].sort());
 });
 
-Deno.test("the API reference lists every metric with its type", () => {
-  assert.deepEqual(
-    matches(section("Metrics"), /^\| (`\w+` \| \w+) \|/gm),
-    Object.entries(METRICS).map(([name, [type]]) => `\`bascule_${name}\` | ${type}`).sort(),
+Deno.test("the API reference lists exactly the metrics that exist, with types and labels", () => {
+  const described = Object.entries(METRICS).map(([name, { type, labels }]) =>
+    `\`bascule_${name}\` | ${type} |${labels.map((label) => ` \`${label}\``).join(",")}`
   );
+  assert.deepEqual(matches(PAGE, /^\| (`bascule_\w+` \| \w+ \|.*?) \|/gm), described.sort());
 });
 
 /** By section: the interface whose keys are its rows, then those that it describes in the text. */

@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
-import { metricsText } from "../../src/status/metrics.ts";
-import type { IoStatus, LatencyStatus, StatusDocument } from "../../src/status/types.ts";
+import { CODES } from "../../src/status/health/codes.ts";
+import type { Problem } from "../../src/status/health/types.ts";
+import { METRICS, metricsText } from "../../src/status/metrics/text.ts";
+import type {
+  IoStatus,
+  LatencyStatus,
+  StatusDocument,
+  VolumeStatus,
+} from "../../src/status/types.ts";
+import { testWith } from "../needs.ts";
+import { sh } from "../shell.ts";
 import { DOCUMENT } from "./fixtures.ts";
 
 const latency = (histogram: readonly number[], sum = 0): LatencyStatus => ({
@@ -28,7 +37,7 @@ const document: StatusDocument = {
   volumes: [{ ...volume!, frozen: true, clients: 2, io: { write: writes } as never }],
 };
 
-Deno.test("metrics tell what the status does", () => {
+Deno.test("released metrics keep their names, labels and values", () => {
   const lines = metricsText(document).split("\n");
   for (
     const line of [
@@ -71,12 +80,154 @@ Deno.test("latencies are histograms as collectors want them: cumulative, and com
   assert.equal(of("queue").length, of("total").length);
 });
 
-Deno.test("every line is one of the text format", () => {
-  for (const line of metricsText(document).trimEnd().split("\n")) {
-    assert.match(
-      line,
-      /^(# (HELP|TYPE) bascule_[a-z_]+ .+|bascule_[a-z_]+(\{([a-z]+="[^"\\\n]*",?)+\})? [\d.e+-]+)$/,
-    );
+const problem = (code: string, name: string, more: Partial<Problem> = {}): Problem => ({
+  ...{ id: `${code}:${name}`, code, severity: "warning", subject: { kind: "node", name } },
+  ...{ since: null, summary: "", consequence: "", remedies: [], ...more },
+});
+const move = { group: "web", epoch: 2, from: "node2", to: "node1", cause: "", text: "" };
+const [node1, node2] = DOCUMENT.nodes;
+const quality = { received: 90, lost: 10, loss: 0.1, roundTripMs: 1.234 };
+
+/** A document in which every metric has a value. */
+const full: StatusDocument = {
+  ...document,
+  version: "1.2.3",
+  maintenance: true,
+  nodes: [node1!, {
+    ...node2!,
+    state: "standby",
+    links: node2!.links.map((link) => ({ ...link, ...quality })),
+  }],
+  groups: [{
+    name: "web",
+    owner: "node1",
+    state: "frozen",
+    resources: [
+      { id: "volume:data", kind: "volume", state: "running" },
+      { id: 'mount:/a "b"\\\té\n', kind: "mount", state: "failed", restarts: 2 },
+    ],
+    candidates: ["node1", "node2"].map((node) => ({ node, against: null, reaches: null, of: 0 })),
+    failed: { node2: "the start failed" },
+  }],
+  volumes: [{ ...document.volumes[0]!, size: 4096, split: {} as never }],
+  failovers: {
+    totals: [
+      { group: "web", kind: "failover", count: 2, downMs: 3500 },
+      { group: "web", kind: "switchover", count: 1, downMs: 300 },
+    ],
+    recent: [
+      { ...move, kind: "switchover", downMs: 300, at: "1970-01-01T00:03:00Z" },
+      { ...move, kind: "failover", downMs: 1200, at: "1970-01-01T00:02:00.500Z" },
+      { ...move, kind: "failover", downMs: 2300, at: "1970-01-01T00:01:00Z" },
+    ],
+  },
+  health: {
+    verdict: "DEGRADED",
+    problems: [
+      problem("node-standby", "node2", { planned: true }),
+      problem("ping-failed", "node1"),
+      problem("ping-failed", "node1", { id: "a second target" }),
+    ],
+    failover: [
+      { group: "web", ready: false, reason: "", stoppedBy: [{ kind: "node", node: "node1" }] },
+    ],
+  },
+};
+
+/** The series of the metrics whose names begin with `prefix`, without `bascule_` and the prefix. */
+function series(of: StatusDocument, prefix: string): string[] {
+  const start = `bascule_${prefix}`;
+  return metricsText(of).split("\n").filter((line) => line.startsWith(start))
+    .map((line) => line.slice(start.length));
+}
+
+const nonZero = (lines: readonly string[]) => lines.filter((line) => !line.endsWith(" 0"));
+
+Deno.test("every verdict and every problem code has a series, also while it is 0", () => {
+  assert.deepEqual(series(full, "health"), [
+    '{verdict="OK"} 0',
+    '{verdict="DEGRADED"} 1',
+    '{verdict="DOWN"} 0',
+  ]);
+  const counts = series(full, "problems");
+  assert.equal(counts.length, Object.keys(CODES).length);
+  assert.deepEqual(nonZero(counts).sort(), ['{code="node-standby"} 1', '{code="ping-failed"} 2']);
+  assert.deepEqual(series(full, "problem_info"), [
+    '{code="node-standby",severity="warning",planned="true",subject_kind="node",subject="node2"} 1',
+    '{code="ping-failed",severity="warning",planned="false",subject_kind="node",subject="node1"} 1',
+  ]);
+});
+
+Deno.test("the metrics report the values of the status document, in seconds and bytes", () => {
+  const [web, data] = ['group="web"', 'volume="data"'];
+  const expected = {
+    "info": '{cluster="web",node="node1",version="1.2.3"} 1',
+    "maintenance": " 1",
+    "quorum_votes": " 2",
+    "quorum_expected_votes": " 3",
+    "node_standby": '{node="node2"} 1',
+    "single_points_of_failure": `{${web}} 1`,
+    "group_state": `{${web},state="frozen"} 1`,
+    "group_banned": `{${web},node="node2"} 1`,
+    "failovers_total": `{${web}} 2`,
+    "failover_downtime_seconds_total": `{${web}} 3.5`,
+    "last_failover_downtime_seconds": `{${web}} 1.2`,
+    "last_failover_timestamp_seconds": `{${web}} 120.5`,
+    "switchovers_total": `{${web}} 1`,
+    "switchover_downtime_seconds_total": `{${web}} 0.3`,
+    "resource_restarts_total": `{${web},resource="mount:/a \\"b\\"\\\\\té\\n"} 2`,
+    "volume_in_sync": `{${data},node="node1"} 1`,
+    "volume_split_brain": `{${data}} 1`,
+    "volume_connection_state": `{${data},peer="node2",state="SyncSource"} 1`,
+    "volume_resync_size_bytes": `{${data},peer="node2"} ${4 * 2 ** 30}`,
+    "volume_resync_done_bytes": `{${data},peer="node2"} ${2 ** 30}`,
+  };
+  for (const [name, line] of Object.entries(expected)) {
+    assert.deepEqual(nonZero(series(full, name)), [line], name);
   }
-  assert.ok(metricsText(document).endsWith("\n"));
+  assert.deepEqual(series(full, "failover_ready"), [`{${web}} 0`]);
+  assert.equal(series(full, "resource_state").length, 2 * 7);
+});
+
+Deno.test("a link that the scraped node does not have is not reported as down", () => {
+  const link = '{peer="node2",link="0",address="udp://192.0.2.2:6940"}';
+  assert.deepEqual(series(full, "link_"), [
+    `up${link} 1`,
+    `heartbeats_received_total${link} 90`,
+    `heartbeats_lost_total${link} 10`,
+    `round_trip_seconds${link} 0.001234`,
+  ]);
+  assert.deepEqual(series(document, "link_"), [`up${link} 1`], "the peer is not measured");
+});
+
+Deno.test("a witness reports no replica and no resources, but a node with a lost disk does", () => {
+  const unopened: VolumeStatus = {
+    ...{ name: "data", role: "Unknown", disk: "Diskless", connection: "StandAlone" },
+    ...{ upToDate: ["node1"], generation: "", size: 4096 },
+    peers: ["node1", "node2"].map((node) => ({ node, disk: "UpToDate", outOfSyncBytes: 0 })),
+  };
+  const seenBy = (node: string) => ({ ...full, node, volumes: [unopened] });
+  assert.deepEqual(series(seenBy("witness"), "volume_"), [
+    'size_bytes{volume="data"} 4096',
+    'primary{volume="data"} 0',
+    'in_sync{volume="data",node="node1"} 1',
+    'in_sync{volume="data",node="node2"} 0',
+  ]);
+  assert.deepEqual(series(seenBy("witness"), "resource_"), []);
+  assert.deepEqual(series(seenBy("node2"), "volume_up_to_date"), ['{volume="data"} 0']);
+  assert.deepEqual(nonZero(series(seenBy("node2"), "volume_connection_state")), [
+    '{volume="data",peer="node1",state="StandAlone"} 1',
+  ]);
+});
+
+testWith("promtool")("promtool accepts the format and the name of every metric", async () => {
+  const text = metricsText(full);
+  assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);
+  const file = await Deno.makeTempFile();
+  try {
+    await Deno.writeTextFile(file, text);
+    assert.equal(await sh("/", `promtool check metrics <${file} 2>&1`), "");
+  } finally {
+    await Deno.remove(file);
+  }
 });

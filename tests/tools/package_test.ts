@@ -33,6 +33,12 @@ testWhere(
     assert.equal(await sh(dir, "stat -c %a usr usr/bin/* usr/share/man/man8/*"), "755\n755\n644\n");
     assert.match(await sh(dir, "zcat usr/share/man/man5/*"), /^\.TH BASCULE\.TOML 5 /);
     const words = (text: string) => text.trim().split(/\s+/);
+    assert.deepEqual(words(await sh(dir, "LC_ALL=C ls usr/share/doc/bascule/config")), [
+      "bascule.toml",
+      "grafana-dashboard.json",
+      "prometheus-alerts-test.yml",
+      "prometheus-alerts.yml",
+    ]);
     assert.deepEqual(
       words(await sh(dir, "cat usr/share/bash-completion/completions/bascule")),
       words((await bascule("completions", "bash"))[1]),

@@ -57,7 +57,8 @@ export async function writePackage(release: Release, folder: string): Promise<st
 function contentOf({ version, date, executable }: Release): Files {
   const packed = (text: string) => gzipSync(text, { level: 9 });
   // In their places, so that their links lead somewhere.
-  const pages = ["README.md", "config/bascule.toml", ...filesUnder("docs")];
+  const samples = filesUnder("config").filter((path) => !path.endsWith(".service"));
+  const pages = ["README.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
     [NEEDRESTART]: textOf("tools/package/debian/needrestart.conf"),

@@ -73,6 +73,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/own_files_test.ts": 13,
   "tests/e2e/pairs_test.ts": 95,
   "tests/e2e/partition_test.ts": 34,
+  "tests/e2e/prometheus_test.ts": 30,
   "tests/e2e/protocol_test.ts": 10,
   "tests/e2e/push_test.ts": 39,
   "tests/e2e/random_faults_test.ts": 50,

@@ -38,6 +38,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "openssl": ["openssl"],
   "postgresql": ["postgresql", "psql"],
   "procps": ["ps", "pgrep", "kill", "sysctl"],
+  "prometheus": ["prometheus", "promtool"],
   "python3": ["python3", "/usr/bin/python3"],
   "python3-libnbd": ["nbdsh"],
   "qemu-block-extra": ["qemu-img"],

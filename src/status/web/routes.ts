@@ -6,7 +6,7 @@
  */
 
 import type { StatusConfig } from "../../config/types.ts";
-import { METRICS_TYPE, metricsText } from "../metrics.ts";
+import { METRICS_TYPE, metricsText } from "../metrics/text.ts";
 import type { ConfigStatus } from "../types.ts";
 import { groupHealth, type Health, nodeHealth, syncHealth } from "./health.ts";
 import type { Snapshot } from "./messages.ts";
