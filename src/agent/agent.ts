@@ -38,7 +38,7 @@ import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { Readiness } from "./groups/readiness.ts";
-import { Reception } from "./links/reception.ts";
+import { type NoticeCarrier, Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { SelfFences, selfFenceTexts } from "./fencing/self_fences.ts";
@@ -65,8 +65,7 @@ export interface AgentInit {
   readonly program: Program;
   /** Log and journal. */
   readonly note: (note: Note) => void;
-  /** Tells people of what is noted; follows the configuration. */
-  readonly alerts: { follow(config: Config): void };
+  readonly alerts: NoticeCarrier & { follow(config: Config): void };
   /** How the kernel schedules this process, for the status. */
   readonly scheduling: "real-time" | "ordinary";
 }
@@ -144,7 +143,7 @@ export class Agent {
       const keysFor = (peer: string) => this.#keys.keysFor(peer);
       const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
-      this.#reception = new Reception(state, this.#keys, init.note);
+      this.#reception = new Reception(state, this.#keys, init.note, init.alerts);
       this.#links = new Links(config, node, {
         received: (link, ...came) => {
           const frame = this.#reception.open(link, ...came);
@@ -317,7 +316,7 @@ export class Agent {
       remember: (seen) => this.#seenVotes.keep(seen),
       rememberFiles: (memory) => this.#files.keep(memory),
       forget: (reason) => this.#store.forget(reason),
-      send: (to, frame) => this.#links.send(to, this.#reception.sealer(frame)),
+      send: (to, frame) => this.#reception.sealers(frame).forEach((it) => this.#links.send(to, it)),
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
       order: (volume, order) => this.#volumes.order(volume, order),
       record: (group, record) => {

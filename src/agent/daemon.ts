@@ -16,7 +16,7 @@ import { ResourceLogs } from "../status/resource_logs.ts";
 import { afterShutdown } from "./after_shutdown.ts";
 import { Agent } from "./agent.ts";
 import { inDirectory } from "./agent_error.ts";
-import { Alerts, type End } from "./alerts.ts";
+import { type End, Notifications } from "./notify/notifications.ts";
 import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { pause } from "../resource/process/process_group.ts";
@@ -65,6 +65,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     Deno.addSignalListener("SIGHUP", reread);
     admitSignals();
     agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
+    agent.health.subscribe((_health, document) => alerts.observe(document));
     tell(manager, "READY=1");
     const { watchdogInterval: interval } = manager;
     let isHeard = true;
@@ -112,7 +113,7 @@ function openState({ config, node }: DaemonOptions) {
     journal.append(entry);
     alerts.handle(entry);
   };
-  const alerts = new Alerts(config, node.name, note);
+  const alerts = new Notifications(config, node.name, note);
   const close = async (end: End) => {
     await alerts.close(end);
     await Promise.all([journal.close(), logs.flush()]);

@@ -20,6 +20,7 @@ import { importCommand } from "./config/import.ts";
 import { initCommand } from "./init/init.ts";
 import { logsCommand } from "./inspect/logs.ts";
 import { maintenanceCommand } from "./operate/maintenance.ts";
+import { notifyTestCommand } from "./operate/notify.ts";
 import {
   cleanupCommand,
   moveCommand,
@@ -73,6 +74,7 @@ export const commands: readonly Command[] = [
     quorumForceCommand,
   ]),
   maintenanceCommand,
+  commandFamily("notify", message`Test the notification channels.`, [notifyTestCommand]),
   commandFamily("config", message`Apply the configuration file and manage the cluster key.`, [
     configKeyCommand,
     configRotateKeyCommand,

@@ -18,6 +18,7 @@ import { readGroups } from "./groups/groups.ts";
 import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./sections/heartbeat_room.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { type NodeSet, readNodes } from "./sections/nodes.ts";
+import { readNotify } from "./sections/notify.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table } from "./syntax/schema.ts";
 import { readStatus } from "./sections/status.ts";
@@ -87,6 +88,8 @@ export function parseConfig(
     }
     const statusTable = reader.optional("status", table)?.value;
     const status = statusTable && readStatus(statusTable, volumes.volumes, problems);
+    const notifyTable = reader.optional("notify", table)?.value;
+    const notify = notifyTable && readNotify(notifyTable, nodes, problems);
     if (written === undefined) return undefined;
     const slow = slowLine(nodes.nodes, room, written.deadtime);
     if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
@@ -98,6 +101,7 @@ export function parseConfig(
       groups,
       // Without it the hash is the one that programs which do not know it make.
       ...(status !== undefined && { status }),
+      ...(notify !== undefined && { notify }),
     };
     return { file, hash: hash(checked, volumes), paths: pathsConfig, ...checked };
   });

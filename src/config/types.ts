@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { NotifyConfig } from "./notify_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
 
 export type * from "./resource_types.ts";
@@ -40,6 +41,8 @@ export interface Config {
   readonly groups: readonly GroupConfig[];
   /** Absent: agents answer only on their unix sockets. */
   readonly status?: StatusConfig;
+  /** Absent: only `cluster.alert` sends notifications. */
+  readonly notify?: NotifyConfig;
 }
 
 /** `[status]`: what agents answer over TCP, and whom. */

@@ -22,9 +22,9 @@ export const AGENT_RULES = {
   ),
   "state-directory-good": news("The state directory is writable again."),
   "alert-failed": soon(
-    "The alert command failed and will be retried. This event is also logged when the command " +
-      "works again.",
-    "Run the alert command manually with some text on its standard input.",
+    "A notification channel or the alert command failed, and the message will be retried. This " +
+      "event is also logged when the channel works again.",
+    "Run `bascule notify test` on the node.",
   ),
   "status-port": soon(
     "The status page is being served, or could not be served. The message reports which.",

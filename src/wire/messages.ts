@@ -199,6 +199,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   reach: map(name, flag),
   unfit: optional(text(0, TEXT_MAX)),
   keys: optional(list(count)),
+  notices: optional((value): unknown => value),
   probe: optional(object({ n: count, at: count, echo: map(name, list(orNull(count))) }, "drop")),
 }, "drop"));
 

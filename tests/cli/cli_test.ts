@@ -158,7 +158,7 @@ test("a report tells what it can, and keeps what may be secret", async (director
     edited(["/etc/bascule/key", `${directory}/key`], [
       '"ip:192.0.2.3/24"',
       `${thing}, ${secrets[2]}`,
-    ]));
+    ]) + '[notify.channels.chat]\nkind = "slack"\nurl = "https://example.org/hunter2"\n');
   const { code, out } = await bascule("report", "-c", file, "--node", "a");
   assert.equal(code, 0, out);
   for (const part of ["version", "status", "check", "events --last 1000"]) {

@@ -88,6 +88,9 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["alert and fence", "cluster alert", { command: program }],
   ["[paths]", "paths", {}],
   ["[status]", "status", { listen: '"0.0.0.0:6940"', allow: '["192.0.2.0/24"]' }],
+  ["[notify]", "notify", {}],
+  ["Mail channels", "notify channels admins", { kind: '"mail"', to: '["root"]' }],
+  ["Webhook channels", "notify channels hook", { kind: '"slack"', url: '"https://example.org/x"' }],
   ["[nodes.NAME]", "nodes node2", {}],
   ["[volumes.NAME]", "volumes data", {}],
   ["replicas", "volumes data replicas node1", {}],
@@ -103,6 +106,8 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
 /** Keys of an export that only a unix socket takes. */
 const OF_UNIX = ["owner", "group", "mode"];
 const UNIX = ["export", "volumes data export", { address: '"unix:/run/data.sock"' }] as const;
+/** `url_file` excludes `url`. */
+const WITHOUT_URL = ["Webhook channels", "notify channels hook", { kind: '"slack"' }] as const;
 
 /** What is wrong with a configuration that has `change` in a table of the manual. */
 function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value): string[] {
@@ -151,7 +156,11 @@ Deno.test("the program takes every example in the manual's tables", () => {
   for (const [index, { heading, examples }] of TABLES.entries()) {
     for (const [key, example] of examples) {
       const errors = errorsWith(
-        heading === "export" && OF_UNIX.includes(key) ? UNIX : PLACES[index]!,
+        heading === "export" && OF_UNIX.includes(key)
+          ? UNIX
+          : key === "url_file"
+          ? WITHOUT_URL
+          : PLACES[index]!,
         { [key]: example },
       );
       assert.deepEqual(errors, [], `${heading}: ${key} = ${example}`);

@@ -38,7 +38,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["Can I fence with IPMI?", "IPMI", /exit with 0 only when/],
   ["Do I need STONITH?", "STONITH", /needs no fencing/],
   ["How do I monitor with Nagios?", "Nagios", /\/health/],
-  ["Can alerts call a webhook?", "webhook", /alert =/],
+  ["Can alerts call a webhook?", "webhook", /\[notify\.channels\./],
   ["Which ports must the firewall allow?", "firewall", /UDP 6940/],
   ["Is the traffic encrypted?", "encryption", /encrypt = true/],
   ["How do I rotate the key?", "key rotation", /bascule config rotate-key/],

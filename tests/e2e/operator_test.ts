@@ -78,17 +78,17 @@ e2eTest(
       // Breaks when nobody hears at three in the morning what happened.
       const { alpha, beta, network } = cluster;
       await cluster.start();
-      const script = `cat >>${network.directory}/told-by-$BASCULE_NODE`;
+      const told = `${network.directory}/told`;
+      const script = `cat >>${told}`;
       const alert = `alert = { command = ["/bin/sh", "-c", "${script}"] }`;
       cluster.reconfigure([`quorum = "majority"`, `quorum = "majority"\n${alert}`]);
       const pushed = await alpha.bascule("config", "push");
       assert.equal(pushed.code, 0, pushed.stderr);
       await alpha.powerCut();
       await cluster.waitForOwner(beta);
-      const told = `${network.directory}/told-by-beta`;
-      await cluster.until("beta has alerted", () => {
+      await cluster.until("the cluster has alerted", () => {
         const text = existsSync(told) ? Deno.readTextFileSync(told) : "";
-        return /warning alpha peer-dead .*\n(.*\n)*.* running +.*Failover: group web moved/.test(
+        return /warning alpha peer-dead .*\n(.*\n)*.* failover +Failover.*: Group web moved/.test(
           text,
         );
       });

@@ -7,7 +7,6 @@
 
 /** The approximate duration of each slow file, in seconds. */
 export const SECONDS: Readonly<Record<string, number>> = {
-  "tests/agent/alerts_test.ts": 14,
   "tests/agent/persistence_crash_test.ts": 7,
   "tests/agent/watchdog_test.ts": 6,
   "tests/cli/cli_test.ts": 28,
@@ -68,6 +67,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/link_quality_test.ts": 8,
   "tests/e2e/maintenance_test.ts": 11,
   "tests/e2e/network_clients_test.ts": 9,
+  "tests/e2e/notify_test.ts": 25,
   "tests/e2e/operations_test.ts": 94,
   "tests/e2e/operator_test.ts": 23,
   "tests/e2e/own_files_test.ts": 13,
@@ -92,6 +92,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/volume_test.ts": 6,
   "tests/e2e/watchdog_test.ts": 26,
   "tests/lab/cluster_test.ts": 120,
+  "tests/notify/cluster_test.ts": 8,
   "tests/os/namespace_test.ts": 6,
   "tests/resource/group_runner_test.ts": 6,
   "tests/resource/guard_test.ts": 6,

@@ -14,6 +14,14 @@ import { LinkMeter } from "./link_meter.ts";
 import { Outsiders } from "./outsiders.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
+/** The notifier's use of the heartbeats. */
+export interface NoticeCarrier {
+  /** Returns the frames to send in place of `frame`. */
+  frames(frame: Frame): Frame[];
+  /** Takes a current, authenticated frame of another node. */
+  hear(frame: Frame): void;
+}
+
 /** Opens datagrams, and tells of senders who do not belong here. */
 export class Reception {
   /** The findings that this node's heartbeats carry. */
@@ -27,8 +35,15 @@ export class Reception {
   readonly #outsiders: Outsiders;
   readonly #files: FileDigests;
   readonly #meter: LinkMeter;
+  readonly #notices: NoticeCarrier;
 
-  constructor(state: ClusterState, keys: KeyRing, note: (note: Note) => void) {
+  constructor(
+    state: ClusterState,
+    keys: KeyRing,
+    note: (note: Note) => void,
+    notices: NoticeCarrier,
+  ) {
+    this.#notices = notices;
     this.#state = state;
     this.#node = state.self.node;
     this.#peers = state.membership.peers;
@@ -39,14 +54,15 @@ export class Reception {
     this.#meter = new LinkMeter(state.self.node, state.timing.deadtime);
   }
 
-  /** The datagram of a frame for any node, with what the reception there wants to know. */
-  sealer(frame: Frame): (node: string) => Uint8Array {
+  /** Returns a function for each datagram of a frame, which seals it for a recipient. */
+  sealers(frame: Frame): ((node: string) => Uint8Array)[] {
     this.#meter.keep((node) => this.#peers.has(node));
     const { body } = frame;
     const whole = body.type === "HEARTBEAT"
       ? { ...frame, body: { ...body, findings: this.findings, exchange: EXCHANGE_VERSION } }
       : frame;
-    return this.#keys.sealer(this.#meter.stamp(this.#files.told(whole), boottimeMs()));
+    const stamped = this.#meter.stamp(this.#files.told(whole), boottimeMs());
+    return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each));
   }
 
   /** The frame in a datagram; null: there is none for the core. */
@@ -107,6 +123,7 @@ export class Reception {
     if (peer?.incarnation !== frame.incarnation) return;
     const own = config.nodes.find(({ name }) => name === this.#node)?.links.length ?? 0;
     this.#meter.hear(frame, link, Math.min(own, peer.links.length), now);
+    if (frame.seq >= peer.heartbeatSeq) this.#notices.hear(frame);
   }
 
   #otherKeys(now: number): Pick<StatusDocument, "otherKey" | "otherKeyFrom"> {

@@ -1,5 +1,6 @@
 /** Finds the prerequisites of a configuration that are missing on the local machine. */
 import { whyNoLine } from "../../agent/links/serial_link.ts";
+import { targetOf } from "../../agent/notify/http.ts";
 import { takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
@@ -35,6 +36,7 @@ export async function hostFindings(
     ...kernelDevices(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),
+    ...await channels(config, node.name),
     ...await services(config, node.name),
   ];
 }
@@ -143,6 +145,33 @@ function alertProgram({ cluster: { alert } }: Config, host: string): string[] {
     `cluster.alert: ${program} is missing or not executable on ${host}, so ${host} cannot ` +
     "send alerts. Install the program",
   ];
+}
+
+/** Reports the programs and files that the notification channels of `node` are missing. */
+async function channels({ notify }: Config, node: string): Promise<string[]> {
+  const found: string[] = [];
+  for (const channel of notify?.channels ?? []) {
+    if (channel.nodes?.includes(node) === false) continue;
+    const add = (text: string) => found.push(`notify.channels.${channel.name}: ${text}`);
+    if (channel.kind === "mail") {
+      if (isProgram(channel.sendmail)) continue;
+      add(
+        `${channel.sendmail} is missing or not executable on ${node}, so ${node} cannot send ` +
+          "mail. Install a mail transfer agent, such as Postfix or msmtp-mta",
+      );
+      continue;
+    }
+    try {
+      await targetOf(channel);
+      for (const path of [channel.urlFile ?? [], channel.tokenFile ?? []].flat()) {
+        if (((await Deno.stat(path)).mode! & 0o007) === 0) continue;
+        add(`every user on ${node} can access ${path}. Run "chmod 600 ${path}" on ${node}`);
+      }
+    } catch (error) {
+      add(`${node} cannot use this channel: ${error instanceof Error ? error.message : error}`);
+    }
+  }
+  return found;
 }
 
 function isProgram(path: string): boolean {

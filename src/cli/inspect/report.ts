@@ -8,6 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../agent/self.ts";
 import { loadConfig } from "../../config/load.ts";
+import { discreetUrl } from "../../config/sections/notify.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
@@ -110,6 +111,7 @@ function withoutSecrets(key: string, value: unknown): unknown {
   if (isCommand && Array.isArray(value)) {
     return value.map((word, index) => index === 0 && key !== "args" ? word : "…");
   }
+  if (key === "url" && typeof value === "string") return discreetUrl(value);
   if (key === "options" && typeof value === "string") {
     return value.replace(/\b(\w*(?:pass|cred|secret)\w*)=[^,]*/gi, "$1=…");
   }

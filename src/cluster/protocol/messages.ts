@@ -217,6 +217,8 @@ export interface Heartbeat extends ConfigHints, GroupHints {
   readonly forgot?: Readonly<Record<string, SeenVotes>>;
   /** Ids of the cluster's keys that it holds, where there are several: see `agent/links/key_ring.ts`. */
   readonly keys?: readonly number[];
+  /** The data of the notifier, which validates it. The core ignores it. See `status/notify`. */
+  readonly notices?: unknown;
   /** Added and read outside the core: see `agent/links/link_meter.ts`. */
   readonly probe?: LinkProbe;
 }

@@ -9,6 +9,7 @@
  */
 
 import { formatNetwork } from "../values/address.ts";
+import { discreetUrl } from "../sections/notify.ts";
 import { firstChanged, keepsVolumes } from "./resource_changes.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
@@ -93,6 +94,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   });
   groupsDiffer(running, next, node, add);
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
+  for (const text of notifyDiffers(running, next)) add("live", text);
   if (next.nodes.every(({ name }) => name !== node)) {
     found.restart.push(`nodes.${node}: ${node} is no longer listed in the configuration`);
   }
@@ -206,6 +208,16 @@ function changeOf(running: Config, { name, resources }: GroupConfig): GroupChang
   }];
 }
 
+function notifyDiffers(running: Config, next: Config): string[] {
+  const texts: string[] = [];
+  const { channels: before = [], ...was } = running.notify ?? {};
+  const { channels: after = [], ...is } = next.notify ?? {};
+  each("notify", was, is, (_key, text) => texts.push(text));
+  named("notify.channels", before, after, (_name, _part, text) => texts.push(text));
+  const isReordered = JSON.stringify(running.notify) !== JSON.stringify(next.notify);
+  return texts.length === 0 && isReordered ? ["notify: the table is written differently"] : texts;
+}
+
 /** `[status]` as it is written. */
 function statusOf({ status }: Config): object {
   if (status === undefined) return {};
@@ -287,7 +299,7 @@ function shown(key: string, value: unknown): string {
 
 /** Keys whose numbers are milliseconds. */
 const DURATION =
-  /^(keepalive|initdead|timeout)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
+  /^(keepalive|initdead|timeout|delay|reminder)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
 
 /** A value in the words of the file, without what was made of it. */
 function asWritten(key: string, value: unknown): unknown {
@@ -324,6 +336,7 @@ const SECRETS = ["environment", "parameters"];
 function discreet(key: string, value: unknown): unknown {
   // Those of a mount may hold a password.
   if (key === "options") return "…";
+  if (key === "url" && typeof value === "string") return discreetUrl(value);
   if (Array.isArray(value) && value.length > 1) {
     if (COMMAND_LINES.includes(key)) return [value[0], "…"];
     if (key === "args") return ["…"];

@@ -1,0 +1,129 @@
+/**
+ * Performs the request of a webhook. The files with its secrets are read for every request, so a
+ * secret can be replaced without a restart and is never part of the configuration in memory.
+ */
+import type { WebhookChannel } from "../../config/notify_types.ts";
+import { whyNoUrl } from "../../config/sections/notify.ts";
+import { harmless } from "../../status/logging.ts";
+import type { Post } from "../../status/notify/webhooks.ts";
+
+/** A larger file cannot be a secret or a bundle of certificates, in bytes. */
+const LARGEST_FILE = 1 << 20;
+/** The number of characters of an error response that are reported. */
+const QUOTED = 200;
+
+/** The destination of a webhook, with the content of its files. */
+export interface Target {
+  /** Without user information. */
+  readonly url: URL;
+  readonly authorization: string | null;
+  readonly certificates: string | null;
+  /** The texts that must not appear in a message. */
+  readonly secrets: readonly string[];
+}
+
+/** Reads and validates the files of a channel. The errors that it throws contain no secret. */
+export async function targetOf(channel: WebhookChannel): Promise<Target> {
+  const { kind, urlFile, tokenFile, caFile } = channel;
+  const written = channel.url ?? await contentOf(urlFile!);
+  const why = whyNoUrl(kind, written);
+  if (why !== null) throw new Error(`${urlFile}: ${why}`);
+  const token = tokenFile === undefined ? null : await contentOf(tokenFile);
+  if (token !== null && !/^[!-~]+$/.test(token)) {
+    throw new Error(`${tokenFile} must contain one token in ASCII, without spaces`);
+  }
+  const certificates = caFile === undefined ? null : await contentOf(caFile);
+  if (certificates?.includes("-----BEGIN CERTIFICATE-----") === false) {
+    throw new Error(`${caFile} contains no certificate in PEM format`);
+  }
+  const url = new URL(written);
+  const [user, password] = [decoded(url.username), decoded(url.password)];
+  const basic = user || password ? new TextEncoder().encode(`${user}:${password}`).toBase64() : "";
+  url.username = url.password = "";
+  const parts = [...url.pathname.split("/"), ...url.search.slice(1).split(/[&=]/)]
+    .filter((part) => part.length >= 6).flatMap((part) => [part, decoded(part)]);
+  return {
+    url,
+    authorization: token !== null ? `Bearer ${token}` : basic ? `Basic ${basic}` : null,
+    certificates,
+    secrets: [token ?? "", basic, password, url.pathname.slice(1), ...parts]
+      .filter((secret) => secret !== "").sort((a, b) => b.length - a.length),
+  };
+}
+
+/** Sends the request that `compose` returns. Resolves to null, or to the reason for the failure. */
+export async function post(
+  channel: WebhookChannel,
+  compose: (url: URL) => Post | null,
+  signal: AbortSignal,
+): Promise<string | null> {
+  let target: Target | undefined;
+  let reason: string | null;
+  try {
+    target = await unlessAborted(targetOf(channel), signal);
+    const request = compose(target.url);
+    reason = request && await send(request, target, signal);
+  } catch (error) {
+    reason = signal.aborted ? "no response arrived within the timeout" : reasonOf(error);
+  }
+  if (reason === null || target === undefined) return reason;
+  const told = target.secrets.reduce((text, secret) => text.replaceAll(secret, "…"), reason);
+  return `${target.url.origin}: ${harmless(told).slice(0, QUOTED).trim()}`;
+}
+
+async function send(request: Post, target: Target, signal: AbortSignal): Promise<string | null> {
+  const { authorization, certificates } = target;
+  using client = Deno.createHttpClient({ caCerts: certificates === null ? [] : [certificates] });
+  const response = await fetch(request.url, {
+    method: "POST",
+    headers: {
+      "content-type": request.type,
+      "user-agent": "bascule",
+      ...(authorization !== null && { authorization }),
+    },
+    body: request.body,
+    // A redirect could turn the request into a GET, or send the message to a different host.
+    redirect: "manual",
+    client,
+    signal,
+  });
+  const reader = response.body?.getReader();
+  const first = response.ok ? undefined : (await reader?.read())?.value;
+  await reader?.cancel().catch(() => {});
+  if (response.ok) return null;
+  return `HTTP status ${response.status} ${new TextDecoder().decode(first)}`;
+}
+
+/** The runtime's errors quote the whole URL, and keep the useful part in their cause. */
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const message = error.cause instanceof Error ? error.cause.message : error.message;
+  return message.replace(/^error sending request.*?\): (client error \(\w+\): )?/, "");
+}
+
+async function contentOf(path: string): Promise<string> {
+  try {
+    const { isFile, size } = await Deno.stat(path);
+    if (!isFile || size > LARGEST_FILE) throw new Error("it is not a small regular file");
+    return (await Deno.readTextFile(path)).trim();
+  } catch (error) {
+    const why = error instanceof Deno.errors.NotFound ? "it does not exist" : reasonOf(error);
+    throw new Error(`${path} cannot be read: ${why}`);
+  }
+}
+
+/** A file on a disk that hangs must not keep the turn on this node. */
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener("abort", reject, { once: true });
+    work.then(resolve, reject);
+  });
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

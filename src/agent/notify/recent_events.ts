@@ -1,0 +1,42 @@
+/** Keeps the recent lines of the event log that the alert command receives with a message. */
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { eventText } from "../../status/event_text.ts";
+import { formatLine } from "../../status/logging.ts";
+
+/** The number of lines that are kept. */
+const MOST = 200;
+/** Lines from this long before a message still belong to it, in milliseconds. */
+const BEFORE = 120_000;
+/** Informational events that show where a group runs or that a problem has ended. */
+const GOOD_NEWS: ReadonlySet<string> = new Set(["running", "peer-alive", "resync-done"]);
+/** Warnings that pass automatically, that any stranger can cause, or that concern the alert. */
+const NO_NEWS: ReadonlySet<string> = new Set(["peer-late", "status-refused", "alert-failed"]);
+
+/** The warnings, errors and recoveries that no alert of this node has included yet. */
+export class RecentEvents {
+  readonly #node: string;
+  #lines: { readonly at: number; readonly text: string }[] = [];
+
+  constructor(node: string) {
+    this.#node = node;
+  }
+
+  /** Takes an entry of the event log. */
+  add(note: Note, now: number): void {
+    const { level, rule, node = this.#node } = note;
+    const isTrouble = level === "warning" || level === "error";
+    if (NO_NEWS.has(rule) || !isTrouble && !GOOD_NEWS.has(rule)) return;
+    const text = formatLine({ time: new Date(), level, node, rule }, eventText(note));
+    if (this.#lines.push({ at: now, text }) > MOST) this.#lines.shift();
+  }
+
+  /** Returns the lines for a message that was written at `written`. */
+  around(written: number): string[] {
+    return this.#lines.filter(({ at }) => at >= written - BEFORE).map(({ text }) => text);
+  }
+
+  /** Forgets the lines up to a time, because they have been sent. */
+  sentUpTo(time: number): void {
+    this.#lines = this.#lines.filter(({ at }) => at > time);
+  }
+}
