@@ -1,7 +1,7 @@
 /** Tells systemd what has to follow `bascule shutdown`, after the agent has stopped its groups. */
 import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { cgroupNameOf } from "../os/process/cgroup.ts";
-import { showUnit, systemctl } from "../resource/kinds/systemctl.ts";
+import { showUnit, systemctl } from "../resource/systemd/systemctl.ts";
 import { AgentError } from "./agent_error.ts";
 
 /** Milliseconds within which systemd has to accept the request. */

@@ -16,6 +16,7 @@
 #define FIRED (-1)
 #define DISMISSED 0
 #define NEVER (1L << 52)
+#define REAPER "service-reaper" /* its process name; see guarded.h */
 enum cause { ORDERED, AGENT_DIED, NOT_RENEWED };
 
 /* Times are milliseconds of CLOCK_BOOTTIME. */
@@ -43,10 +44,13 @@ enum entry {
     MARK = 'M',        /* NAME=value in the environment of the group's processes */
     PROCESS = 'P',     /* pid and start time */
     UNIT = 'U',
-    UNIT_CGROUP = 'V',
+    OLD_UNIT_CGROUP = 'V', /* written by older agents, whose guards may have frozen it */
     UNIT_CGROUP_NAME = 'v',
+    HIERARCHY = 'H',   /* the mount point of cgroup v2 */
+    START_BLOCK = 'B', /* a file whose existence keeps a unit from starting */
     SYSTEMCTL = 'S',
     ADDRESS = 'A',     /* RTM_DELADDR in hexadecimal */
+    SCRIPT_ADDRESS = 'I', /* an IP address in hexadecimal */
     REFUGE = 'R',      /* a cgroup for the guard itself */
 };
 
@@ -76,6 +80,14 @@ static uint64_t number(const char *text) {
     return value;
 }
 
+/* Valid until the next call. */
+static const char *decimal(uint64_t value) {
+    static char digits[24];
+    char *at = digits + sizeof digits - 1;
+    do *--at = (char)('0' + value % 10); while ((value /= 10) != 0);
+    return at;
+}
+
 /* What follows so many blanks. */
 static const char *field(const char *text, int index) {
     while (index > 0 && *text != 0) index -= *text++ == ' ';
@@ -88,6 +100,8 @@ static int64_t now(void) {
     return time.tv_sec * 1000 + time.tv_nsec / 1000000;
 }
 
+__attribute__((noreturn)) static void leave(int code) { for (;;) CALL(exit_group, code); }
+static void block_signals(uint64_t set) { CALL(rt_sigprocmask, SIG_SETMASK, &set, 0, sizeof set); }
 static void nap(void) { CALL(nanosleep, (&(struct __kernel_timespec){0, 10000000})); }
 
 /* Writes to a file of the kernel; gives -errno when that fails. */
@@ -100,4 +114,13 @@ static long put(const char *directory, const char *name, const char *text) {
     long result = CALL(write, fd, text, length(text));
     CALL(close, fd);
     return result;
+}
+
+/* Good until the next call; empty when it cannot be read. */
+static const char *text_of(long folder, const char *name) {
+    static char text[8192];
+    long fd = CALL(openat, folder, name, O_RDONLY), size = CALL(read, fd, text, sizeof text - 1);
+    CALL(close, fd);
+    text[size < 0 ? 0 : size] = 0;
+    return text;
 }

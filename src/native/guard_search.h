@@ -3,16 +3,16 @@
  * by their parents. This is the only method without cgroup v2, and it also finds processes that
  * have left their cgroup.
  */
-#include <linux/signal.h>
 
 /* Beyond so many on a machine, none is known by its parent. */
 #define MAX_PROCESSES 32768
 #define TICK 10 /* milliseconds, of start times */
+#define PF_FORKNOEXEC 0x40
 #define PF_KTHREAD 0x200000
 
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
 struct process {
-    uint32_t pid, parent, start, whose;
+    uint32_t pid, parent, start, whose, is_reaper;
 };
 
 /* Of this search and the one before, by rising pid: who was found stays so when its parent dies. */
@@ -21,8 +21,8 @@ static struct table {
     struct process all[MAX_PROCESSES];
 } tables[2], *found = tables;
 
-/* Whose cgroups the kernel has frozen. */
-static uint32_t freezers;
+/* Whether the kernel has frozen the group's own cgroup. */
+static int is_cgroup_frozen;
 
 static const struct process *look_up(const struct table *table, uint32_t pid) {
     for (size_t low = 0, high = table->count; low < high;) {
@@ -34,24 +34,19 @@ static const struct process *look_up(const struct table *table, uint32_t pid) {
     return NULL;
 }
 
-/* Good until the next call; empty when it cannot be read. */
-static const char *text_of(long folder, const char *name) {
-    static char text[8192];
-    long fd = CALL(openat, folder, name, O_RDONLY), size = CALL(read, fd, text, sizeof text - 1);
-    CALL(close, fd);
-    text[size < 0 ? 0 : size] = 0;
-    return text;
-}
-
 /* Whether it is a living program, by proc_pid_stat(5). */
 static int read_stat(long folder, struct process *process, int *is_readable) {
     const char *text = text_of(folder, "stat"), *state = NULL;
     for (const char *at = text; *at != 0; at++) if (*at == ')') state = at + 2;
     if (state == NULL || number(field(state, 6)) & PF_KTHREAD) return 0;
-    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0};
+    const char *name = field(text, 1);
+    int is_reaper = equal(name, "(" REAPER ") ", length(REAPER) + 3);
+    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0, is_reaper};
+    /* systemd waits for the exec of a process that it has just created, and would hang with it. */
+    if (process->parent == 1 && number(field(state, 6)) & PF_FORKNOEXEC && equal(name, "(systemd) ", 10)) return 0;
     /* To read the environment of one that hangs in I/O may hang, too: not where it can be helped. */
     *is_readable = (int64_t)(number(field(state, 19)) + 1) * TICK >= cell->born &&
-                   (*state != 'D' || !(freezers & OWN));
+                   (*state != 'D' || !is_cgroup_frozen);
     /* Threads may outlive the first one. */
     return (*state != 'Z' && *state != 'X') || number(field(state, 17)) > 1;
 }
@@ -84,17 +79,28 @@ static int is_marked(long folder) {
 
 static uint32_t whose(long folder, const struct process *process, int is_readable) {
     const char *cgroups = text_of(folder, "cgroup");
-    uint32_t in = is_below(cgroups, CGROUP_NAME) ? OWN : is_below(cgroups, UNIT_CGROUP_NAME) ? OF_UNIT : 0;
-    if (in) return in & freezers ? in | IN_FREEZER : in;
+    if (is_below(cgroups, CGROUP_NAME)) return is_cgroup_frozen ? OWN | IN_FREEZER : OWN;
+    if (is_below(cgroups, UNIT_CGROUP_NAME)) return OF_UNIT;
     EACH(PROCESS, known)
         if (number(known) == process->pid && (uint32_t)number(field(known, 1)) == process->start) return OWN;
     return is_readable && is_marked(folder) ? OWN : 0;
 }
 
-/* What the kernel freezes is spared SIGSTOP, which its parent would see. */
-static int send_to(const struct process *process, uint32_t among, int signal) {
+/*
+ * Returns whether the process counts. `folder` is its directory in /proc, and is needed for units
+ * only. A process that the kernel freezes is spared SIGSTOP, which its parent would see.
+ */
+static int send_to(const struct process *process, long folder, uint32_t among, int signal) {
     if (!(process->whose & among)) return 0;
-    if (signal == SIGKILL || !(process->whose & IN_FREEZER)) CALL(kill, process->pid, signal);
+    if (process->is_reaper) {
+        /* It must outlive its descendants. It may have been stopped before it had its name. */
+        CALL(kill, process->pid, SIGCONT);
+        return 0;
+    }
+    if (signal != SIGKILL && process->whose & IN_FREEZER) return 1;
+    if (signal != SIGKILL && process->whose & OF_UNIT &&
+        (signal == SIGSTOP ? enter_freezer(folder, process->pid) : leave_freezer(folder, process->pid))) return 1;
+    CALL(kill, process->pid, signal);
     return 1;
 }
 
@@ -105,7 +111,7 @@ static long send_to_descendants(uint32_t among, int signal) {
             const struct process *parent = each->whose ? NULL : look_up(found, each->parent);
             if (parent == NULL || !(parent->whose & OWN)) continue;
             each->whose = OWN;
-            count += send_to(each, among, signal);
+            count += send_to(each, -1, among, signal);
             again = 1;
         }
     return count;
@@ -132,7 +138,7 @@ static long search(uint32_t among, int signal, int anew) {
                 const struct process *known = look_up(before, process.pid);
                 if (known != NULL && known->start == process.start) process.whose = known->whose;
                 if (!process.whose && anew) process.whose = whose(folder, &process, is_readable);
-                count += send_to(&process, among, signal);
+                count += send_to(&process, folder, among, signal);
                 if (found->count < MAX_PROCESSES) found->all[found->count++] = process;
             }
             CALL(close, folder);

@@ -10,7 +10,8 @@
  * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
  * the command as it was typed.
  *
- * If the first argument is --guard or --guarded, the launcher loads nothing and runs guard.c.
+ * If the first argument is --guard, --guarded or --reaped, the launcher loads nothing and runs
+ * guard.c or guarded.h.
  *
  * The launcher does not use libc, because deno's libc must be the only one that this process
  * initializes.
@@ -275,7 +276,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     long argc = (long)stack[0];
     char **argv = (char **)(stack + 1), **environment = argv + argc + 1;
     if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
-    if (argc >= 7 && same(argv[1], "--guarded")) run_guarded(argv + 2, environment);
+    if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
 
     long fd = must(syscall6(__NR_openat, AT_FDCWD, (long)"/proc/self/exe", O_RDONLY | O_CLOEXEC,
                             0, 0, 0), "cannot open /proc/self/exe; is /proc mounted?");

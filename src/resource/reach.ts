@@ -4,8 +4,11 @@ import type { KeptAddress } from "./service_address.ts";
 
 /** How a child comes within reach of its group's guard. */
 export interface Enclosure {
-  /** Takes account, directory, file and the child's own command, and becomes the child. */
-  readonly command: readonly string[];
+  /**
+   * Takes the account, the directory, the file and the child's own command. It becomes the child,
+   * or the child's reaper if `reaped` is set.
+   */
+  readonly command: (reaped: boolean) => readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly started: (pid: number) => void;
 }
@@ -23,4 +26,8 @@ export interface Reach {
   addUnit(resource: string, unit: UnitPlace): void;
   /** An address is up for it. */
   addAddress(resource: string, kept: KeptAddress): void;
+  /** A script is about to add this address for the resource. */
+  addScriptAddress(resource: string, address: string): void;
+  /** The script has removed its address. */
+  dropScriptAddress(address: string): void;
 }

@@ -137,6 +137,11 @@ function remove(on: NetworkInterface, address: string, prefix: number): boolean 
   return deleteAddress(on.index, address, prefix);
 }
 
+/** Makes sure that a later removal of this address removes no other address. Throws an OsError. */
+export function keepNeighbours(address: string): void {
+  for (const { on } of placesOf(entriesOf(address))) if (!on.loopback) keepOthers(on, address);
+}
+
 /** When this address goes the others of its network stay. */
 function keepOthers(on: NetworkInterface, address: string): void {
   if (address.includes(":")) return;

@@ -148,7 +148,7 @@ bad("one unit in two groups", [
 // Nobody takes the address of a script away when the lease is lost.
 for (const written of ["heartbeat:192.0.2.7/24/eth0", "heartbeat:IPaddr::192.0.2.7"]) {
   refused(`"${written}"`, [
-    '3: groups.web.resources[2]: warning: IPaddr does not remove its address when the node loses contact with the cluster, so two nodes may have the address for a while; use "ip:ADDRESS/PREFIX", which is removed before another node takes over',
+    '3: groups.web.resources[2]: warning: the address of IPaddr stays if the agent and its guard are killed together, so two nodes could have the address; use "ip:ADDRESS/PREFIX", which expires without them',
   ]);
 }
 

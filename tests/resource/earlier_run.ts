@@ -3,6 +3,7 @@
 import { replaceProcess } from "../../src/os/process/exec.ts";
 import { childrenOf } from "../../src/os/process/process.ts";
 import { reapInherited } from "../../src/os/process/process_end.ts";
+import { Cell, NEVER } from "../../src/resource/guard/cell.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
 import type { Reach } from "../../src/resource/reach.ts";
 import { outletsOf } from "../../src/resource/process/output/outlet.ts";
@@ -19,18 +20,21 @@ function service(dir: string): string {
     "if [ -e end ]; then echo no space; exit 3; fi; sleep 0.02; done";
 }
 
-/** Starts programs as a guard does, and ends none. */
-const guard = {
-  enclosure: () => ({
-    command: [...sh('shift 3; exec setsid "$@"'), "guarded"],
-    environment: {},
-    started: () => {},
-  }),
-} as unknown as Reach;
+/** Starts programs as a guard does, under an endless lease. The launcher must be installed. */
+function guardIn(dir: string): Reach {
+  const command = (reaped: boolean) => {
+    const path = `${dir}/cell.${crypto.randomUUID()}`;
+    const cell = Cell.create(path, 0);
+    cell.renew(NEVER, NEVER);
+    cell.close();
+    return [`${dir}/launcher`, reaped ? "--reaped" : "--guarded", path];
+  };
+  return { enclosure: () => ({ command, environment: {}, started: () => {} }) } as unknown as Reach;
+}
 
 /** The service as a new run sees it. */
 export function newRun(dir: string) {
-  const context = testContext({ instance: dir, runtimeDir: dir, guard });
+  const context = testContext({ instance: dir, runtimeDir: dir, guard: guardIn(dir) });
   const command = sh(service(dir));
   const config = { kind: "process", id: ID, ...TIMES, environment: {}, command } as const;
   return { context, kind: new ProcessKind(config, context) };

@@ -7,6 +7,7 @@ import type {
   ResourceConfig,
 } from "../../src/config/types.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
+import { parentOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
@@ -158,15 +159,64 @@ guardTest("a start whose time runs out while it is frozen is tried again", async
   await started;
 });
 
-guardTest("what is still ending after a stop in order is left to it", async (dir, make) => {
-  const group = make([daemon(dir, { stop: ["true"] })]);
+/** Like an nginx worker, it has no marks, no parent and no session that ties it to its start. */
+function withWorker(dir: string, worker = "exec sleep 1000"): string {
+  return `(env -i setsid sh -c 'echo $$ >${dir}/worker; ${worker}' >/dev/null 2>&1 &)`;
+}
+
+guardTest("a stop waits for an exiting daemon, and ends the other leftovers", async (dir, make) => {
+  const slow = `trap "sleep 0.2; echo >${dir}/flushed; exit" TERM; echo $$ >${dir}/pid`;
+  const main = `setsid sh -c '${slow}; while :; do sleep 0.05; done' >/dev/null 2>&1 &`;
+  const group = make([daemon(dir, { start: sh(`${withWorker(dir)}; ${main}`) })]);
+  await group.start();
+  const pids = [await numberIn(`${dir}/pid`), await numberIn(`${dir}/worker`)];
+  assert.equal(await group.stop(), "stopped clean");
+  assert.deepEqual(pids.filter(lives), []);
+  Deno.statSync(`${dir}/flushed`);
+});
+
+guardTest("a process that the stop command starts keeps running", async (dir, make) => {
+  // Breaks when a stop can no longer start a service in its passive role.
+  const group = make([daemon(dir, { stop: sh(withWorker(dir).replace("env -i ", "")) })]);
   await group.start();
   const pid = await seenPid(dir);
   await group.stop();
-  group.lease(false);
-  await group.guard.gone();
-  assert.ok(lives(pid) && !standsStill(pid));
-  Deno.kill(pid, "SIGKILL");
+  const passive = await numberIn(`${dir}/worker`);
+  assert.deepEqual([lives(pid), lives(passive)], [false, true]);
+  Deno.kill(passive, "SIGKILL");
+});
+
+guardTest("a failed stop is clean once all leftovers have been killed", async (dir, make) => {
+  // Breaks when a node is banned although nothing of the group is left on it.
+  const start = sh(withWorker(dir, 'trap "" TERM; exec sleep 1000'));
+  const status = sh(`grep -qs "^State:.[^Z]" /proc/$(cat ${dir}/worker)/status || exit 3`);
+  const group = make([daemon(dir, { start, status, stop: ["false"] })]);
+  await group.start();
+  const worker = await numberIn(`${dir}/worker`);
+  assert.equal(await group.stop(), "stopped clean");
+  assert.ok(!lives(worker));
+});
+
+guardTest("a restart in place ends the workers of a killed master first", async (dir, make) => {
+  const master = sh(`${withWorker(dir)}; echo $$ >${dir}/pid; exec sleep 1000`);
+  const group = make([program(master, { restarts: 1 })]);
+  await group.start();
+  await group.hears("resource-start");
+  const worker = await numberIn(`${dir}/worker`);
+  Deno.kill(await numberIn(`${dir}/pid`), "SIGKILL");
+  assert.match(await group.hears("restart"), /terminated by SIGKILL/);
+  await group.hears("resource-start");
+  assert.ok(!lives(worker));
+});
+
+guardTest("a start has three descriptors, and its reaper hides its command", async (dir, make) => {
+  // Breaks when LVM warns about leaked descriptors, or "pgrep -f" takes the reaper for the service.
+  await make([program(sh(`echo $$ >${dir}/pid; exec sleep 1000`))]).start();
+  const pid = await numberIn(`${dir}/pid`);
+  const open = () => [...Deno.readDirSync(`/proc/${pid}/fd`)].map(({ name }) => name).join();
+  await eventually("three descriptors", () => open() === "0,1,2");
+  const line = () => Deno.readTextFileSync(`/proc/${parentOf(pid)}/cmdline`).replaceAll("\0", "");
+  await eventually("the reaper's name", () => line() === "service-reaper");
 });
 
 guardTest("a guarded program has its user, directory and environment", async (dir, make) => {

@@ -5,9 +5,13 @@ import { leaveOutlets, readOn } from "../../src/resource/process/output/outlet.t
 import { PidNote } from "../../src/resource/process/pid_note.ts";
 import { ID, newRun } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
+import { installLauncher } from "./guarded_group.ts";
+
+const test: typeof withDirectory = (name, body) => withDirectory(name, body, { needs: ["cc"] });
 
 /** The pid of the service that a run has left. */
 async function leftBy(dir: string, what: string, end: "kill" | "throw" | "exec"): Promise<number> {
+  await installLauncher(dir);
   const args = ["run", "-A", `${import.meta.dirname}/earlier_run.ts`, dir, what, end];
   const { code, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   assert.equal(code, { kill: 137, throw: 1, exec: 0 }[end], new TextDecoder().decode(stderr));
@@ -25,7 +29,7 @@ function copies(dir: string): number {
 }
 
 for (const end of ["kill", "throw"] as const) {
-  withDirectory(`a process outlives its agent (${end}) and is adopted`, async (dir, ends) => {
+  test(`a process outlives its agent (${end}) and is adopted`, async (dir, ends) => {
     // Breaks when SIGPIPE or the runtime ends it, or a second copy is started.
     const pid = ends(await leftBy(dir, "process", end));
     await say(dir, "to nobody");
@@ -34,7 +38,7 @@ for (const end of ["kill", "throw"] as const) {
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     assert.ok(lives(pid));
     await Deno.writeTextFile(`${dir}/end`, "");
-    assert.equal(await context.death(), "exited: no space");
+    assert.equal(await context.death(), "exited with code 3: no space");
     const said = ["to nobody", "aside", "no space"];
     assert.deepEqual(context.lines, said.map((line) => `output ${ID}: ${line}`));
     await kind.stop(never(), false);
@@ -44,13 +48,13 @@ for (const end of ["kill", "throw"] as const) {
   });
 }
 
-withDirectory("after an exec its exit code is known, and all are reaped", async (dir, ends) => {
+test("after an exec its exit code is known, and all are reaped", async (dir, ends) => {
   ends(await leftBy(dir, "process", "exec"));
   assert.equal(await Deno.readTextFile(`${dir}/death`), "exited with code 3: no space");
   assert.equal(copies(dir), 1);
 });
 
-withDirectory("a stop without a start asks what is left to end", async (dir, ends) => {
+test("a stop without a start asks what is left to end", async (dir, ends) => {
   const pid = ends(await leftBy(dir, "process", "kill"));
   const { kind, context } = newRun(dir);
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
@@ -59,7 +63,7 @@ withDirectory("a stop without a start asks what is left to end", async (dir, end
   assert.deepEqual(context.deaths, []);
 });
 
-withDirectory("one whose pid was never noted is ended before the next", async (dir, ends) => {
+test("one whose pid was never noted is ended before the next", async (dir, ends) => {
   const pid = ends(await leftBy(dir, "process", "kill"));
   const { kind, context } = newRun(dir);
   new PidNote(ID, context).write("unknown");
@@ -69,7 +73,7 @@ withDirectory("one whose pid was never noted is ended before the next", async (d
   await kind.stop(never(), true);
 });
 
-withDirectory("a stranger with the noted pid is neither adopted nor ended", async (dir) => {
+test("a stranger with the noted pid is neither adopted nor ended", async (dir) => {
   await using stranger = new Deno.Command("sleep", { args: ["60"], detached: true }).spawn();
   for (const other of [{ startTime: "1" }, { bootId: "another" }]) {
     const { kind, context } = newRun(dir);
@@ -80,7 +84,7 @@ withDirectory("a stranger with the noted pid is neither adopted nor ended", asyn
   }
 });
 
-withDirectory("a script's daemon prints on, and the next run reads all", async (dir, ends) => {
+test("a script's daemon prints on, and the next run reads all", async (dir, ends) => {
   ends(await leftBy(dir, "script", "kill"));
   // More than an ordinary pipe holds.
   const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));

@@ -6,11 +6,13 @@
 import assert from "node:assert/strict";
 import { printLine } from "../../src/cli/base/output.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
+import { GroupGuard } from "../../src/resource/guard/group_guard.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { never, testContext } from "./fixtures.ts";
+import { installLauncher } from "./guarded_group.ts";
 
 const SCRIPT = new URL("faulty_service.sh", import.meta.url);
 const OCF_ROOT = "/run/matrix";
@@ -84,7 +86,10 @@ async function cell(kind: string, fault: string): Promise<string> {
   const context = testContext({ instance: dir, runtimeDir: dir, group: name, output() {} });
   if (fault === "already running") await createResource(resources[0]!, context).start(never());
   const said: string[] = [];
-  const runner = new GroupRunner({ name, resources } as GroupConfig, context, {
+  const options = { program: `${OCF_ROOT}/launcher`, runtimeDir: dir, deadtime: 60_000, note() {} };
+  const guard = new GroupGuard({ group: name, ...options });
+  guard.lease(Infinity);
+  const runner = new GroupRunner({ name, resources } as GroupConfig, { ...context, guard }, {
     started: () => said.push("started"),
     startFailed: () => said.push("failed"),
     failed: () => said.push("given up"),
@@ -127,6 +132,8 @@ function wordFor(said: readonly string[], starts: number): string {
 }
 
 Deno.env.set("OCF_ROOT", OCF_ROOT);
+Deno.mkdirSync(OCF_ROOT);
+await installLauncher(OCF_ROOT);
 for (const [fault, kinds] of JSON.parse(Deno.args[0]!) as [string, string[]][]) {
   const words = await Promise.all(kinds.map((kind) => cell(kind, fault)));
   printLine(`${fault}: ${words.join(", ")}`);

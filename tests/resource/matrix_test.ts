@@ -17,7 +17,7 @@ const MATRIX = `
 | monitor always fails | failover | failover | –        | failover | failover  | failover | failover  |
 | monitor hangs        | failover | failover | –        | failover | failover  | failover | failover  |
 | killed               | restart  | restart  | restart  | restart  | restart   | restart  | restart   |
-| double fork          | normal   | orphan   | normal   | orphan   | orphan    | orphan   | normal    |
+| double fork          | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
 | ignores SIGTERM      | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL   | SIGKILL  | normal    |
 | endless output       | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
 `;

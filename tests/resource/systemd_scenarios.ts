@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import type { SystemdResource } from "../../src/config/types.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
-import { showUnit } from "../../src/resource/kinds/systemctl.ts";
+import { showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import {
   abortAfter,
@@ -338,10 +338,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     ]);
     await systemctl("start", "agent");
     const [agent, pid] = [await numberIn(`${dir}/agent`), await numberIn("/run/pids")];
-    const events = "/sys/fs/cgroup/system.slice/system-part.slice/part@one.service/cgroup.events";
-    for (const [signal, state] of [["SIGSTOP", "frozen 1"], ["SIGCONT", "frozen 0"]] as const) {
+    const procs = "/sys/fs/cgroup/system.slice/system-part.slice/part@one.service/cgroup.procs";
+    for (const [signal, state] of [["SIGSTOP", ""], ["SIGCONT", `${pid}\n`]] as const) {
       Deno.kill(agent, signal);
-      await eventually(state, () => Deno.readTextFileSync(events).includes(state));
+      await eventually(signal, () => Deno.readTextFileSync(procs) === state);
     }
     Deno.kill(agent, "SIGKILL");
     await eventually("it has ended", () => !lives(pid));

@@ -93,14 +93,13 @@ function ocfResource(
   };
 }
 
-/** Scripts and agents that hold an address know nothing of leases. */
+/** The guard removes the address of such a script, but the address has no lifetime in the kernel. */
 export function warnOfAddress(agent: string, at: Place, { problems }: ResourceContext): void {
   if (!["IPaddr", "IPaddr2", "IPv6addr"].includes(agent)) return;
   problems.warning(
     at,
-    `${agent} does not remove its address when the node loses contact with the cluster, so two ` +
-      'nodes may have the address for a while; use "ip:ADDRESS/PREFIX", which is removed ' +
-      "before another node takes over",
+    `the address of ${agent} stays if the agent and its guard are killed together, so two nodes ` +
+      'could have the address; use "ip:ADDRESS/PREFIX", which expires without them',
   );
 }
 

@@ -52,15 +52,57 @@ export function freezeCgroup(directory: string, on: boolean): void {
   tell(`${directory}/cgroup.freeze`, on ? "1" : "0");
 }
 
+/** Whether a cgroup or one of its descendants has a process. */
+export function isPopulated(directory: string): boolean {
+  return textOf(`${directory}/cgroup.events`).includes("populated 1");
+}
+
+/** Moves the processes of a cgroup, and of each cgroup below it, to a frozen child of this name. */
+export function freezeInChild(directory: string, child: string): void {
+  for (const name of childrenOf(directory)) {
+    if (name !== child) freezeInChild(`${directory}/${name}`, child);
+  }
+  // systemd waits for the exec of a process that it has just created, and would hang with it.
+  const pids = pidsIn(directory).filter((pid) =>
+    !/\(systemd\) . 1 /.test(textOf(`/proc/${pid}/stat`))
+  );
+  try {
+    if (pids.length > 0) Deno.mkdirSync(`${directory}/${child}`);
+  } catch {
+    // The child exists already, or its parent is gone.
+  }
+  freezeCgroup(`${directory}/${child}`, true);
+  for (const pid of pids) tell(`${directory}/${child}/cgroup.procs`, pid);
+}
+
+/** Reverses {@linkcode freezeInChild}. */
+export function thawFromChild(directory: string, child: string): void {
+  for (const name of childrenOf(directory)) {
+    if (name !== child) thawFromChild(`${directory}/${name}`, child);
+  }
+  freezeCgroup(`${directory}/${child}`, false);
+  removeCgroup(`${directory}/${child}`);
+}
+
+function childrenOf(directory: string): string[] {
+  try {
+    return [...Deno.readDirSync(directory)].filter((it) => it.isDirectory).map((it) => it.name);
+  } catch {
+    return [];
+  }
+}
+
+function pidsIn(directory: string): string[] {
+  return textOf(`${directory}/cgroup.procs`).match(/[1-9]\d*/g) ?? [];
+}
+
 /** Takes it away with all below it, and gives whether it is gone. Its processes go to `heir`. */
 export function removeCgroup(directory: string, heir = `${directory}/..`): boolean {
   try {
     for (const { name, isDirectory } of [...Deno.readDirSync(directory)]) {
       if (isDirectory) removeCgroup(`${directory}/${name}`, heir);
     }
-    for (const pid of textOf(`${directory}/cgroup.procs`).match(/[1-9]\d*/g) ?? []) {
-      tell(`${heir}/cgroup.procs`, pid);
-    }
+    for (const pid of pidsIn(directory)) tell(`${heir}/cgroup.procs`, pid);
     Deno.removeSync(directory);
     return true;
   } catch (error) {

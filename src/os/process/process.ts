@@ -63,6 +63,7 @@ interface ProcessStat {
   readonly parent: number;
   readonly group: number;
   readonly startTime: string;
+  readonly exitStatus: number;
 }
 
 function statOf(pid: number): ProcessStat | undefined {
@@ -77,7 +78,13 @@ function statOf(pid: number): ProcessStat | undefined {
   // The name in parentheses may itself contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const [state = "", parent, group] = fields;
-  return { state, parent: Number(parent), group: Number(group), startTime: fields[19]! };
+  return {
+    state,
+    parent: Number(parent),
+    group: Number(group),
+    startTime: fields[19]!,
+    exitStatus: Number(fields[49]),
+  };
 }
 
 /** Whether the runtime failed with this errno: it gives only some a `code`, and all their number in words. */
@@ -103,6 +110,12 @@ export function isThere(identity: ProcessIdentity): boolean {
   const stat = statOf(identity.pid);
   return stat !== undefined && stat.startTime === identity.startTime &&
     identity.bootId === bootId();
+}
+
+/** The status of wait(2) of a process that has exited, until its parent reaps it. */
+export function zombieStatus(identity: ProcessIdentity): number | undefined {
+  const stat = statOf(identity.pid);
+  return stat?.startTime === identity.startTime && isDead(stat) ? stat.exitStatus : undefined;
 }
 
 /** Pids of a process's children, zombies too. */

@@ -6,7 +6,14 @@
  * @module
  */
 import { closeQuietly, libc } from "../libc.ts";
-import { childrenOf, identityOf, isRunning, isThere, type ProcessIdentity } from "./process.ts";
+import {
+  childrenOf,
+  identityOf,
+  isRunning,
+  isThere,
+  type ProcessIdentity,
+  zombieStatus,
+} from "./process.ts";
 
 const SYS_PIDFD_OPEN = 434;
 const POLLIN = 1;
@@ -70,7 +77,14 @@ function hasEnded({ fd, identity }: Watch): boolean {
 function finish({ fd, identity, resolve }: Watch): void {
   if (fd >= 0) closeQuietly(fd);
   const status = new Int32Array(1);
-  if (!isThere(identity) || calls.waitpid(identity.pid, status, WNOHANG) <= 0) return resolve(null);
-  const signal = status[0]! & 0x7f;
-  resolve(signal === 0 ? { code: status[0]! >> 8 & 0xff } : { signal });
+  if (!isThere(identity)) return resolve(null);
+  const isChild = calls.waitpid(identity.pid, status, WNOHANG) > 0;
+  const found = isChild ? status[0] : zombieStatus(identity);
+  resolve(found === undefined ? null : endOfStatus(found));
+}
+
+/** Decodes a status of wait(2). */
+export function endOfStatus(status: number): ProcessEnd {
+  const signal = status & 0x7f;
+  return signal === 0 ? { code: status >> 8 & 0xff } : { signal };
 }

@@ -36,10 +36,12 @@ const ENTRY = {
   mark: "M",
   process: "P",
   unit: "U",
-  unitCgroup: "V",
   unitCgroupName: "v",
+  hierarchy: "H",
+  startBlock: "B",
   systemctl: "S",
   address: "A",
+  scriptAddress: "I",
   refuge: "R",
   // The guard passes over these two.
   claim: "O",
@@ -155,6 +157,11 @@ export class Cell {
     this.add("claim", JSON.stringify([resource, ENTRY[kind] + text]));
   }
 
+  /** Takes an entry out of the guard's reach. */
+  strike(kind: keyof typeof ENTRY, text: string): void {
+    this.#retag(ENTRY[kind] + text, ENTRY.struck);
+  }
+
   /** Strikes out what none of these resources has claimed: it may run for somebody else now. */
   keepClaimsOf(resources: readonly string[]): void {
     const claims = this.entries("claim").map((text) => JSON.parse(text) as [string, string]);
@@ -198,6 +205,11 @@ export class Cell {
   #set(word: typeof WORDS[number], value: number): void {
     Atomics.store(this.#words, WORDS.indexOf(word), BigInt(Math.floor(value)));
   }
+}
+
+/** Encodes bytes as the text of an entry. */
+export function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex");
 }
 
 /** Takes the file of a cell away, if that can be done. */

@@ -9,16 +9,15 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
 import { resolve } from "node:path";
-import { cgroupDirectory, freezeCgroup, makeCgroup } from "../../os/process/cgroup.ts";
+import { freezeCgroup, isPopulated, makeCgroup } from "../../os/process/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
+import { parseIp } from "../../os/net/address.ts";
 import { addressDeletion } from "../../os/net/netlink.ts";
 import { identityOf } from "../../os/process/process.ts";
 import { LOOK_INTERVAL, pause } from "../process/process_group.ts";
-import { findProgram } from "../process/program.ts";
 import type { KeptAddress } from "../service_address.ts";
-import { Cell, DISMISSED, FIRED, NEVER } from "./cell.ts";
+import { Cell, DISMISSED, FIRED, hexOf, NEVER } from "./cell.ts";
 import { PROVEN } from "./crash_loop.ts";
 import { GuardProcess } from "./guard_process.ts";
 import {
@@ -30,7 +29,7 @@ import {
 } from "./left_cells.ts";
 import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
 import { type GuardNote, reportOf } from "./report.ts";
-import { refugeDirectory, unitCgroupName } from "./unit_cgroups.ts";
+import { claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
 
 /** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
 const SOLE = { deadtimes: 10, least: 30_000 } as const;
@@ -88,7 +87,7 @@ export class GroupGuard implements Reach {
     for (const cell of this.#left) {
       cell.cutToKept();
       if (cell.get("until") <= boottimeMs() && cell.get("end") > DISMISSED) {
-        this.#standIn(cell, true);
+        standIn(cell, true);
       }
       // Its guard may have been killed with the agent.
       if (inheritanceOf(cell) !== null) new GuardProcess(options.program, cell, true);
@@ -176,7 +175,9 @@ export class GroupGuard implements Reach {
     if (cell.entries("mark").length === 0) this.#enclose(this.#life);
     const [cgroup] = cell.entries("cgroupName");
     return {
-      command: [this.#options.program, "--guarded", cell.reachedBy],
+      command: (
+        reaped,
+      ) => [this.#options.program, reaped ? "--reaped" : "--guarded", cell.reachedBy],
       environment: { BASCULE_GUARD: id, ...(cgroup !== undefined && { BASCULE_CGROUP: cgroup }) },
       started: (pid) => {
         const identity = identityOf(pid);
@@ -188,20 +189,23 @@ export class GroupGuard implements Reach {
   /** A unit runs for the group, or is about to. */
   addUnit(resource: string, unit: UnitPlace): void {
     const cell = this.#life?.cell;
-    if (cell === undefined || unit.LoadState !== "loaded") return;
-    cell.add("systemctl", findProgram("systemctl", Deno.env.get("PATH") ?? "/usr/bin:/bin"));
-    cell.claim(resource, "unit", unit.Id);
-    const name = unitCgroupName(unit);
-    if (name === null) return;
-    const directory = cgroupDirectory(name);
-    if (directory !== null) cell.claim(resource, "unitCgroup", directory);
-    cell.claim(resource, "unitCgroupName", name);
+    if (cell !== undefined && unit.LoadState === "loaded") claimUnit(cell, resource, unit);
+  }
+
+  /** A script of the group adds this address, or has added it. */
+  addScriptAddress(resource: string, address: string): void {
+    this.#life?.cell.claim(resource, "scriptAddress", hexOf(parseIp(address)));
+  }
+
+  /** The script has removed its address. */
+  dropScriptAddress(address: string): void {
+    this.#life?.cell.strike("scriptAddress", hexOf(parseIp(address)));
   }
 
   /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
   addAddress(resource: string, { address, prefix, on }: KeptAddress): void {
     if (on.loopback) return;
-    const message = Buffer.from(addressDeletion(on.index, address, prefix)).toString("hex");
+    const message = hexOf(addressDeletion(on.index, address, prefix));
     this.#addresses.set(resource, message);
     this.#life ??= this.#begin();
     this.#life?.cell.claim(resource, "address", message);
@@ -237,14 +241,18 @@ export class GroupGuard implements Reach {
     while (!signal.aborted && (this.#hasFired || isDoomed())) await pause(LOOK_INTERVAL, signal);
   }
 
-  /** The group has stopped. What a `clean` stop under the lease has left may be ending, or serve others, too. */
+  /** The group has stopped. The guard kills every process that is still in its cgroup. */
   stopped(clean: boolean): void {
     const life = this.#life;
     this.#stopping = false;
     this.#addresses.clear();
     if (life === null) return;
     life.told = true;
-    if (!clean || !this.#isLeased || !life.cell.setEnd(DISMISSED)) return this.#fire();
+    const left = life.cell.entries("cgroup").filter(isPopulated);
+    // Another node may start the group before the guard has woken up.
+    for (const directory of left) freezeCgroup(directory, true);
+    const isOver = clean && this.#isLeased && left.length === 0;
+    if (!isOver || !life.cell.setEnd(DISMISSED)) return this.#fire();
     this.#life = null;
     life.process?.wake();
     life.cell.remove();
@@ -355,16 +363,8 @@ export class GroupGuard implements Reach {
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
     // The guard may have read the former time until a moment ago.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();
-    if (process === null) this.#standIn(cell, until <= now);
+    if (process === null) standIn(cell, until <= now);
     this.#tellFreezes(life);
-  }
-
-  /** While no guard can be started. */
-  #standIn(cell: Cell, frozen: boolean): void {
-    if (frozen) cell.markFrozen(boottimeMs());
-    for (const directory of [...cell.entries("cgroup"), ...cell.entries("unitCgroup")]) {
-      freezeCgroup(directory, frozen);
-    }
   }
 
   #tellFreezes(life: Life): void {

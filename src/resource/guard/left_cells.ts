@@ -4,6 +4,7 @@
  */
 
 import { bootId, boottimeMs } from "../../os/clock.ts";
+import { uninstallDropIns } from "../systemd/reload.ts";
 import { Cell, DISMISSED, FIRED, removeFile } from "./cell.ts";
 import { GuardProcess } from "./guard_process.ts";
 
@@ -57,6 +58,7 @@ export async function sweepGuarded<T>(
   await Promise.all(guards);
   // In maintenance the lease has no end, and no guard stays for it.
   await Promise.all(cells.map(guard));
+  uninstallDropIns(cells.flatMap((cell) => cell.entries("unit")));
   return swept;
 }
 

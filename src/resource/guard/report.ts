@@ -14,7 +14,7 @@ export function reportOf(group: string, cell: Cell, stopping = false): GuardNote
   const why = cause === CAUSE.agentDied
     ? "the agent was not running when the lease expired"
     : cause === CAUSE.ordered
-    ? "the group had to be stopped by force"
+    ? "the group had to be stopped by force, or its stop left processes behind"
     : stopping
     ? "the group had to stop while it was frozen without a lease"
     : "the lease had expired and the agent was unresponsive";

@@ -1,8 +1,42 @@
-/** Finds the cgroups in which systemd keeps the processes of a unit. */
+/** Tells the guard where systemd keeps the processes of a unit. */
 
-import { cgroupDirectory, cgroupNameOf } from "../../os/process/cgroup.ts";
-import { hasSystemd } from "../kinds/systemctl.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import {
+  cgroupDirectory,
+  cgroupNameOf,
+  freezeCgroup,
+  freezeInChild,
+  thawFromChild,
+} from "../../os/process/cgroup.ts";
+import { hasSystemd } from "../systemd/systemctl.ts";
+import { findProgram } from "../process/program.ts";
 import type { UnitPlace } from "../reach.ts";
+import { startBlockPath } from "../systemd/drop_in.ts";
+import type { Cell } from "./cell.ts";
+
+/** The child cgroup in which the processes of a unit are frozen; see src/native/guard_units.h. */
+const FREEZER = "bascule-frozen";
+
+/** Puts a unit into the guard's plan, for as long as the resource belongs to the group. */
+export function claimUnit(cell: Cell, resource: string, unit: UnitPlace): void {
+  cell.add("systemctl", findProgram("systemctl", Deno.env.get("PATH") ?? "/usr/bin:/bin"));
+  cell.claim(resource, "unit", unit.Id);
+  cell.claim(resource, "startBlock", startBlockPath(unit.Id));
+  const name = unitCgroupName(unit);
+  if (name === null) return;
+  const directory = cgroupDirectory(name);
+  if (directory?.endsWith(name)) cell.add("hierarchy", directory.slice(0, -name.length));
+  cell.claim(resource, "unitCgroupName", name);
+}
+
+/** Freezes or thaws the cgroups of a group while no guard is running. */
+export function standIn(cell: Cell, frozen: boolean): void {
+  if (frozen) cell.markFrozen(boottimeMs());
+  for (const directory of cell.entries("cgroup")) freezeCgroup(directory, frozen);
+  for (const directory of cell.entries("unitCgroupName").map(cgroupDirectory)) {
+    if (directory !== null) (frozen ? freezeInChild : thawFromChild)(directory, FREEZER);
+  }
+}
 
 /** The name of systemd's topmost cgroup, which in a container need not be the root. */
 function topName(): string {
@@ -10,7 +44,7 @@ function topName(): string {
 }
 
 /** The name of the cgroup that a unit has, or will have by systemd.slice(5); null: it runs nothing. */
-export function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string | null {
+function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string | null {
   const top = topName();
   if (ControlGroup !== "") {
     return ControlGroup.startsWith(`${top}/`) ? ControlGroup : top + ControlGroup;

@@ -28,7 +28,7 @@ import { mayBringAnything, missingPrograms, whyNoUnit } from "./prerequisites.ts
 import { within } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
 import { strangePlaces } from "../service_address.ts";
-import { showUnit, unitsIn } from "../kinds/systemctl.ts";
+import { showUnit, unitsIn } from "../systemd/systemctl.ts";
 
 /** How long a program may take to answer, in milliseconds. */
 const PATIENCE = 10_000;

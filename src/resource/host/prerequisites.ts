@@ -8,7 +8,7 @@ import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { pause, within } from "../process/process_group.ts";
 import { locateProgram } from "../process/program.ts";
-import { showUnit } from "../kinds/systemctl.ts";
+import { showUnit } from "../systemd/systemctl.ts";
 
 /** How long systemd may take to answer, in milliseconds. */
 const PATIENCE = 10_000;

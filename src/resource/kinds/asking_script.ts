@@ -3,13 +3,18 @@
 import type { ResourceBase } from "../../config/types.ts";
 import { AskFirst } from "../process/ask_first.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
+import { startWithAddress } from "../guard/script_address.ts";
+import { ManagedUnits } from "../systemd/managed_units.ts";
 import { ScriptKind } from "./script.ts";
-import { hasSystemd, showUnit } from "./systemctl.ts";
+import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
 
 /** A script that is not told to start what runs. */
 export abstract class AskingScriptKind extends ScriptKind {
   readonly #id: string;
   readonly #starts: AskFirst;
+  readonly #units: ManagedUnits;
+  /** The IP address that the script adds, if it is known to add one. */
+  protected readonly address: string | undefined = undefined;
   /** Whether its status is believed before a start; else the agent goes by what it has done itself. */
   protected readonly asks: boolean = true;
 
@@ -17,20 +22,38 @@ export abstract class AskingScriptKind extends ScriptKind {
     super(config, context);
     this.#id = config.id;
     this.#starts = new AskFirst(config, context);
+    this.#units = new ManagedUnits(config, context);
   }
 
   override async start(signal: AbortSignal): Promise<void> {
-    await this.#tellGuard(signal);
-    const adopted = await this.#starts.start({
-      look: this.asks ? (limit) => this.leftover(limit) : undefined,
-      clear: () => super.stop(signal, false),
-      start: () => super.start(signal),
-    }, signal);
-    if (adopted) this.adopted();
+    const unit = this.#unit();
+    if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
+    await startWithAddress(this.#id, this.address, this.context, async () => {
+      const adopted = await this.#starts.start({
+        look: this.asks ? (limit) => this.leftover(limit) : undefined,
+        clear: () => super.stop(signal, false),
+        start: () => super.start(signal),
+      }, signal);
+      if (adopted) this.adopted();
+    });
+    if (unit !== undefined) await this.#units.started(await showUnit(unit, signal), signal);
   }
 
-  override stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    return this.#starts.stop(() => super.stop(signal, forced));
+  override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const unit = this.#units.exist ? this.#unit() : undefined;
+    // During a shutdown the script's own "systemctl stop" would wait for the agent's exit. A forced
+    // stop does not run the script for a service that has stopped.
+    const isDone = unit !== undefined && await this.#units.stopForShutdown(unit, signal, !forced) &&
+      !forced && (await super.leftover(signal)).state === "stopped";
+    const result = await this.#starts.stop(() => super.stop(signal, forced || isDone));
+    this.#units.release();
+    if (this.address !== undefined) this.context.guard?.dropScriptAddress(this.address);
+    return result;
+  }
+
+  override monitor(signal: AbortSignal): Promise<Health> {
+    if (!this.#units.exist) return super.monitor(signal);
+    return this.#units.check((limit) => super.monitor(limit), signal);
   }
 
   /** Without a stop the next start would take it for running. */
@@ -44,11 +67,9 @@ export abstract class AskingScriptKind extends ScriptKind {
   protected adopted(): void {}
 
   /** Where systemd runs, init scripts leave their work to the unit of their name. */
-  async #tellGuard(signal: AbortSignal): Promise<void> {
-    const { guard } = this.context;
-    if (guard === undefined || !hasSystemd()) return;
+  #unit(): string | undefined {
     const script = this.commands()[0]?.[0] ?? "";
     const name = /^\/etc\/(?:rc\.d\/)?init\.d\/([\w.-]+?)(?:\.sh)?$/.exec(script)?.[1];
-    if (name !== undefined) guard.addUnit(this.#id, await showUnit(`${name}.service`, signal));
+    return name !== undefined && hasSystemd() ? `${name}.service` : undefined;
   }
 }

@@ -10,7 +10,7 @@ import { type ChildOptions, type CommandResult, runCommand } from "../process/ch
 import { childEnvironment, DEAD, operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
-import { askMarked, endMarked, stopOrKill } from "../process/marked.ts";
+import { askMarked, endLeftovers, endMarked, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
@@ -21,7 +21,7 @@ const NOT_RUNNING: readonly number[] = [3, 7];
 /**
  * `{ kind = "command", … }`. A start or stop that exits with 0 did what it should. Each command runs
  * in a process group of its own, which is KILLed when the command hangs; what a start leaves running
- * in the background lives on when it ends by itself.
+ * in the background keeps running until the stop.
  */
 export class CommandKind implements ResourceKind {
   readonly #config: CommandResource;
@@ -147,7 +147,8 @@ export class CommandKind implements ResourceKind {
   async #endRest(signal: AbortSignal, forced: boolean): Promise<void> {
     const { id, stopSignal } = this.#config;
     const { instance } = this.#context;
-    if (stopSignal === undefined || instance === undefined) return;
+    if (stopSignal === undefined) return await endLeftovers(id, this.#context, signal, forced);
+    if (instance === undefined) return;
     if (forced) return void await endMarked(id, instance);
     const left = await askMarked(id, instance, stopSignal, signal);
     if (left.length === 0) return;

@@ -21,7 +21,7 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { Lacking } from "../process/lacking.ts";
 import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
-import { hasSystemd } from "./systemctl.ts";
+import { hasSystemd } from "../systemd/systemctl.ts";
 
 /** States in which nothing of it runs. */
 const DOWN: readonly string[] = [

@@ -5,6 +5,7 @@
 
 import type { HeartbeatResource } from "../../config/types.ts";
 import { AskingScriptKind } from "./asking_script.ts";
+import { addressOfScript } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { pause } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
@@ -28,6 +29,7 @@ const ENVIRONMENT = {
 /** `"heartbeat:SCRIPT::ARG::ARG"`: runs `SCRIPT ARG ARG start`. */
 export class HeartbeatKind extends AskingScriptKind {
   readonly #config: HeartbeatResource;
+  protected override readonly address: string | undefined;
   protected readonly confirms: boolean;
   protected override readonly asks: boolean;
   /** Its status has said no by its exit code, to this run of the agent or an earlier one. */
@@ -37,6 +39,7 @@ export class HeartbeatKind extends AskingScriptKind {
   constructor(config: HeartbeatResource, context: ResourceContext) {
     super(config, context);
     this.#config = config;
+    this.address = addressOfScript(config.script, config.args);
     this.confirms = this.asks = config.monitorInterval > 0;
     this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir);
     this.#knowsCodes = this.#codesMark.read() !== null;

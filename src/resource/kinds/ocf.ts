@@ -3,6 +3,7 @@
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
 import { AskingScriptKind } from "./asking_script.ts";
+import { addressOfAgent } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import {
   agentEnvironment,
@@ -45,6 +46,7 @@ const RUNNING: readonly number[] = [0, 8, 190, 191];
 /** `"ocf:PROVIDER:AGENT"`: `start`, `stop` and `monitor` of an agent; it is never promoted. */
 export class OcfKind extends AskingScriptKind {
   readonly #config: OcfResource;
+  protected override readonly address: string | undefined;
   /** Agents have to be sure before they say that something is done. */
   protected readonly confirms = false;
   /** What the last monitor said of a resource that runs: 0, or a code that is worth a line. */
@@ -54,6 +56,7 @@ export class OcfKind extends AskingScriptKind {
   constructor(config: OcfResource, context: ResourceContext) {
     super(config, context);
     this.#config = config;
+    this.address = addressOfAgent(config.agent, config.parameters);
   }
 
   /** What validate-all has against it; null: nothing. No start waits for that: some refuse what runs well. */

@@ -6,7 +6,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { stopOrKill } from "../process/marked.ts";
+import { endLeftovers, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { pause } from "../process/process_group.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
@@ -102,6 +102,7 @@ export abstract class ScriptKind implements ResourceKind {
       // It may have more to clear away than processes.
       if (killed && !await this.#isStopped(signal)) await this.#stop(signal);
     }
+    await endLeftovers(this.#id, this.context, signal, forced);
     this.#begun = false;
     return { clean: true };
   }

@@ -4,6 +4,7 @@ import type { SystemdResource } from "../../config/types.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { pause } from "../process/process_group.ts";
+import { ManagedUnits } from "../systemd/managed_units.ts";
 import {
   cancelJob,
   hasSystemd,
@@ -12,7 +13,7 @@ import {
   systemctl,
   unitsIn,
   type UnitState,
-} from "./systemctl.ts";
+} from "../systemd/systemctl.ts";
 
 /** Types of services that systemd does not wait for. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
@@ -35,22 +36,25 @@ export class SystemdKind implements ResourceKind {
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = "0";
   readonly #watch: EndWatch;
+  readonly #units: ManagedUnits;
 
   constructor(config: SystemdResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
     this.#watch = new EndWatch(this, config, context);
+    this.#units = new ManagedUnits(config, context);
   }
 
   async start(signal: AbortSignal): Promise<void> {
     const { id, unit } = this.#config;
-    const { guard, log } = this.#context;
+    const { log } = this.#context;
     let state = await showUnit(unit, signal);
-    if (guard !== undefined) await this.#tellGuard(state, signal);
+    await this.#units.claim(state, signal);
     // A job that waits may be a stop.
     if (UP.includes(state.ActiveState) && !(Number(state.Job) > 0)) {
       log("info", `${id} is already running and is not started again`);
     } else state = await this.#start(signal);
+    this.#units.follow(state);
     this.#unsteady = null;
     this.#restarts = state.NRestarts;
     this.#watch.begin(Number(state.MainPID));
@@ -65,7 +69,7 @@ export class SystemdKind implements ResourceKind {
     await guard?.admit(signal);
     const text = await this.#job("start", signal);
     let state = await showUnit(unit, signal);
-    if (guard !== undefined) await this.#tellGuard(state, signal);
+    await this.#units.started(state, signal);
     if (text === null && UNAWAITED.includes(state.Type)) {
       await pause(SETTLE, signal);
       state = await showUnit(unit, signal);
@@ -80,12 +84,14 @@ export class SystemdKind implements ResourceKind {
     this.#watch.end();
     if (!hasSystemd()) return { clean: true };
     if (forced) return await this.#kill(signal);
-    const text = await this.#job("stop", signal);
+    const isDone = await this.#units.stopForShutdown(unit, signal);
+    const text = isDone ? null : await this.#job("stop", signal);
     const state = await showUnit(unit, signal);
     if (!DOWN.includes(state.ActiveState)) throw new Error(text ?? await describe(unit, state));
     // systemctl waits only for the unit.
     const parts = unitsIn(state.ConsistsOf);
     while (!await areDown(parts, signal)) await pause(DOWN_INTERVAL, signal);
+    this.#units.release(state);
     return { clean: true };
   }
 
@@ -96,16 +102,21 @@ export class SystemdKind implements ResourceKind {
     return { state: DOWN.includes(ActiveState) && !(Number(Job) > 0) ? "stopped" : "running" };
   }
 
-  async monitor(signal: AbortSignal): Promise<Health> {
+  monitor(signal: AbortSignal): Promise<Health> {
+    return this.#units.check((limit) => this.#look(limit), signal);
+  }
+
+  async #look(signal: AbortSignal): Promise<Health> {
     const { unit, startTimeout } = this.#config;
     const patience = Math.min(startTimeout, RESTART_PATIENCE);
     const state = await showUnit(unit, signal);
     const now = performance.now();
     const isUp = UP.includes(state.ActiveState);
     if (isUp) this.#watch.follow(Number(state.MainPID));
+    this.#units.follow(state);
     if (isUp && now - (this.#unsteady?.last ?? now) >= patience) this.#unsteady = null;
     if (state.ActiveState === "activating" || isUp && state.NRestarts !== this.#restarts) {
-      // systemd may be restarting it by itself; but it must not do so for ever.
+      // Without the drop-in systemd may restart the unit, but it must not do so forever.
       const limit = state.NRestarts === this.#restarts ? startTimeout : patience;
       this.#restarts = state.NRestarts;
       this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
@@ -116,13 +127,6 @@ export class SystemdKind implements ResourceKind {
     if (isUp) return { state: "running" };
     const reason = await describe(unit, state);
     return { state: state.ActiveState === "inactive" ? "stopped" : "failed", reason };
-  }
-
-  /** Before the start, in which the agent may die; and after it, when systemd knows all parts. */
-  async #tellGuard(state: UnitState, signal: AbortSignal): Promise<void> {
-    const [{ guard }, { id }] = [this.#context, this.#config];
-    guard?.addUnit(id, state);
-    for (const part of unitsIn(state.ConsistsOf)) guard?.addUnit(id, await showUnit(part, signal));
   }
 
   /** Has systemd do it, and waits. Null when it is done, else what systemctl said. */
@@ -144,10 +148,14 @@ export class SystemdKind implements ResourceKind {
     const { unit } = this.#config;
     // Otherwise Restart= would bring it back.
     await systemctl(["stop", "--no-block", "--", unit], signal);
+    await this.#units.stopForShutdown(unit, signal, false);
     for (;;) {
-      const { ActiveState, ConsistsOf } = await showUnit(unit, signal);
-      const parts = unitsIn(ConsistsOf);
-      if (DOWN.includes(ActiveState) && await areDown(parts, signal)) return { clean: true };
+      const state = await showUnit(unit, signal);
+      const parts = unitsIn(state.ConsistsOf);
+      if (DOWN.includes(state.ActiveState) && await areDown(parts, signal)) {
+        this.#units.release(state);
+        return { clean: true };
+      }
       await systemctl(["kill", "--signal=SIGKILL", "--", unit, ...parts], signal);
       await pause(DOWN_INTERVAL, signal);
     }

@@ -16,10 +16,17 @@ import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
 import { Missing } from "./program.ts";
+import { programOf } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 
 /** How long output is waited for after the child ended, in milliseconds. */
 const OUTPUT_PATIENCE = 200;
+
+/**
+ * Keeps pam_systemd from opening a login session when a start runs "su -" or "runuser -". logind
+ * would move the daemon out of the group's cgroup, and kill it at the beginning of a shutdown.
+ */
+const NO_LOGIN_SESSION = { XDG_SESSION_CLASS: "none" } as const;
 
 /** What to run. */
 export interface ChildOptions {
@@ -80,10 +87,13 @@ export class Child {
     const { outlet, inlet } = (outlets && makeOutlet(outlets)) ?? {};
     if (outlet !== undefined) outlet.onLine = (line) => onLine(line, "stderr");
     const process = await launch(options, inlet?.fd).finally(() => inlet?.close());
-    enclosure?.started(process.pid);
     if (input !== undefined) void feed(process.stdin, input);
-    const end = exitOf(process, outlet !== undefined && enclosure !== undefined);
-    const child = new Child(process.pid, end, [outlet ?? listenTo(process, onLine)]);
+    const isReaped = outlet !== undefined && enclosure !== undefined;
+    const { pid, end } = isReaped
+      ? await outlive(process)
+      : { pid: process.pid, end: exitOf(process) };
+    enclosure?.started(pid);
+    const child = new Child(pid, end, [outlet ?? listenTo(process, onLine)]);
     started.set(child.pid, child);
     return child;
   }
@@ -160,7 +170,12 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
   const directory = options.directory ?? (isShut ? "/" : undefined);
   const { enclosure } = options;
   const common = {
-    env: { ...environment, ...options.environment, ...enclosure?.environment },
+    env: {
+      ...environment,
+      ...(enclosure && NO_LOGIN_SESSION),
+      ...options.environment,
+      ...enclosure?.environment,
+    },
     ...(directory !== undefined && { cwd: directory }),
     stdin: options.input === undefined ? "null" : "piped",
     // The runtime takes a descriptor here, as for node:child_process, though its types do not say so.
@@ -170,11 +185,13 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
   try {
     if (enclosure !== undefined) {
       const ids = account === undefined ? "" : `${account.uid} ${account.gid}`;
+      const command = enclosure.command(output !== undefined);
       const leader = (file: string) =>
         login.length > 0
-          ? [...enclosure.command, "", "", login[0]!, ...login]
-          : [...enclosure.command, ids, directory ?? "", file];
-      return await startSession(leader, program, args, common);
+          ? [...command, "", "", login[0]!, ...login]
+          : [...command, ids, directory ?? "", file];
+      // A reaper reports on its standard output.
+      return await startSession(leader, program, args, { ...common, stdout: "piped" });
     }
     if ((account === undefined || login.length > 0) && SETSID !== null) {
       const leader = [SETSID, ...login];
@@ -193,12 +210,20 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
   }
 }
 
-/** `outlives`: the runtime is not to take it along when the agent ends by an error; its guard decides. */
-async function exitOf(process: Deno.ChildProcess, outlives: boolean): Promise<CommandResult> {
-  if (outlives) letOutlive(process);
-  // The runtime must not take the wait for one that nothing will end.
-  const waiting = outlives ? setInterval(() => {}, 2 ** 30) : undefined;
-  const { code, signal } = await process.status.finally(() => clearInterval(waiting));
+/** The runtime must not kill a reaper when the agent exits with an error. The guard decides that. */
+async function outlive(
+  reaper: Deno.ChildProcess,
+): Promise<{ readonly pid: number; readonly end: Promise<CommandResult> }> {
+  letOutlive(reaper);
+  // Without a timer, the runtime would take the wait for a deadlock.
+  const waiting = setInterval(() => {}, 2 ** 30);
+  const program = programOf(reaper);
+  const end = program.then(({ end }) => end, () => null).finally(() => clearInterval(waiting));
+  return { pid: (await program).pid, end: end.then(resultOf) };
+}
+
+async function exitOf(process: Deno.ChildProcess): Promise<CommandResult> {
+  const { code, signal } = await process.status;
   return {
     code,
     text: signal === null ? `exited with code ${code}` : `was terminated by ${signal}`,
@@ -217,7 +242,8 @@ export function letOutlive(process: Deno.ChildProcess): void {
 function resultOf(end: ProcessEnd): CommandResult {
   if (end === null) return { code: -1, text: "exited" };
   if ("code" in end) return { code: end.code, text: `exited with code ${end.code}` };
-  return { code: 128 + end.signal, text: `was terminated by ${signalText(end.signal)}` };
+  const name = signalText(end.signal).replace(/^[A-Z]/, "SIG$&");
+  return { code: 128 + end.signal, text: `was terminated by ${name}` };
 }
 
 function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): Voice {

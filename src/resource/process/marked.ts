@@ -12,7 +12,13 @@ import {
 } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";
 import { endAll, LOOK_INTERVAL, pause, within } from "./process_group.ts";
+import { isReaper } from "./reaper.ts";
 
+/** Which command created a process: any command of the resource, or a start under the guard. */
+type Origin = "any" | "start";
+
+/** The time for a daemon that is already exiting, before it is sent SIGTERM. In milliseconds. */
+const EXIT_GRACE = 1_000;
 /** Share of a forced stop's time that a script gets before what it started is KILLed. */
 const SCRIPT_SHARE = 0.5;
 
@@ -36,22 +42,38 @@ export function instanceOf(state: string, root = ""): string {
 export function markedProcesses(
   id: string | null,
   instance: string,
+  origin: Origin = "any",
 ): Promise<ProcessIdentity[]> {
   const path = instance.replace(/ \d+:\d+$/, "");
   return findMarked({
     ...(id !== null && { BASCULE_RESOURCE: id }),
+    ...(origin === "start" && { BASCULE_GUARD: () => true }),
     // Older versions recorded only the path, which must lead to the same directory.
     BASCULE_INSTANCE: (mark, pid) =>
       mark === instance || mark === path && instanceOf(path, `/proc/${pid}/root`) === instance,
   });
 }
 
+/** The marked processes of a resource with their descendants, but without reapers. */
+export async function serviceProcesses(
+  id: string,
+  instance: string,
+  origin: Origin = "any",
+): Promise<ProcessIdentity[]> {
+  const all = await withDescendants(await markedProcesses(id, instance, origin));
+  return all.filter(({ pid }) => !isReaper(pid));
+}
+
 /** KILLs them all with their descendants, and gives the pids that there were. Rejects when one withstands. */
-export async function endMarked(id: string, instance: string): Promise<number[]> {
+export async function endMarked(
+  id: string,
+  instance: string,
+  origin: Origin = "any",
+): Promise<number[]> {
   const found = new Map<number, ProcessIdentity>();
   const left = async () => {
     // Their children have another environment where `su -` started them, and another parent once theirs is dead.
-    for (const one of await withDescendants(await markedProcesses(id, instance))) {
+    for (const one of await serviceProcesses(id, instance, origin)) {
       found.set(one.pid, one);
     }
     return [...found.values()].filter(isRunning);
@@ -69,14 +91,51 @@ export async function askMarked(
   stopSignal: number,
   signal: AbortSignal,
 ): Promise<number[]> {
-  const asked = await withDescendants(await markedProcesses(id, instance));
+  const asked = await serviceProcesses(id, instance);
   for (const one of asked) killProcess(one, stopSignal);
-  let left = asked.filter(isRunning);
+  return (await survivorsOf(asked, signal)).map(({ pid }) => pid);
+}
+
+/**
+ * Ends the processes that a guarded start created and that the stop action has left, as systemd
+ * does for a unit. Rejects if one is still running when the signal is aborted.
+ */
+export async function endLeftovers(
+  id: string,
+  { instance, log }: ResourceContext,
+  signal: AbortSignal,
+  forced: boolean,
+): Promise<void> {
+  if (instance === undefined) return;
+  const tell = (name: string, pids: readonly number[]) => {
+    if (pids.length === 0) return;
+    log("warning", `${id}: sent ${name} to pid ${pids.join(", ")}, which the stop left running`);
+  };
+  if (forced) return tell("SIGKILL", await endMarked(id, instance, "start"));
+  const find = () => serviceProcesses(id, instance, "start");
+  for (let found = await find(); found.length > 0; found = await find()) {
+    const asked = await within(
+      EXIT_GRACE,
+      (it) => survivorsOf(found, AbortSignal.any([signal, it])),
+    );
+    for (const one of asked) killProcess(one, "SIGTERM");
+    tell("SIGTERM", asked.map(({ pid }) => pid));
+    const left = (await survivorsOf(asked, signal)).map(({ pid }) => pid);
+    if (signal.aborted) throw new Error(`still running after SIGTERM: pid ${left.join(", ")}`);
+  }
+}
+
+/** Waits until the processes have exited or the signal is aborted. */
+async function survivorsOf(
+  processes: readonly ProcessIdentity[],
+  signal: AbortSignal,
+): Promise<ProcessIdentity[]> {
+  let left = processes.filter(isRunning);
   while (left.length > 0 && !signal.aborted) {
     await pause(LOOK_INTERVAL, signal);
     left = left.filter(isRunning);
   }
-  return left.map(({ pid }) => pid);
+  return left;
 }
 
 /**

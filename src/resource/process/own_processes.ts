@@ -1,8 +1,8 @@
 /** Checks that a service whose status is "dead" really has no processes left. */
 
-import { isRunning, type ProcessIdentity, withDescendants } from "../../os/process/process.ts";
+import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";
-import { markedProcesses } from "./marked.ts";
+import { serviceProcesses } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
 /**
@@ -77,6 +77,6 @@ export class OwnProcesses {
 
   async #find(): Promise<readonly ProcessIdentity[]> {
     if (this.#instance === undefined) return [];
-    return await withDescendants(await markedProcesses(this.#id, this.#instance));
+    return await serviceProcesses(this.#id, this.#instance);
   }
 }

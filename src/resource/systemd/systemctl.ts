@@ -31,6 +31,8 @@ export interface UnitState {
   readonly ConsistsOf: string;
   /** Units that start it on demand, such as a socket. */
   readonly TriggeredBy: string;
+  readonly After: string;
+  readonly DropInPaths: string;
   readonly Slice: string;
   /** Empty while nothing of it runs. */
   readonly ControlGroup: string;
@@ -54,6 +56,8 @@ const NOTHING: UnitState = {
   Job: "",
   ConsistsOf: "",
   TriggeredBy: "",
+  After: "",
+  DropInPaths: "",
   Slice: "",
   ControlGroup: "",
 };
@@ -94,9 +98,29 @@ export async function showUnit(unit: string, signal: AbortSignal): Promise<UnitS
   return { ...NOTHING, ...found };
 }
 
-/** The names in a property that lists units. */
+/** The values of one property of several units. */
+export async function showProperty(
+  name: string,
+  units: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (units.length === 0) return [];
+  const values: string[] = [];
+  const { code, text } = await systemctl(
+    ["show", `--property=${name}`, "--", ...units],
+    signal,
+    (line) => {
+      if (line.startsWith(`${name}=`)) values.push(line.slice(name.length + 1));
+    },
+  );
+  if (code !== 0) throw new Error(text);
+  return values;
+}
+
+/** The members of a list. systemctl quotes a member with a backslash, as in `part@my\x2ddb`. */
 export function unitsIn(list: string): string[] {
-  return list.split(" ").filter((name) => name !== "");
+  return (list.match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [])
+    .map((word) => word.startsWith('"') ? word.slice(1, -1).replace(/\\(.)/g, "$1") : word);
 }
 
 /** The last line that the processes of a unit's last run left in the journal; empty where there is none. */

@@ -1,0 +1,110 @@
+/*
+ * Starts a program of a group.
+ *
+ *     bascule --guarded CELL "UID GID" DIRECTORY FILE NAME ARGUMENTS...
+ *     bascule --reaped  CELL "UID GID" DIRECTORY FILE NAME ARGUMENTS...
+ *
+ * With --guarded, this process becomes the program. With --reaped, it becomes the program's parent,
+ * the reaper, which inherits every orphan of the program and exits after the last one. A daemon
+ * therefore remains a descendant of a marked process, even if it clears its environment and leaves
+ * its session and its cgroup. The program's output goes to standard error. Standard output carries
+ * two lines for the agent: the pid of the program, and its status as in wait(2).
+ */
+#define CLOSE_RANGE 436
+
+static void report(uint64_t value) {
+    static char line[PATH_BYTES];
+    line[0] = 0;
+    append(line, decimal(value));
+    size_t size = length(line);
+    line[size] = '\n';
+    CALL(write, 1, line, size + 1);
+}
+
+/* Status scripts search command lines, and must not take the reaper for the service. */
+static void replace_command_line(char **argv) {
+    char **last = argv;
+    while (last[1] != NULL) last++;
+    memset(argv[0], 0, (size_t)(*last + length(*last) - argv[0]));
+    memcpy(argv[0], REAPER, length(REAPER));
+}
+
+/* The agent that started the program is gone. Its successor reads the status from the zombie. */
+static void keep_zombie_for_next_agent(void) {
+    struct pollfd output = {1, 0, 0};
+    if (CALL(ppoll, &output, 1, (&(struct __kernel_timespec){0, 0})) > 0)
+        CALL(nanosleep, (&(struct __kernel_timespec){5, 0}));
+}
+
+__attribute__((noreturn)) static void reap(long program) {
+    for (siginfo_t ended; CALL(waitid, P_ALL, 0, &ended, WEXITED | WNOWAIT | __WALL) == 0;) {
+        int status = 0;
+        if (ended.si_pid == program) keep_zombie_for_next_agent();
+        CALL(wait4, ended.si_pid, &status, __WALL);
+        if (ended.si_pid != program) continue;
+        report((uint64_t)status);
+        CALL(close, 1);
+        program = 0;
+    }
+    leave(0);
+}
+
+/* Returns in the child. The reaper stays outside the group's cgroup, so it is never frozen. */
+static void fork_below_reaper(char **argv) {
+    CALL(setsid, 0);
+    CALL(prctl, PR_SET_CHILD_SUBREAPER, 1);
+    CALL(prctl, PR_SET_NAME, REAPER);
+    block_signals(~0UL);
+    long program = must(CALL(clone, SIGCHLD), "cannot create a process");
+    if (program != 0) {
+        replace_command_line(argv);
+        /* It must not keep a file system busy or the output pipe open. */
+        CALL(chdir, "/");
+        CALL(close, 0);
+        CALL(close, 2);
+        reap(program);
+    }
+    CALL(prctl, PR_SET_NAME, "guarded-start");
+    CALL(setsid, 0);
+    block_signals(0);
+    /* A service does not inherit the agent's protection from the OOM killer. */
+    if (*text_of(AT_FDCWD, "/proc/self/oom_score_adj") == '-') put("/proc/self", "oom_score_adj", "0");
+    report((uint64_t)CALL(getpid, 0));
+    CALL(dup3, 2, 1, 0);
+}
+
+/* Deno leaves copies of the output descriptor open, and LVM warns about them. */
+static void close_inherited(void) {
+    if (syscall6(CLOSE_RANGE, 3, ~0U, 0, 0, 0, 0) == 0) return;
+    for (int fd = 3; fd < 1024; fd++) CALL(close, fd);
+}
+
+/* The program is in the group's cgroup before its first instruction, and waits for a lease. */
+__attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
+    char **words = argv + 2, *account = words[1], *directory = words[2], *file = words[3];
+    close_inherited();
+    if (same(argv[1], "--reaped")) fork_below_reaper(argv);
+    else CALL(setsid, 0);
+    map_cell(words[0]);
+    /* Where that is refused the guard finds it by its mark. */
+    EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
+    while (LOAD(end) > DISMISSED && now() >= LOAD(until)) nap();
+    if (LOAD(end) <= DISMISSED) fail("not started because its group has been stopped", 0);
+    if (*account != 0) {
+        const char *refused = "cannot change the user; run the agent as root";
+        if (CALL(getuid, 0) == 0) CALL(setgroups, 0, NULL);
+        must(CALL(setgid, number(field(account, 1))), refused);
+        must(CALL(setuid, number(account)), refused);
+        /* It is there already, but by the agent's rights. */
+        if (*directory != 0) must(CALL(chdir, "."), "permission denied; give the user access to the directory");
+    }
+    long error = CALL(execve, file, words + 4, environment);
+    if (error == -ENOEXEC) {
+        /* A script that names no interpreter, as execvp(3) runs it. */
+        words[3] = "/bin/sh";
+        words[4] = file;
+        error = CALL(execve, words[3], words + 3, environment);
+    }
+    fail(error == -EACCES ? "permission denied; make the program executable for this user"
+                          : "cannot run the program; is its interpreter installed?", error);
+}

@@ -1,0 +1,40 @@
+/**
+ * The agent's side of the reaper (src/native/guarded.h), which is the parent of a guarded start and
+ * of every process that the start leaves running.
+ */
+
+import { endOf, endOfStatus, type ProcessEnd } from "../../os/process/process_end.ts";
+import { identityOf } from "../../os/process/process.ts";
+import { forEachLine } from "./output/lines.ts";
+
+/** The program below a reaper. */
+export interface Reaped {
+  readonly pid: number;
+  readonly end: Promise<ProcessEnd>;
+}
+
+/** Reads the reports of a reaper, and resolves when its program leads a process group. */
+export async function programOf(reaper: Deno.ChildProcess): Promise<Reaped> {
+  const reports = [Promise.withResolvers<number | null>(), Promise.withResolvers<number | null>()];
+  let count = 0;
+  void forEachLine(reaper.stdout, (line) => reports[count++]?.resolve(Number(line)))
+    .catch(() => {})
+    .then(() => reports.forEach(({ resolve }) => resolve(null)));
+  const pid = await reports[0]!.promise;
+  if (pid === null) throw new Error("the system cannot create another process");
+  const identity = identityOf(pid);
+  const end = reports[1]!.promise.then((status) =>
+    // A program outlives a reaper that was killed.
+    status !== null ? endOfStatus(status) : identity === undefined ? null : endOf(identity)
+  );
+  return { pid, end };
+}
+
+/** Whether a process is a reaper. A reaper is never signalled: it exits after its last descendant. */
+export function isReaper(pid: number): boolean {
+  try {
+    return Deno.readTextFileSync(`/proc/${pid}/comm`) === "service-reaper\n";
+  } catch {
+    return false; // It has exited.
+  }
+}

@@ -1,0 +1,84 @@
+/** The runtime drop-in that a unit has from its start by the cluster until its stop. */
+
+/** What a drop-in changes. Every drop-in also makes the unit obey the guard's start block. */
+export interface DropIn {
+  /** The unit's own name, not an alias. */
+  readonly unit: string;
+  /** Whether the cluster restarts the unit after a failure, in place of systemd. */
+  readonly isMonitored: boolean;
+  /** The target that delays the unit's stop during a shutdown, if any. */
+  readonly before: string | null;
+}
+
+/** The directory of units and drop-ins that last until the next boot. */
+export const RUNTIME_UNITS = "/run/systemd/system";
+
+/** Drop-ins apply in the order of their names, so this one overrides those of the administrator. */
+export function dropInPath(unit: string): string {
+  return `${RUNTIME_UNITS}/${unit}.d/zz-bascule.conf`;
+}
+
+/** The guard creates this file while the group has no lease. */
+export function startBlockPath(unit: string): string {
+  return `${RUNTIME_UNITS}/${unit}.d/bascule-lease-expired`;
+}
+
+/** The content of a drop-in. */
+export function dropInText({ unit, isMonitored, before }: DropIn): string {
+  const block = startBlockPath("%n");
+  const service = [
+    "[Service]",
+    // Without a login session, logind does not move a daemon that "su -" starts out of the unit.
+    "Environment=XDG_SESSION_CLASS=none",
+    // An automatic restart skips the assertion in newer versions of systemd, but not this command.
+    ...isMonitored
+      ? ["Restart=no", "RestartForceExitStatus="]
+      : [`ExecCondition=+/usr/bin/test ! -e ${block}`],
+  ];
+  return [
+    "# Written by bascule when it started this unit, and removed when it stops the unit.",
+    "[Unit]",
+    `AssertPathExists=!${block}`,
+    ...before === null ? [] : [`Before=${before}`],
+    ...unit.endsWith(".service") ? service : [],
+    "",
+  ].join("\n");
+}
+
+/** Writes a file that systemd may read at any moment, and returns its previous content. Throws. */
+export function writeUnitFile(path: string, text: string): string | null {
+  let previous: string | null = null;
+  try {
+    previous = Deno.readTextFileSync(path);
+  } catch {
+    Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true, mode: 0o755 });
+  }
+  if (previous === text) return previous;
+  Deno.writeTextFileSync(`${path}~`, text, { mode: 0o644 });
+  // With an old date, systemd does not ask for a reload when the same file is written again.
+  Deno.utimeSync(`${path}~`, 1, 1);
+  Deno.renameSync(`${path}~`, path);
+  return previous;
+}
+
+/** Allows the unit to start again. */
+export function removeStartBlock(unit: string): void {
+  remove(startBlockPath(unit));
+}
+
+/** Removes the drop-in and the start block, and returns whether there was a drop-in. */
+export function removeDropIn(unit: string): boolean {
+  const existed = remove(dropInPath(unit));
+  removeStartBlock(unit);
+  if (existed) remove(`${RUNTIME_UNITS}/${unit}.d`);
+  return existed;
+}
+
+function remove(path: string): boolean {
+  try {
+    Deno.removeSync(path);
+    return true;
+  } catch {
+    return false; // The file does not exist, or the directory has other drop-ins.
+  }
+}

@@ -1,0 +1,169 @@
+/** The units of one resource: the unit that it names, and the units that are part of that unit. */
+
+import type { ResourceBase } from "../../config/types.ts";
+import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import type { Health, ResourceContext } from "../kind.ts";
+import { showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
+import { pause, within } from "../process/process_group.ts";
+import { removeStartBlock } from "./drop_in.ts";
+import { installDropIns, uninstallDropIns } from "./reload.ts";
+import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
+
+/** Shares of `monitor_timeout`: until systemd itself is tested, and for that test. */
+const SHARES = { check: 0.6, systemd: 0.2 } as const;
+
+/** Puts the units under the control of the cluster while their resource runs. */
+export class ManagedUnits {
+  readonly #config: ResourceBase;
+  readonly #context: ResourceContext;
+  readonly #units = new Set<string>();
+  #order: ShutdownOrder | null = null;
+  /** The main process that systemd reported last. */
+  #main: ProcessIdentity | "none" | "exited" = "none";
+  #isSilent = false;
+
+  constructor(config: ResourceBase, context: ResourceContext) {
+    this.#config = config;
+    this.#context = context;
+  }
+
+  /** Whether the resource has a unit at the moment. */
+  get exist(): boolean {
+    return this.#units.size > 0;
+  }
+
+  /** Must precede the start, because the agent may die during it. */
+  async claim(state: UnitState, signal: AbortSignal): Promise<void> {
+    this.#units.clear();
+    if (state.LoadState !== "loaded") return;
+    this.#order = await prepareShutdownOrder(signal).catch((error) => this.#warn(error, signal));
+    await this.#claim([state, ...await this.#newParts(state, signal)], state, signal);
+  }
+
+  /** Must follow the start, after which systemd may know more parts and a different cgroup. */
+  async started(state: UnitState, signal: AbortSignal): Promise<void> {
+    if (state.LoadState !== "loaded") return;
+    this.#context.guard?.addUnit(this.#config.id, state);
+    this.follow(state);
+    await this.#claim(await this.#newParts(state, signal), state, signal);
+  }
+
+  /** Records the main process of the running unit. */
+  follow({ MainPID }: UnitState): void {
+    this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
+  }
+
+  /** Returns the stopped units to systemd. `state` names those of a previous agent process. */
+  release(state?: UnitState): void {
+    uninstallDropIns([...this.#units, ...state ? [state.Id, ...unitsIn(state.ConsistsOf)] : []]);
+    this.#units.clear();
+  }
+
+  /**
+   * During a shutdown, the stop jobs of the units wait for the agent's exit. This runs them now,
+   * and waits for them if `waits` is set. At other times it does nothing and returns false.
+   */
+  async stopForShutdown(unit: string, signal: AbortSignal, waits = true): Promise<boolean> {
+    if (!await isShuttingDown(signal)) return false;
+    const state = await showUnit(unit, signal);
+    const parts = unitsIn(state.ConsistsOf);
+    const earlier = parts.filter((part) => unitsIn(state.After).includes(part));
+    for (const units of [parts.filter((part) => !earlier.includes(part)), [unit], earlier]) {
+      if (units.length === 0) continue;
+      const options = ["--job-mode=ignore-dependencies", ...waits ? [] : ["--no-block"]];
+      await systemctl(["stop", ...options, "--", ...units], signal);
+    }
+    return true;
+  }
+
+  /**
+   * Runs a health check that depends on systemd. While systemd does not answer, as during a long
+   * daemon-reload, the resource counts as running unless its main process has exited.
+   */
+  async check(
+    look: (signal: AbortSignal) => Promise<Health>,
+    signal: AbortSignal,
+  ): Promise<Health> {
+    const done = new AbortController();
+    const either = AbortSignal.any([signal, done.signal]);
+    const health = look(either);
+    try {
+      const late = pause(SHARES.check * this.#config.monitorTimeout, either).then(() => null);
+      const early = await Promise.race([health.catch(() => null), late]);
+      if (early !== null || !this.#mainLives() || await this.#answers(either)) {
+        this.#isSilent = false;
+        return await health;
+      }
+      if (!this.#isSilent && !signal.aborted) {
+        this.#context.log(
+          "warning",
+          `${this.#config.id}: systemd does not answer. The service counts as running as long ` +
+            "as its main process exists",
+        );
+      }
+      this.#isSilent = true;
+      return { state: "running" };
+    } finally {
+      done.abort("the health check has ended");
+    }
+  }
+
+  #mainLives(): boolean {
+    return this.#main === "none" || (this.#main !== "exited" && isRunning(this.#main));
+  }
+
+  async #answers(signal: AbortSignal): Promise<boolean> {
+    const ask = (limit: AbortSignal) =>
+      systemctl(["show", "--property=Version"], AbortSignal.any([signal, limit]));
+    const result = await within(SHARES.systemd * this.#config.monitorTimeout, ask).catch(() =>
+      null
+    );
+    return result?.code === 0;
+  }
+
+  async #newParts({ ConsistsOf }: UnitState, signal: AbortSignal): Promise<UnitState[]> {
+    const parts: UnitState[] = [];
+    for (const part of unitsIn(ConsistsOf)) {
+      if (!this.#units.has(part)) parts.push(await showUnit(part, signal));
+    }
+    return parts.filter(({ LoadState }) => LoadState === "loaded");
+  }
+
+  async #claim(states: readonly UnitState[], main: UnitState, signal: AbortSignal): Promise<void> {
+    const { id, monitorInterval } = this.#config;
+    const units = states.map((state) => {
+      const unit = state.Id;
+      this.#units.add(unit);
+      removeStartBlock(unit);
+      this.#context.guard?.addUnit(id, state);
+      // The cluster would not notice the failure of a part, so systemd still restarts it.
+      const isMonitored = state === main && monitorInterval > 0;
+      return { state, dropIn: { unit, isMonitored, before: this.#targetFor(state) } };
+    });
+    await installDropIns(units, signal).catch((error) => this.#warn(error, signal));
+  }
+
+  #targetFor({ Id, After }: UnitState): string | null {
+    if (this.#order === null) return null;
+    const { target, later } = this.#order;
+    const obstacle = unitsIn(After).find((unit) => later.has(unit));
+    if (obstacle === undefined) return target;
+    this.#context.log(
+      "warning",
+      `${this.#config.id}: ${Id} is ordered after ${obstacle}, so at a reboot systemd stops it ` +
+        `before the agent can stop the group in order. Remove After=${obstacle} from the unit`,
+    );
+    return null;
+  }
+
+  /** A unit without its drop-in is better than a service that is down. */
+  #warn(error: Error, signal: AbortSignal): null {
+    if (signal.aborted) throw error;
+    this.#context.log(
+      "warning",
+      `${this.#config.id}: cannot install the unit's drop-in, so systemd may restart the unit ` +
+        `without a lease, or stop it out of order at a reboot: ${error.message}`,
+    );
+    return null;
+  }
+}
