@@ -1,8 +1,10 @@
 /** Containers against a stand-in for the engine's command line. The lab has Debian's podman. */
 import assert from "node:assert/strict";
-import type { ContainerResource } from "../../src/config/types.ts";
+import type { ContainerResource, GroupConfig } from "../../src/config/types.ts";
 import { ContainerKind } from "../../src/resource/kinds/container.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
+import { healthCheckTime } from "../../src/resource/kinds/container_engine.ts";
+import { forRunner } from "../../src/resource/runner/resource.ts";
 import { Lacking } from "../../src/resource/process/lacking.ts";
 import {
   eventually,
@@ -45,6 +47,44 @@ withDirectory(
     assert.equal(Deno.readTextFileSync(`${dir}/calls`), "start web\nwell\nstop -t 4 web\n");
   },
 );
+
+withDirectory(
+  "the default start timeout grows by the schedule of the health check",
+  async (dir) => {
+    const answering = (json: string) => engine(dir, `*) echo '${json}' ;;`);
+    const cases: [string, number][] = [
+      ['{"Test":["CMD","true"]}', 180_000],
+      ['{"Interval":2e9,"Timeout":1e9,"Retries":2,"StartPeriod":60e9}', 66_000],
+      ['{"Test":["CMD","cut off', 180_000],
+    ];
+    for (const [json, time] of cases) {
+      assert.equal(await healthCheckTime(answering(json), never()), time);
+    }
+    const config = engine(
+      dir,
+      `container) case $4 in *json*) echo '{"Interval":60e9}' ;; *) is running 0 no $(cat health)
+      echo healthy >health ;; esac ;;`,
+    );
+    const resources = [config, { ...config, startTimeout: 30_000 }];
+    const kinds = resources.map((each) => new ContainerKind(each, testContext()));
+    const slots = forRunner({ resources } as unknown as GroupConfig, kinds, {});
+    assert.deepEqual(slots.map(({ startTimeout }) => startTimeout), [5_000, 930_000]);
+    await Deno.writeTextFile(`${dir}/health`, "starting");
+    await kinds[1]!.start(never());
+  },
+);
+
+withDirectory("the health of a container is read from Podman 3", async (dir) => {
+  const error = "Error: template: inspect:1:1: executing at .State.Health: can't evaluate field " +
+    "Health in type *define.InspectContainerState";
+  const config = engine(
+    dir,
+    `*) case $4 in *State.Healthcheck*) is running 0 no unhealthy ;;
+      *) echo "${error}" >&2; exit 125 ;; esac ;;`,
+  );
+  const { reason } = await new ContainerKind(config, testContext()).monitor(never());
+  assert.match(reason!, /web is unhealthy/);
+});
 
 withDirectory(
   "what keeps a container from running is told, waited for, and blocks no stop",

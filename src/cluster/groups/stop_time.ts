@@ -7,6 +7,9 @@ import type { ResourceConfig, VolumeConfig } from "../../config/types.ts";
 /** A replica that connects and answers nothing gets up to three sessions; then the record has to leave it out. */
 const TIMEOUTS = 4;
 
+/** The default `start_timeout`, and the most that a container's health check adds to it. */
+const CONTAINER_START = { default: 30_000, healthCheck: 900_000 } as const;
+
 type Volumes = readonly Pick<VolumeConfig, "name" | "timeout">[];
 
 /** Milliseconds for which a write to this volume may wait until a silent replica is given up. */
@@ -23,8 +26,18 @@ export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
   return Math.max(resource.stopTimeout, least);
 }
 
+/**
+ * The most milliseconds that a start may wait beyond its timeout for a container's own health check.
+ * By default Docker runs the first check after 30 s, when the default timeout has just expired.
+ */
+export function healthWaitOf({ kind, startTimeout }: ResourceConfig): number {
+  const applies = kind === "container" && startTimeout === CONTAINER_START.default;
+  return applies ? CONTAINER_START.healthCheck : 0;
+}
+
 /** The milliseconds that a start may take, including the wait for `rise` successful health checks. */
 export function startTimeOf(resource: ResourceConfig): number {
   const { startTimeout, monitorInterval, monitorTimeout, fall = 1, rise = 1 } = resource;
-  return startTimeout + (rise === 1 ? 0 : rise * fall * (monitorInterval + monitorTimeout));
+  const rising = rise === 1 ? 0 : rise * fall * (monitorInterval + monitorTimeout);
+  return startTimeout + healthWaitOf(resource) + rising;
 }

@@ -1,5 +1,6 @@
 /** The `container` resource: a Podman or Docker container. */
 
+import { healthWaitOf } from "../../cluster/groups/stop_time.ts";
 import type { ContainerResource } from "../../config/types.ts";
 import {
   identityOf,
@@ -11,6 +12,7 @@ import { runCommand } from "../process/child.ts";
 import {
   type ContainerState,
   findEngine,
+  healthCheckTime,
   inspect,
   localPid,
   whyUnfit,
@@ -61,6 +63,32 @@ export class ContainerKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
+    const { startTimeout } = this.#config;
+    const began = performance.now();
+    const most = healthWaitOf(this.#config);
+    // The runner's deadline includes the wait for the health check, which the engine must not use.
+    let state = most === 0
+      ? await this.#launch(signal)
+      : await within(startTimeout, (limit) => this.#launch(AbortSignal.any([signal, limit])));
+    const isStarting = () => state.status === "running" && state.health === "starting";
+    const limit = most > 0 && isStarting()
+      ? startTimeout + await healthCheckTime(this.#config, signal)
+      : Infinity;
+    while (isStarting()) {
+      await pause(ASK_INTERVAL, signal);
+      if (signal.aborted) throw new Error("its health check has not passed yet");
+      if (performance.now() - began > limit) {
+        throw new Error(`its health check has given no result within ${limit / 1000} s`);
+      }
+      state = await this.#fit(signal);
+    }
+    const { reason } = this.#healthOf(state);
+    if (reason !== undefined) throw new Error(reason);
+    this.#watch.begin(localPid(state));
+  }
+
+  /** Has the engine start the container, unless it is running. */
+  async #launch(signal: AbortSignal): Promise<ContainerState> {
     const { guard, log } = this.#context;
     this.#refused = this.#first === undefined;
     let state = await this.#fit(signal);
@@ -77,14 +105,7 @@ export class ContainerKind implements ResourceKind {
       state = await this.#fit(signal);
     }
     this.#enclose(state);
-    while (state.status === "running" && state.health === "starting") {
-      await pause(ASK_INTERVAL, signal);
-      if (signal.aborted) throw new Error("its health check has not passed yet");
-      state = await this.#fit(signal);
-    }
-    const { reason } = this.#healthOf(state);
-    if (reason !== undefined) throw new Error(reason);
-    this.#watch.begin(localPid(state));
+    return state;
   }
 
   async ready(signal: AbortSignal): Promise<void> {

@@ -1,13 +1,17 @@
 /** Controls Podman or Docker through the commands that both support. */
 
 import type { ContainerResource } from "../../config/types.ts";
-import { runCommand } from "../process/child.ts";
+import { type CommandResult, runCommand } from "../process/child.ts";
 import { findProgram } from "../process/program.ts";
 
 /** Looked for in this order. */
 const ENGINES = ["podman", "docker"];
 const FORMAT = "{{.ID}} {{.State.Status}} {{.State.Pid}} {{.State.ExitCode}} " +
   "restart={{.HostConfig.RestartPolicy.Name}} health={{with .State.Health}}{{.Status}}{{end}}";
+/** Before version 4, Podman has another name for the field. */
+const OLD_FORMAT = FORMAT.replace(".State.Health", ".State.Healthcheck");
+/** The values that both engines use for a health check that does not specify them. */
+const HEALTH_DEFAULTS = { Interval: 30e9, Timeout: 30e9, Retries: 3, StartPeriod: 0 } as const;
 const ANSWER = /^([0-9a-f]{12,}) (\w+) (\d+) (-?\d+) restart=(\S*) health=(\w*)$/;
 
 /** What an engine knows of a container. */
@@ -46,25 +50,55 @@ export async function inspect(
   config: ContainerResource,
   signal: AbortSignal,
 ): Promise<ContainerState | null> {
-  const engine = findEngine(config);
-  let answer: readonly string[] = [];
-  let isUnknown = false;
-  const { code, text } = await runCommand({
-    command: [engine, "container", "inspect", "--format", FORMAT, config.name],
-    title: `${engine} container inspect`,
-    environment: {},
-    directory: "/",
-    onLine(line) {
-      answer = ANSWER.exec(line) ?? answer;
-      isUnknown ||= /no such container/i.test(line);
-    },
-  }, signal);
-  if (code !== 0 && isUnknown) return null;
+  let said = await query(config, FORMAT, signal);
+  if (said.lines.some((line) => /can't evaluate field Health\b/.test(line))) {
+    said = await query(config, OLD_FORMAT, signal);
+  }
+  const { code, text, lines } = said;
+  if (code !== 0 && lines.some((line) => /no such container/i.test(line))) return null;
+  const answer = ANSWER.exec(lines.findLast((line) => ANSWER.test(line)) ?? "") ?? [];
   const [, id, status = "", pid, exitCode, restart = "", health = ""] = answer;
   if (code !== 0 || id === undefined) {
     throw new Error(`cannot get the container's state from its engine: ${text}`);
   }
   return { id, status, pid: Number(pid), exitCode: Number(exitCode), restart, health };
+}
+
+/**
+ * The milliseconds after a start within which the engine declares the container healthy or
+ * unhealthy. The defaults apply if the engine does not report the settings of the health check.
+ */
+export async function healthCheckTime(
+  config: ContainerResource,
+  signal: AbortSignal,
+): Promise<number> {
+  const { lines } = await query(config, "{{json .Config.Healthcheck}}", signal);
+  let settings: Readonly<Record<string, unknown>> = {};
+  try {
+    settings = JSON.parse(lines.find((line) => line.startsWith("{")) ?? "{}");
+  } catch {
+    // The line was cut because the health check has a very long command.
+  }
+  const get = (key: keyof typeof HEALTH_DEFAULTS) =>
+    Number(settings[key]) > 0 ? Number(settings[key]) : HEALTH_DEFAULTS[key];
+  return (get("StartPeriod") + get("Retries") * (get("Interval") + get("Timeout"))) / 1e6;
+}
+
+async function query(
+  config: ContainerResource,
+  format: string,
+  signal: AbortSignal,
+): Promise<CommandResult & { readonly lines: readonly string[] }> {
+  const engine = findEngine(config);
+  const lines: string[] = [];
+  const result = await runCommand({
+    command: [engine, "container", "inspect", "--format", format, config.name],
+    title: `${engine} container inspect`,
+    environment: {},
+    directory: "/",
+    onLine: (line) => void lines.push(line),
+  }, signal);
+  return { ...result, lines };
 }
 
 /** Why the cluster cannot run it, with the mend; null: it can. */

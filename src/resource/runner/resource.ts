@@ -13,6 +13,7 @@
  * @module
  */
 
+import { healthWaitOf } from "../../cluster/groups/stop_time.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { BindMountKind } from "../mount/bind_mount.ts";
@@ -64,6 +65,7 @@ export function forRunner(
 ): RunnerResource[] {
   return resources.map((each, index) => ({
     ...each,
+    startTimeout: each.startTimeout + healthWaitOf(each),
     stopTimeout: stopTime?.(each) ?? each.stopTimeout,
     suspends: kinds[index]!.suspend !== undefined,
   }));
