@@ -23,6 +23,8 @@ const WDIOC = {
 } as const;
 const WDIOF_CARDRESET = 0x20;
 const WDIOF_MAGICCLOSE = 0x100;
+/** The driver ipmi_watchdog predates the watchdog core, and has its settings only as parameters. */
+const IPMI = { identity: "IPMI", parameters: "/sys/module/ipmi_watchdog/parameters" } as const;
 
 /** An armed watchdog. */
 export interface Watchdog {
@@ -81,14 +83,15 @@ class KernelWatchdog implements Watchdog {
     this.#path = path;
     const options = new DataView(info.buffer).getUint32(0, true);
     this.identity = new TextDecoder().decode(info.subarray(8)).replace(/\0.*$/s, "");
-    if ((options & WDIOF_MAGICCLOSE) === 0) {
-      throw new Error(
-        `${path} (${this.identity}) cannot be used, because it is disarmed when the agent dies`,
-      );
+    const driver = judgeDriver(Deno.realPathSync(path), this.identity, options);
+    if (driver.unusable !== null) {
+      throw new Error(`${path} (${this.identity}) cannot be used, because ${driver.unusable}`);
     }
     this.#number("SETTIMEOUT", seconds);
     this.timeout = this.#number("GETTIMEOUT");
-    this.stays = isNoWayOut(path);
+    this.stays = driver.stays;
+    // The IPMI timer starts with the first keepalive, and not when the device is opened.
+    this.feed();
     const boot = new Int32Array(1);
     const knows = libc.ioctl(fd, WDIOC.GETBOOTSTATUS, boot) === 0;
     this.hasFired = knows && (boot[0]! & WDIOF_CARDRESET) !== 0;
@@ -162,13 +165,41 @@ function say(fd: number, letter: string): number {
   return libc.write(fd, new TextEncoder().encode(letter), 1);
 }
 
-/** Whether the driver was loaded with `nowayout`; /dev/watchdog is the first device by its old name. */
-function isNoWayOut(path: string): boolean {
-  const name = Deno.realPathSync(path).replace(/.*\//, "").replace(/^watchdog$/, "watchdog0");
+/**
+ * Why a driver cannot protect the cluster, and whether it was loaded with `nowayout`.
+ *
+ * @param options the WDIOF_* bits that the driver reports
+ * @param read returns a file of sysfs, or an empty string
+ */
+export function judgeDriver(
+  device: string,
+  identity: string,
+  options: number,
+  read = readSysfs,
+): { readonly unusable: string | null; readonly stays: boolean } {
+  if (identity === IPMI.identity) {
+    // It reports no options, although it keeps running when the device is closed without "V".
+    const isIdle = read(`${IPMI.parameters}/action`) === "none";
+    return {
+      unusable: isIdle
+        ? "it does not reset the machine. Load ipmi_watchdog with action=reset"
+        : null,
+      stays: ["Y", "1"].includes(read(`${IPMI.parameters}/nowayout`)),
+    };
+  }
+  // /dev/watchdog is the old name of the first device.
+  const name = device.replace(/.*\//, "").replace(/^watchdog$/, "watchdog0");
+  return {
+    unusable: (options & WDIOF_MAGICCLOSE) === 0 ? "it is disarmed when the agent dies" : null,
+    stays: read(`/sys/class/watchdog/${name}/nowayout`) === "1",
+  };
+}
+
+function readSysfs(path: string): string {
   try {
-    return Deno.readTextFileSync(`/sys/class/watchdog/${name}/nowayout`).trim() === "1";
+    return Deno.readTextFileSync(path).trim();
   } catch {
-    // An old kernel, or a driver of its own kind, does not tell.
-    return false;
+    // Old kernels and some drivers do not have the file.
+    return "";
   }
 }
