@@ -157,12 +157,14 @@ if (!hasTool("python3")) {
       await until("both are open", () => ends.every(({ states }) => states.at(-1) === null));
       // As getty leaves it: what arrives waits for the end of a line, and goes back.
       const { success } = await new Deno.Command("stty", {
-        args: ["-F", cable.ends[1], "sane"],
+        args: ["-F", cable.ends[1], "sane", "ixoff", "cstopb"],
       }).output();
       assert.ok(success);
       await until("it is told", () => ends[1].states.length > 1);
       assert.match(ends[1].states[1]!, /another program has changed .*"systemctl disable --now/);
       await until("it is open again", () => ends[1].states.at(-1) === null);
+      const shown = await new Deno.Command("stty", { args: ["-a", "-F", cable.ends[1]] }).output();
+      assert.match(new TextDecoder().decode(shown.stdout), /-cstopb[^]*-ixoff/);
       const frame = crypto.getRandomValues(new Uint8Array(700));
       ends[0].links.send("b", () => frame);
       await until("a frame arrives", () => ends[1].got.length > 0);

@@ -13,9 +13,13 @@ const O_NOCTTY = 0o400;
 const O_NONBLOCK = 0o4000;
 const O_CLOEXEC = 0o2000000;
 const POLLIN = 1;
-/** Byte of c_cflag in glibc's `struct termios`, and the structure's length. */
+/** The offsets of c_iflag and c_cflag in glibc's `struct termios`, and the structure's length. */
+const IFLAG = 0;
 const CFLAG = 8;
 const TERMIOS_BYTES = 60;
+const IXANY = 0o4000;
+const IXOFF = 0o10000;
+const CSTOPB = 0o100;
 const CLOCAL = 0o4000;
 const CREAD = 0o200;
 const CRTSCTS = 0o20000000000;
@@ -118,8 +122,10 @@ export class SerialLine {
     cfmakeraw(settings);
     check(cfsetspeed(settings, speed), "cfsetspeed", `${speed}`);
     const view = new DataView(settings.buffer);
-    const flags = (view.getUint32(CFLAG, true) | CLOCAL | CREAD) & ~CRTSCTS;
+    const flags = (view.getUint32(CFLAG, true) | CLOCAL | CREAD) & ~(CRTSCTS | CSTOPB);
     view.setUint32(CFLAG, flags >>> 0, true);
+    // cfmakeraw leaves these as an earlier program set them. XOFF bytes would corrupt heartbeats.
+    view.setUint32(IFLAG, (view.getUint32(IFLAG, true) & ~(IXOFF | IXANY)) >>> 0, true);
     check(tcsetattr(this.#fd, TCSANOW, settings), "tcsetattr", this.#path);
     check(tcgetattr(this.#fd, this.#settings), "tcgetattr", this.#path);
     // Whoever opens it later would take half of what arrives. Root may.
