@@ -78,6 +78,7 @@ function contentOf({ version, date, executable }: Release): Files {
       "completions",
       "fish",
     ]),
+    "usr/share/lintian/overrides/bascule": textOf("tools/package/debian/lintian-overrides"),
     "usr/share/man/man5/bascule.toml.5.gz": packed(
       configurationPage(textOf(CONFIGURATION_REFERENCE), version, date),
     ),
@@ -100,7 +101,7 @@ Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${MAINTAINER}
 Installed-Size: ${kibibytes}
-Depends: libc6 (>= 2.27), libgcc-s1 | libgcc1
+Depends: libc6 (>= 2.27), libgcc-s1 | libgcc1, procps
 Recommends: kmod, libssl3, openssh-client
 Suggests: gnutls-bin, openssh-server, resource-agents
 Section: admin
