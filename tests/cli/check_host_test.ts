@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import { edited, SAMPLE } from "../config/sample.ts";
 import { withDirectory } from "../status/fixtures.ts";
+import { ran, testWhere } from "../shell.ts";
 import { bascule } from "./program.ts";
 
 function check(dir: string, text: string): ReturnType<typeof bascule> {
@@ -40,5 +41,45 @@ withDirectory(
     const [code, , err] = await check(dir, SAMPLE);
     assert.equal(code, 2);
     assert.match(err, /any local user can change the agent's sockets/);
+  },
+);
+
+testWhere(
+  "unshare -m true",
+  "check --host reports a missing nbd module on a new node",
+  async (dir) => {
+    const main = new URL("../../main.ts", import.meta.url).pathname;
+    const checkWith = async (modprobe: string) => {
+      await Deno.writeTextFile(`${dir}/modprobe`, `#!/bin/sh\n${modprobe}\n`, { mode: 0o755 });
+      // The test machine may have the module loaded.
+      const hide = '[ ! -d /sys/module ] || mount -t tmpfs none /sys/module; exec "$@"';
+      const [code, , err] = await ran([
+        ...[
+          "unshare",
+          "-m",
+          "sh",
+          "-ec",
+          hide,
+          "sh",
+          Deno.execPath(),
+          "run",
+          "-A",
+          "--quiet",
+          main,
+        ],
+        ...["check", "--host", "-c", `${dir}/file`, "--node", "a", "--runtime-dir", dir],
+      ], { env: { PATH: `${dir}:${Deno.env.get("PATH")}` } });
+      assert.equal(code, 2, err);
+      return err;
+    };
+    assert.match(await checkWith("exit 1"), /cannot mount volumes, because the kernel has no NBD/);
+    const text = edited(['"ip:192.0.2.3/24"', '"mount:/srv"']);
+    Deno.writeTextFileSync(`${dir}/file`, text.replace(/key_file = .*/, `key_file = "${dir}/key"`));
+    assert.match(
+      await checkWith("exit 1"),
+      /^key file .* does not exist[^]*volume logs: .* no NBD/,
+    );
+    assert.match(await checkWith("echo install /bin/false"), /"install nbd \/bin\/false"/);
+    assert.doesNotMatch(await checkWith("echo insmod nbd.ko"), /nbd/i);
   },
 );

@@ -1,5 +1,6 @@
 /** Loads the kernel module that provides the devices /dev/nbdN. */
 import { runCommand } from "../../resource/process/child.ts";
+import { findProgram } from "../../resource/process/program.ts";
 
 const FIX =
   "Install the package with the nbd module for this kernel, or a kernel that includes it. " +
@@ -37,9 +38,16 @@ export async function loadNbdModule(): Promise<void> {
 export function whyNoNbdModule(): string | null {
   if (isLoaded()) return null;
   try {
-    const args = ["--dry-run", "--quiet", "nbd"];
-    const { success } = new Deno.Command("modprobe", { args, stdout: "null", stderr: "null" })
-      .outputSync();
+    // An ordinary user's PATH does not include modprobe on Debian.
+    const modprobe = findProgram("modprobe", `${Deno.env.get("PATH") ?? ""}:/usr/sbin:/sbin`);
+    const args = ["--dry-run", "--verbose", "nbd"];
+    const { success, stdout } = new Deno.Command(modprobe, { args, stderr: "null" }).outputSync();
+    // Hardening guides disable a module this way, and a dry run still succeeds.
+    const rule = /^install +(\S*\b(?:true|false))\b/m.exec(new TextDecoder().decode(stdout));
+    if (rule !== null) {
+      return `the nbd module is disabled by the line "install nbd ${rule[1]}" in ` +
+        "/etc/modprobe.d. Remove that line";
+    }
     if (success) return null;
   } catch {
     // Without modprobe(8) nothing could be loaded.

@@ -15,6 +15,7 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { distrusted } from "../../config/secrets/trust.ts";
 import type { Config } from "../../config/types.ts";
+import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { count } from "../../status/amounts.ts";
 import { hostFindings } from "./check_host.ts";
 import { defineCommand } from "../base/command.ts";
@@ -50,6 +51,9 @@ export async function runCheck(
   if (config === undefined) {
     const errors = problems.filter((problem) => problem.severity === "error").length;
     printError(`${options.config}: ${count(errors, "error")}; the key file was not checked`);
+    // A user should learn this before writing a configuration and preparing disks.
+    const noNbd = options.host ? whyNoNbdModule() : null;
+    if (noNbd !== null) printError(`warning: this machine cannot mount volumes, because ${noNbd}`);
     return EXIT.usage;
   }
   if (options.host || options.node !== undefined) localNode(config, options);
@@ -62,10 +66,13 @@ export async function runCheck(
     printError(severity === "error" ? text : `warning: ${text}`);
   }
   if (trust.some(({ severity }) => severity === "error")) return EXIT.usage;
-  if (!reportKeyFile(config.cluster.keyFile, options.host === true)) return EXIT.usage;
-  if (!reportTls(config, options)) return EXIT.usage;
+  const hasKeys = reportKeyFile(config.cluster.keyFile, options.host === true) &&
+    reportTls(config, options);
+  // A new node has no key yet, and --host still reports everything else that it is missing.
+  if (!hasKeys && !options.host) return EXIT.usage;
   const lacks = await hostFindings(config, findLocalNode(config, options));
   for (const text of lacks) printError(options.host ? text : `warning: ${text}`);
+  if (!hasKeys) return EXIT.usage;
   if (options.host && lacks.length > 0) {
     printError(`${options.config}: valid, but this machine has ${count(lacks.length, "problem")}`);
     return EXIT.usage;
