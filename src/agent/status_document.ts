@@ -61,7 +61,7 @@ export function statusDocument(
     quorum: seen.quorum,
     nodes: nodeStatuses(config, state, seen, own),
     groups: seen.groups.map((group) => ({
-      ...groupStatus(group, config, groups),
+      ...groupStatus(group, config, groups, seen.node),
       ...surroundings(state, group.name),
     })),
     volumes: config.volumes.map((volume) => {
@@ -139,12 +139,13 @@ function surroundings(state: ClusterState, name: string): Pick<GroupStatus, "sea
   };
 }
 
-type GroupFacts = Pick<Groups, "resources"> & Partial<Pick<Groups, "strays">>;
+type GroupFacts = Pick<Groups, "resources"> & Partial<Pick<Groups, "strays" | "isUnmonitored">>;
 
 function groupStatus(
   group: GroupView,
   config: Config,
   groups: GroupFacts,
+  node: string,
 ): GroupStatus {
   const { name, owner, state, epoch, movedTo, failed, failures, candidates } = group;
   const { action, to, why } = group.why;
@@ -159,7 +160,11 @@ function groupStatus(
     epoch,
     resources: here ?? configured.map(({ id, kind }) => ({ id, kind, state: "stopped" as const })),
     movedTo,
-    reason: why.text,
+    reason: owner === node && groups.isUnmonitored?.(name)
+      ? `The restarted agent on ${node} could not adopt ${name}. Its services may still be ` +
+        "running unmonitored, without virtual IP addresses or volumes. To restart the group, run " +
+        '"bascule maintenance off"'
+      : why.text,
     failed,
     failures,
     ...(strays.length > 0 && { strays }),

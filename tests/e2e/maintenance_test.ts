@@ -71,6 +71,14 @@ e2eTest(
       assert.match(stderr, /alpha is unreachable and may still be running web/);
       assert.match((await beta.bascule("status")).stdout, /alpha is unreachable[^]*--force/);
       assert.deepEqual([await services(cluster, alpha), await services(cluster, beta)], [1, 0]);
+
+      // The lease has expired, so the restarted agent cannot adopt the service.
+      alpha.start();
+      await cluster.until(
+        "alpha reports the unmonitored service",
+        async () => /may still be running unmonitored/.test((await alpha.group())?.reason ?? ""),
+      );
+      assert.equal(await services(cluster, alpha), 1);
       await alpha.powerCut();
       await say(beta, "maintenance", "off", "--force");
       await cluster.waitForOwner(beta);

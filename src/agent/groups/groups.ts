@@ -257,6 +257,11 @@ export class Groups {
     return this.#managed.get(group)?.leftovers.strays ?? [];
   }
 
+  /** Whether resources that could not be adopted are being left alone until maintenance mode ends. */
+  isUnmonitored(group: string): boolean {
+    return this.#managed.get(group)?.leftovers.isUnmonitored ?? false;
+  }
+
   /** Ends timers. Resources stay as they are. */
   close(): void {
     for (const { leftovers } of this.#managed.values()) leftovers.close();

@@ -66,6 +66,11 @@ export class Leftovers {
     return this.#init.runner.isIdle ? this.#strays : [];
   }
 
+  /** Whether resources of a dead agent may still be running, because maintenance mode spares them. */
+  get isUnmonitored(): boolean {
+    return this.#unswept && this.#init.guard?.hasSurvivors === true;
+  }
+
   get #stays(): boolean {
     return this.#strays.length > 0;
   }

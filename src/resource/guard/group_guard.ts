@@ -94,6 +94,11 @@ export class GroupGuard implements Reach {
     }
   }
 
+  /** Whether a previous agent process left resources that its guard has not stopped. */
+  get hasSurvivors(): boolean {
+    return this.#left.some((cell) => cell.get("end") > DISMISSED);
+  }
+
   /** What can be adopted now; null: nothing. */
   get inheritance(): Inheritance | null {
     return this.#left.map(inheritanceOf).find((each) => each !== null) ?? null;
