@@ -17,12 +17,12 @@ import { lineageOf } from "../cluster/groups/facts.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
-import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import type { StatusApi } from "../status/api.ts";
 import type { Journal } from "../status/journal.ts";
+import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
 import { AgentError } from "./agent_error.ts";
@@ -63,6 +63,7 @@ export interface AgentInit {
   readonly voter: VoterStoreOpening;
   readonly journal: Journal;
   readonly program: Program;
+  readonly secrets: ScriptArguments;
   /** Log and journal. */
   readonly note: (note: Note) => void;
   readonly alerts: NoticeCarrier & { follow(config: Config): void };
@@ -197,17 +198,14 @@ export class Agent {
       unready: (groups) => agent.#dispatch({ type: "unready", groups }),
       note: init.note,
     });
-    const { quorum, bootAlone } = config.cluster;
-    if (quorum === "survivor") agent.#note("warning", "survivor-mode", SURVIVOR_RISK);
-    if (bootAlone) agent.#note("warning", "boot-alone", BOOT_ALONE_RISK);
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);
     return agent;
   }
 
-  #watchHealth({ config, node }: AgentInit): HealthWatch {
+  #watchHealth({ config, node, secrets }: AgentInit): HealthWatch {
     return new HealthWatch(config, node.name, {
-      document: () => this.#document(),
+      document: () => secrets.hide(this.#document()),
       opening: (volume) => this.#volumes.engine(volume),
       announce: (findings) => this.#reception.findings = findings,
     });
@@ -216,6 +214,7 @@ export class Agent {
   #serve(): StatusApi {
     return serveRequests(this.#init.config.paths.runtime, {
       status: () => this.status(),
+      secrets: this.#init.secrets,
       config: () => {
         this.readFile();
         return this.status().config!;
@@ -426,6 +425,7 @@ export class Agent {
   }
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
+    if (found !== null) this.#init.secrets.learn(found);
     const news = newsOf(this.#init.node.name, this.#init.config.file, { found, problem });
     if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
     const live = restart.length === 0 && refused.length === 0;

@@ -11,6 +11,8 @@ import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts
 import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
 import { runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
+import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
+import { ScriptArguments } from "../status/script_arguments.ts";
 import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
 import { ResourceLogs } from "../status/resource_logs.ts";
 import { afterShutdown } from "./after_shutdown.ts";
@@ -46,7 +48,8 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   reapInherited();
   const manager = takeServiceManager();
   setUpLogging({ level: options.logLevel, node: node.name });
-  const { voter, journal, alerts, note, close } = openState(options);
+  const { close, ...state } = openState(options);
+  const { note } = state;
   const scheduling = urgentIf(config.cluster.realtime, node.name, note);
   stayResidentIfDisk(config, node.name, note);
   let agent: Agent | null = null;
@@ -64,8 +67,9 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     for (const signal of signals) Deno.addSignalListener(signal, stop);
     Deno.addSignalListener("SIGHUP", reread);
     admitSignals();
-    agent = Agent.start({ config, node, keys, voter, journal, note, alerts, scheduling, program });
-    agent.health.subscribe((_health, document) => alerts.observe(document));
+    agent = Agent.start({ config, node, keys, ...state, scheduling, program });
+    agent.health.subscribe((_health, document) => state.alerts.observe(document));
+    warnOfRisks(options, note);
     tell(manager, "READY=1");
     const { watchdogInterval: interval } = manager;
     let isHeard = true;
@@ -94,7 +98,15 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   }
 }
 
+function warnOfRisks({ config, node }: DaemonOptions, note: (note: Note) => void): void {
+  const warning = { level: "warning", node: node.name, known: {} } as const;
+  const { quorum, bootAlone } = config.cluster;
+  if (quorum === "survivor") note({ ...warning, rule: "survivor-mode", text: SURVIVOR_RISK });
+  if (bootAlone) note({ ...warning, rule: "boot-alone", text: BOOT_ALONE_RISK });
+}
+
 function openState({ config, node }: DaemonOptions) {
+  const secrets = new ScriptArguments().learn(config);
   // First of all: it holds the lock that keeps a second agent off this state directory.
   const { state } = config.paths;
   const { voter, journal } = inDirectory(state, "the agent's state", "--state-dir", () => ({
@@ -104,11 +116,13 @@ function openState({ config, node }: DaemonOptions) {
     journal: Journal.open(state, {
       node: node.name,
       onFailure: (text) => logText("error", text),
+      filter: (entry) => secrets.hide(entry),
     }),
   }));
-  const logs = new ResourceLogs(state, logText);
-  const note = (entry: Note) => {
-    if (!logs.handle(entry)) return;
+  const logs = new ResourceLogs(state, (level, text) => logText(level, secrets.hide(text)));
+  const note = (full: Note) => {
+    if (!logs.handle(full)) return;
+    const entry = secrets.hide(full);
     logNote(entry);
     journal.append(entry);
     alerts.handle(entry);
@@ -119,7 +133,7 @@ function openState({ config, node }: DaemonOptions) {
     await Promise.all([journal.close(), logs.flush()]);
     endLogging();
   };
-  return { voter, journal, alerts, note, close };
+  return { voter, journal, alerts, note, secrets, close };
 }
 
 /** Its socket may be full, gone or refused: that is no reason to leave the cluster. Gives whether it was told. */

@@ -19,6 +19,7 @@ import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import type { Journal } from "./journal.ts";
 import { METRICS_TYPE, metricsText } from "./metrics/text.ts";
+import type { ScriptArguments } from "./script_arguments.ts";
 import type { MergedLog } from "./timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
 
@@ -62,6 +63,7 @@ export interface StatusProvider {
   /** Resolves to null when it is done, else to why it was refused. */
   command(command: AgentCommand): Promise<string | null>;
   readonly journal: Pick<Journal, "page" | "last">;
+  readonly secrets?: Pick<ScriptArguments, "restoreIds">;
   /** The newest events of all nodes, or those that have arrived since the cursor was returned. */
   allEvents?(cursor: string | null): MergedLog;
 }
@@ -220,11 +222,16 @@ interface Route {
   answer(asked: Asked): Response | Promise<Response>;
 }
 
+/** Only privileged clients reach the socket, and their scripts may compare the full ids. */
+function withIds({ secrets }: StatusProvider, document: unknown): Response {
+  return Response.json(secrets?.restoreIds(document) ?? document);
+}
+
 /** The routes by path. */
 export const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
-  ["/v1/status", { method: "GET", answer: ({ provider }) => Response.json(provider.status()) }],
+  ["/v1/status", { method: "GET", answer: ({ provider }) => withIds(provider, provider.status()) }],
   ["/v1/metrics", { method: "GET", answer: ({ provider }) => metrics(provider.status()) }],
-  ["/v1/config", { method: "GET", answer: ({ provider }) => Response.json(provider.config()) }],
+  ["/v1/config", { method: "GET", answer: ({ provider }) => withIds(provider, provider.config()) }],
   ["/v1/events", { method: "GET", answer: answerEvents }],
   ["/v1/events/all", { method: "GET", answer: answerAllEvents }],
   ["/v1/command", { method: "POST", answer: answerCommand }],

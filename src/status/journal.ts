@@ -18,6 +18,8 @@ export interface JournalOptions {
   readonly onFailure?: (text: string) => void;
   /** What the Worker that reads old pages loads; default the program's main module. */
   readonly moduleUrl?: string;
+  /** Removes secrets that an older version logged from the entries that are loaded into memory. */
+  readonly filter?: (entry: JournalEntry) => JournalEntry;
 }
 
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -53,7 +55,7 @@ export class Journal {
             "lost. Check the disk and its free space",
         ),
     }, size);
-    this.#recent = entries.slice(-RECENT);
+    this.#recent = entries.slice(-RECENT).map((entry) => options.filter?.(entry) ?? entry);
     this.#nextId = (entries.at(-1)?.id ?? 0) + 1;
   }
 

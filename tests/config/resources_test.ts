@@ -54,7 +54,7 @@ bad("command as one string", [[
   '{ kind = "process", name = "x", command = "/usr/bin/x -p 80" }',
 ]], [
   "33:45: groups.web.resources[2].command: a command must be an array, because it is not run " +
-  'by a shell; write ["/usr/bin/x", "-p", "80"]',
+  'by a shell; write ["/usr/bin/x", "ARGUMENT", …]',
 ]);
 
 bad("monitor without a probe", [[

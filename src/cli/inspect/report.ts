@@ -9,7 +9,9 @@ import { message } from "@optique/core/message";
 import { selfCommand } from "../../agent/self.ts";
 import { loadConfig } from "../../config/load.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
+import type { Config } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
+import { ScriptArguments } from "../../status/script_arguments.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -58,12 +60,14 @@ export async function runReport(options: GlobalOptions): Promise<number> {
     ...(options.paths.state === undefined ? [] : ["--state-dir", options.paths.state]),
     ...(options.paths.runtime === undefined ? [] : ["--runtime-dir", options.paths.runtime]),
   ];
+  const { config } = loadConfig(options.config, options.paths);
+  const secrets = new ScriptArguments().learn(config ?? { groups: [] });
   for (const words of OWN) {
-    await answer(`bascule ${words.join(" ")}`, [...selfCommand(), ...words, ...globals]);
+    await answer(`bascule ${words.join(" ")}`, [...selfCommand(), ...words, ...globals], secrets);
   }
   heading(`${options.config}, as parsed`);
-  printLine(configuration(options));
-  for (const command of SYSTEM) await answer(command.join(" "), command);
+  printLine(configuration(secrets.hide(config)));
+  for (const command of SYSTEM) await answer(command.join(" "), command, secrets);
   return EXIT.done;
 }
 
@@ -72,7 +76,11 @@ function heading(text: string): void {
 }
 
 /** Shows what a command says, whether it succeeds or not. */
-async function answer(title: string, command: readonly string[]): Promise<void> {
+async function answer(
+  title: string,
+  command: readonly string[],
+  secrets: ScriptArguments,
+): Promise<void> {
   heading(title);
   const lines: string[] = [];
   try {
@@ -88,7 +96,7 @@ async function answer(title: string, command: readonly string[]): Promise<void> 
   } catch (error) {
     lines.push(`(${error instanceof Error ? error.message : error})`);
   }
-  for (const line of lines) printLine(withoutValues(line));
+  for (const line of lines) printLine(withoutValues(secrets.hide(line)));
 }
 
 /** Words about the configuration may quote it, and systemd shows the arguments of processes. */
@@ -99,8 +107,7 @@ function withoutValues(line: string): string {
 }
 
 /** What the file says, without what may be secret in it. */
-function configuration(options: GlobalOptions): string {
-  const { config } = loadConfig(options.config, options.paths);
+function configuration(config: Config | undefined): string {
   if (config === undefined) return "(the configuration file has errors; see above)";
   return JSON.stringify(config, withoutSecrets, 2);
 }

@@ -259,6 +259,10 @@ const mountOptions: Reader<string> = (value, problems) => {
   if (options === undefined) return undefined;
   const plain = options.replace(/^-o\s*/, "").split(/[\s,]+/).filter((one) => one !== "").join(",");
   if (options === plain && plain !== "") return options;
+  // The agent logs this message, and the value of an option may be a password.
+  if (options.includes("=")) {
+    return fail(value, "the options must be separated by commas, without spaces or -o", problems);
+  }
   const fix = plain === "" ? "remove the key" : `write ${JSON.stringify(plain)}`;
   const found = JSON.stringify(options);
   return fail(

@@ -9,7 +9,10 @@ import { array, fail, type Reader, table, text } from "../syntax/schema.ts";
 /** A program and its arguments; no shell in between. */
 export const argv: Reader<readonly string[]> = (value, problems) => {
   if (value.kind === "string") {
-    const example = JSON.stringify(value.value.split(/\s+/)).replaceAll(",", ", ");
+    // The agent logs this message, and arguments or leading variables may be passwords.
+    const [first = "", ...rest] = value.value.trim().split(/\s+/);
+    const program = JSON.stringify(first.includes("=") ? "PROGRAM" : first);
+    const example = rest.length === 0 ? `[${program}]` : `[${program}, "ARGUMENT", …]`;
     return fail(
       value,
       `a command must be an array, because it is not run by a shell; write ${example}`,
