@@ -126,10 +126,8 @@ export class Agent {
     try {
       // First of all: it finds an agent that runs already, and nothing of that one is to be touched.
       this.#api = serving = api(this);
-      this.#fences = new FenceRunner(config, node.name, {
-        event: (event) => this.#dispatch(event),
-        note: init.note,
-      });
+      const event = this.#dispatch.bind(this);
+      this.#fences = new FenceRunner(config, node.name, { event, note: init.note });
       const runsGroups = config.groups.some(({ candidates }) => candidates.includes(node.name));
       this.#watchdog = new WatchdogKeeper(runsGroups ? config.cluster.watchdog : undefined, {
         active: () => this.#groups.active,
