@@ -85,14 +85,18 @@ Deno.test("a critical problem waits neither for earlier messages nor for a hangi
   assert.ok(latency(true) <= DELAY + 8 * BEAT);
 });
 
-Deno.test("a node whose channel hangs is avoided after its first failure", () => {
-  const bench = new Bench();
-  bench.host("a").channels.mail = "hangs";
-  bench.see(["a"], problem("first"));
-  bench.run(15_000);
-  bench.see(["a"], problem("first"), problem("down", CRITICAL));
-  bench.run(DELAY + 10 * BEAT);
-  assert.deepEqual(bench.told, ["problem first", "problem down"]);
+Deno.test("a node whose channel hangs, or has failed, leaves new messages to the others", () => {
+  for (const pause of [5000, 15_000]) {
+    const bench = new Bench();
+    bench.host("a").channels.mail = "hangs";
+    bench.see(["a"], problem("first"));
+    bench.run(pause);
+    bench.see(["a"], problem("first"), problem("down", CRITICAL));
+    bench.run(DELAY + 10 * BEAT);
+    assert.ok(bench.told.includes("problem down"), `after ${pause} ms`);
+    bench.run(15_000);
+    assert.deepEqual(bench.told.sort(), ["problem down", "problem first"]);
+  }
 });
 
 Deno.test("a message that waited says so, and whether its problem still exists", () => {

@@ -183,7 +183,7 @@ export class Notifications {
 
   /** Logs only changes, because a channel that is down fails at every retry. */
   #log({ name, kind }: Channel, reason: string | null): void {
-    if (this.#failing.has(name) === (reason !== null)) return;
+    if (this.#closing.signal.aborted || this.#failing.has(name) === (reason !== null)) return;
     if (reason === null) this.#failing.delete(name);
     else this.#failing.add(name);
     const node = this.#node;

@@ -13,6 +13,8 @@ import type { Settings, Turn } from "./types.ts";
 const RETRY = { first: 1000, most: 30_000 } as const;
 /** A critical message waits at most this many heartbeats for the other nodes to confirm a turn. */
 const CRITICAL_BEATS = 10;
+/** While a delivery takes longer than this, other nodes get the new messages, in milliseconds. */
+const SLOW = 3000;
 
 /** What a courier needs to know for a decision. */
 export interface Surroundings {
@@ -25,8 +27,9 @@ export interface Surroundings {
 /** The deliveries of one channel on the local node. */
 export class Courier {
   readonly #channel: string;
-  /** The keys of the entries that are being sent. */
-  readonly #sending = new Set<string>();
+  /** When each running delivery began, by the key of its entry. */
+  readonly #sending = new Map<string, number>();
+  #hangs = false;
   /** For each entry whose turn the local node has: when it learned that. */
   #held = new Map<string, { step: number; version: number; at: number }>();
   #failures = 0;
@@ -36,14 +39,15 @@ export class Courier {
     this.#channel = channel;
   }
 
-  /** Whether the last attempt on this node succeeded, or there has been none. */
+  /** False if the last attempt on this node failed, or if the present one seems to hang. */
   get works(): boolean {
-    return this.#failures === 0;
+    return this.#failures === 0 && !this.#hangs;
   }
 
   /** Takes and passes turns, and returns the entries to send now. */
   due(around: Surroundings): Item[] {
-    const { ledger, now } = around;
+    const { ledger, settings, now } = around;
+    this.#hangs = [...this.#sending.values()].some((began) => now - began >= SLOW);
     const own = ledger.items.filter((item) => this.#arrange(item, around));
     this.#held = new Map(own.map((item) => {
       const [{ step }, held] = [this.#turn(item)!, this.#held.get(item.key)];
@@ -55,15 +59,17 @@ export class Courier {
     );
     const failures = (item: Item) => this.#turn(item)!.failures;
     const isCritical = (item: Item) => item.mark === "critical";
-    // A critical message does not wait for other deliveries, or for the pause after their failure.
-    const due = ready.filter((item) => isCritical(item) && (this.works || failures(item) === 0));
+    // A critical message waits for no other delivery and no pause until every node has tried it.
+    const due = ready.filter((item) =>
+      isCritical(item) && (this.works || failures(item) < settings.nodes.length)
+    );
     if (due.length === 0 && this.#sending.size === 0 && now >= this.#retryAt) {
       // A message that the recipient always rejects must not block the others.
       due.push(
         ...(this.works ? ready : ready.sort((a, b) => failures(a) - failures(b))).slice(0, 1),
       );
     }
-    for (const { key } of due) this.#sending.add(key);
+    for (const { key } of due) this.#sending.set(key, now);
     return due;
   }
 

@@ -65,7 +65,7 @@ export interface Gossip {
   readonly ledger: string;
   /** A digest of only the identities of its entries. */
   readonly keys: string;
-  /** The channels that the sender can use, each with whether its last attempt succeeded. */
+  /** The channels that the sender can use, each with whether it works at present. */
   readonly channels: Readonly<Record<string, boolean>>;
   /** The topics of the problems that the sender sees. */
   readonly sees: readonly string[];

@@ -1,0 +1,88 @@
+/** Runs the agent's side of the notifier on one node, whose peers never answer. */
+import assert from "node:assert/strict";
+import { Notifications } from "../../src/agent/notify/notifications.ts";
+import type { Frame, Note } from "../../src/cluster/protocol/messages.ts";
+import type { WebhookChannel } from "../../src/config/notify_types.ts";
+import type { Problem } from "../../src/status/health/types.ts";
+import type { Gossip } from "../../src/status/notify/types.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
+import { makeConfig } from "../cluster/configs.ts";
+import { problem } from "./bench.ts";
+import { Recipient } from "./recipient.ts";
+
+function start(recipient: Recipient, kind: WebhookChannel["kind"], ...problems: Problem[]) {
+  const base = makeConfig({});
+  const { url, directory } = recipient;
+  const notes: Note[] = [];
+  const channel = { name: "ops", kind, url, minSeverity: "warning", timeout: 600_000 } as const;
+  const notifications = new Notifications(
+    {
+      ...base,
+      cluster: { ...base.cluster, initdead: 0, deadtime: 600_000 },
+      paths: { ...base.paths, state: directory },
+      notify: { delay: 100, channels: [channel] },
+    },
+    "a",
+    (note) => notes.push(note),
+  );
+  const health = { verdict: "DEGRADED", problems, failover: [] };
+  notifications.observe({ health, quorum: { have: true } } as unknown as StatusDocument);
+  return { notifications, notes };
+}
+
+async function until(holds: () => boolean): Promise<void> {
+  for (let tries = 0; !holds(); tries++) {
+    assert.ok(tries < 3000, `waited in vain for ${holds}`);
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  }
+}
+
+Deno.test("a failure is logged once and retried, and so is the recovery", async () => {
+  await using recipient = new Recipient();
+  recipient.answer = () => new Response("", { status: recipient.requests.length < 3 ? 503 : 200 });
+  const { notifications, notes } = start(recipient, "webhook", problem("disk"));
+  await until(() => notes.length === 2);
+  await notifications.close();
+  assert.equal(new Set(recipient.requests.map(({ body }) => JSON.parse(body).id)).size, 1);
+  assert.match(notes[0]!.text, /^Notification channel ops failed on a: .*HTTP status 503\. The/);
+  assert.equal(notes[1]!.text, "Notification channel ops works again on a");
+});
+
+Deno.test("an agent does not wait for a hanging channel, and its successor sends", async () => {
+  await using recipient = new Recipient();
+  recipient.answer = () => recipient.closing.then(() => new Response());
+  const first = start(recipient, "webhook", problem("disk"));
+  await until(() => recipient.requests.length === 1);
+  await first.notifications.close("failed");
+  recipient.answer = () => new Response();
+  const second = start(recipient, "webhook");
+  await until(() => recipient.requests.length === 3);
+  await second.notifications.close();
+  const kinds = recipient.requests.map(({ body }) => JSON.parse(body).kind);
+  assert.deepEqual(kinds, ["problem", "problem", "resolved"]);
+});
+
+Deno.test("an open problem is repeated to Alertmanager", async () => {
+  await using recipient = new Recipient();
+  const { notifications } = start(recipient, "alertmanager", problem("disk"));
+  await until(() => recipient.requests.length === 2);
+  await notifications.close();
+  assert.equal(recipient.requests[1]!.body, recipient.requests[0]!.body);
+});
+
+Deno.test("entries travel in a copy of the heartbeat, and only while a ledger differs", async () => {
+  await using recipient = new Recipient();
+  const { notifications } = start(recipient, "webhook", problem("disk"));
+  const heartbeat = (node: string, notices?: unknown) =>
+    ({ node, incarnation: 1, seq: 1, body: { type: "HEARTBEAT", notices } }) as Frame;
+  const sent = () =>
+    notifications.frames(heartbeat("a")).map(({ body }) => (body as { notices: Gossip }).notices);
+  await until(() => recipient.requests.length === 1);
+  // The first peer runs an older version, and the second sends something unknown.
+  notifications.hear(heartbeat("b"));
+  notifications.hear(heartbeat("w", { future: true }));
+  assert.equal(sent().length, 1);
+  notifications.hear(heartbeat("b", { ledger: "x", keys: "x", channels: {}, sees: [] }));
+  assert.deepEqual(sent().map(({ entries }) => entries?.[0]?.notice?.code), [undefined, "disk"]);
+  await notifications.close();
+});
