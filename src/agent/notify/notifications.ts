@@ -83,7 +83,9 @@ export class Notifications {
   observe({ health, quorum, failovers }: StatusDocument): void {
     if (health === undefined || this.#isClosed) return;
     const recent = failovers?.recent ?? [];
-    const known = recent.findIndex((move) => move === this.#lastMove);
+    const known = recent.findIndex(({ group, at }) =>
+      group === this.#lastMove?.group && at === this.#lastMove.at
+    );
     const moves = (known < 0 ? recent : recent.slice(0, known)).toReversed();
     this.#lastMove = recent[0];
     this.#seen = { ...health, quorum: quorum.have, moves: [] };
