@@ -16,7 +16,7 @@ export interface Room {
 export function roomsOf(folder: string): Map<string, Room> {
   const nameOf = (path: string) => path.slice(folder.length + 1).split("/")[0]!;
   const rooms = new Map<string, Room>();
-  for (const path of filesUnder(folder).filter((each) => each.endsWith(".ts"))) {
+  for (const path of filesUnder(folder).filter((each) => /\.[jt]s$/.test(each))) {
     const name = nameOf(path);
     const room = rooms.get(name) ?? { name, lines: 0, imports: new Set<string>() };
     rooms.set(name, room);

@@ -156,7 +156,7 @@ export class Agent {
       this.#network.follow(config);
       this.#port = new StatusPort({
         status: () => this.status(),
-        journal: init.journal,
+        exchange: this.#exchange,
         note: (level, rule, text) => this.#note(level, rule, text),
       });
       this.#port.follow(config);

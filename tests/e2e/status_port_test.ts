@@ -51,8 +51,8 @@ e2eTest(
       assert.equal(await web(alpha), "no answer");
       const page = `http://${network.address("witness", 0)}:6940/`;
       await cluster.until(
-        "the witness's page says that alpha is offline",
-        async () => /alpha is offline/.test(await ask(network, "client", page)),
+        "the witness's page says that alpha is unreachable",
+        async () => /alpha is unreachable/.test(await ask(network, "client", page)),
       );
 
       await alpha.powerOn();

@@ -3,7 +3,9 @@ import type { Note } from "../../src/cluster/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/status/api.ts";
 import { Journal } from "../../src/status/journal.ts";
+import type { MergedEvent } from "../../src/status/timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../src/status/types.ts";
+import { reportOf } from "../../src/status/web/node_report.ts";
 
 /** A cluster in the middle of a resync. */
 export const DOCUMENT: StatusDocument = {
@@ -77,6 +79,14 @@ export const RUNNING: ConfigStatus = {
   refused: [],
   leaving: [],
 };
+
+/** Replaces the exchange of an agent that has no contact with other nodes. */
+export function exchangeOf(events: readonly MergedEvent[]) {
+  return {
+    merged: () => ({ node: "node1", events, sources: [], cursor: "", full: true }),
+    reports: (document: StatusDocument) => [[document.node, reportOf(document, 0)] as const],
+  };
+}
 
 /** A note of this level. */
 export function note(text: string, level: Note["level"] = "info"): Note {

@@ -6,10 +6,9 @@ import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { STATUS_PORT } from "../../src/status/web/messages.ts";
 import { StatusPort } from "../../src/status/web/port.ts";
-import { SCRIPT } from "../../src/status/web/script.ts";
 import { exchange } from "./exchange.ts";
 import { freePort } from "../ports.ts";
-import { DOCUMENT, RUNNING } from "./fixtures.ts";
+import { DOCUMENT, exchangeOf, RUNNING } from "./fixtures.ts";
 
 const MAIN_MODULE = new URL("../../main.ts", import.meta.url).href;
 const EVIL = `<img src=x onerror="alert('1')">&`;
@@ -42,7 +41,7 @@ function portTest(
     const port = freePort();
     const served = new StatusPort({
       status: () => document,
-      journal: { newest: () => events },
+      exchange: exchangeOf(events),
       note: (_level, _rule, text) => {
         notes.push(text);
         next.resolve(text);
@@ -57,7 +56,11 @@ function portTest(
       get: (path) => rig.ask(`GET ${path} HTTP/1.1`, "Host: 127.0.0.1"),
       listen: (status) => {
         const all = { listen: `127.0.0.1:${port}`, host: "127.0.0.1", port, allow: [], names: [] };
-        served.follow({ nodes, ...(status !== null && { status: { ...all, ...status } }) });
+        served.follow({
+          nodes,
+          volumes: [],
+          ...(status !== null && { status: { ...all, ...status } }),
+        });
       },
       noted: () => next.promise,
     };
@@ -94,13 +97,14 @@ portTest(
     const policy = /content-security-policy: (.*)/.exec(head)![1]!;
     assert.match(policy, /^default-src 'none'; /);
     assert.ok(!policy.includes("unsafe"));
-    for (const tag of ["style", "script"]) {
-      const [, content = ""] = new RegExp(`<${tag}>([^]*?)</${tag}>`).exec(body)!;
+    const inline = [...body.matchAll(/<(style|script)[^>]*>([^]*?)<\/\1>/g)];
+    assert.equal(inline.length, 5);
+    for (const [, tag, content = ""] of inline) {
       const hash = createHash("sha256").update(content).digest("base64");
-      assert.ok(policy.includes(`${tag}-src 'sha256-${hash}'`), tag);
+      assert.ok(policy.split(`${tag}-src`)[1]!.split(";")[0]!.includes(`'sha256-${hash}'`), tag);
     }
     // The first view says all of it without the script.
-    for (const text of ["node2", "resync to node2: 25 %", "witness is offline"]) {
+    for (const text of ["node2", "resync to node2: 25 %", "witness is unreachable"]) {
       assert.ok(body.includes(text), text);
     }
     const { view } = JSON.parse((await get("/page.json")).split("\r\n\r\n")[1]!);
@@ -292,24 +296,6 @@ portTest(
     text: 'the file is not good any more: /etc/b.toml:3:1: cluster.quorum: "hunter2" is not known',
   }],
 );
-
-Deno.test("status port: behind a proxy, below a path of its own, the page finds its answers", () => {
-  // Breaks when a healthy cluster looks dead there.
-  const asked: string[] = [];
-  const tasks: (() => unknown)[] = [];
-  const names = ["document", "fetch", "setInterval", "setTimeout"];
-  new Function(...names, SCRIPT)(
-    { getElementById: () => ({}), addEventListener: () => {}, hidden: false },
-    (url: string) => {
-      asked.push(new URL(url, "https://example.org/cluster/").pathname);
-      return new Promise(() => {});
-    },
-    (task: () => unknown) => tasks.push(task),
-    () => 0,
-  );
-  void tasks[0]!();
-  assert.deepEqual(asked, ["/cluster/page.json"]);
-});
 
 Deno.test("status port: an agent whose main thread stands still is not well", async () => {
   const worker = new Worker(MAIN_MODULE, { type: "module", name: STATUS_PORT });

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { bash, fish, zsh } from "@optique/core/completion";
-import { filesUnder, textOf } from "../source_tree.ts";
+import { filesUnder, ROOT, textOf } from "../source_tree.ts";
 import { CONFIGURATION_REFERENCE, configurationPage } from "./configuration_page.ts";
 import type { Architecture } from "./executable.ts";
 import { manualPage } from "./manual_page.ts";
@@ -83,7 +83,9 @@ function contentOf({ version, date, executable }: Release): Files {
       configurationPage(textOf(CONFIGURATION_REFERENCE), version, date),
     ),
     "usr/share/man/man8/bascule.8.gz": packed(manualPage(version, date)),
-    ...Object.fromEntries(pages.map((page) => [`${DOC}/${page}`, textOf(page)])),
+    ...Object.fromEntries(
+      pages.map((page) => [`${DOC}/${page}`, Deno.readFileSync(`${ROOT}/${page}`)]),
+    ),
     [`${DOC}/copyright`]: `${textOf("LICENSE")}\n${textOf("tools/package/debian/bundled.txt")}`,
     [`${DOC}/changelog.gz`]: packed(
       `bascule (${version}) unstable; urgency=medium\n\n  * See the Git history for the changes.\n\n` +

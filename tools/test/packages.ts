@@ -7,6 +7,7 @@
 /** For each package, the names of its programs and files as a skipped test reports them. */
 export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "btrfs-progs": ["mkfs.btrfs"],
+  "chromium": ["chromium"],
   "cpio": ["cpio"],
   "cryptsetup-bin": ["cryptsetup"],
   "curl": ["curl"],

@@ -5,6 +5,7 @@
  * - `node_log.ts` holds the newest events of one node, with their times on that clock.
  * - `merge.ts` merges these logs, and describes missing events and wrong clocks.
  * - `stored_copies.ts` defines the file that holds the copies of other nodes' logs.
+ * - `incidents.ts` groups the merged events into incidents.
  *
  * The types in this file are the response of `GET /v1/events/all`.
  *

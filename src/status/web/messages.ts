@@ -1,9 +1,10 @@
 /** The messages between the main thread and the Worker of the status port. */
-import type { JournalEntry } from "../journal_entries.ts";
+import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { StatusConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
+import type { NodeReport } from "./node_report.ts";
 
 /** Name of the Worker, by which the program's main module knows what it is to be. */
 export const STATUS_PORT = "bascule status";
@@ -11,8 +12,9 @@ export const STATUS_PORT = "bascule status";
 /** All that is answered from. */
 export interface Snapshot {
   readonly document: StatusDocument;
-  /** The newest entries of the journal, oldest first. */
-  readonly events: readonly JournalEntry[];
+  readonly reports: readonly (readonly [node: string, report: NodeReport])[];
+  /** The events of all nodes that have arrived since the previous snapshot. */
+  readonly log: MergedLog;
 }
 
 /** To the Worker. */
@@ -27,6 +29,8 @@ export interface PortSettings {
   readonly status: StatusConfig;
   /** Names of the nodes. */
   readonly nodes: readonly string[];
+  /** Whether there is I/O to record for the graphs. */
+  readonly hasVolumes: boolean;
 }
 
 /** From the Worker. */

@@ -1,20 +1,32 @@
 /**
- * The status page: one self-contained HTML document. It includes the current status, so it also
- * works without JavaScript. Its script then polls for the changing part as JSON.
+ * The status page as one self-contained HTML document. It includes the current status, so it also
+ * works without JavaScript. The scripts in `browser/` then keep it current and draw the graphs.
+ *
+ * Only the status port's Worker imports this file, so no command has to load it.
  *
  * @module
  */
 
 import { createHash } from "node:crypto";
-import { SCRIPT } from "./script.ts";
-import { STYLE } from "./style.ts";
-import { type Element, escapeHtml, toHtml } from "./tree.ts";
+import plotScript from "uplot/dist/uPlot.iife.min.js" with { type: "text" };
+import plotStyle from "uplot/dist/uPlot.min.css" with { type: "text" };
+import copyScript from "./browser/copy.js" with { type: "text" };
+import graphsScript from "./browser/graphs.js" with { type: "text" };
+import refreshScript from "./browser/refresh.js" with { type: "text" };
+import sectionsStyle from "./browser/sections.css" with { type: "text" };
+import themeStyle from "./browser/theme.css" with { type: "text" };
+import type { View } from "./dashboard/view.ts";
+import { escapeHtml, toHtml } from "./tree.ts";
 
-/** Nothing but this page's own style and script is used, whatever a text within it should hold. */
+const STYLE = [plotStyle, themeStyle, sectionsStyle].join("\n");
+const PLOT = `/*! uPlot: Copyright (c) 2022 Leon Sorokin, MIT License */\n${plotScript}`;
+const MODULES = [refreshScript, copyScript, graphsScript];
+
+/** Allows nothing but the page's own style and scripts, whatever a text in the page contains. */
 export const PAGE_POLICY = [
   "default-src 'none'",
   `style-src '${hashOf(STYLE)}'`,
-  `script-src '${hashOf(SCRIPT)}'`,
+  `script-src ${[PLOT, ...MODULES].map((script) => `'${hashOf(script)}'`).join(" ")}`,
   "connect-src 'self'",
   "img-src data:",
   "base-uri 'none'",
@@ -23,10 +35,16 @@ export const PAGE_POLICY = [
   "require-trusted-types-for 'script'",
 ].join("; ");
 
+/** Identifies the style and the scripts. An open page reloads when the agent reports another. */
+export const PAGE_BUILD: string = createHash("sha256").update(PAGE_POLICY).digest("hex").slice(
+  0,
+  12,
+);
+
 /** The whole document. */
-export function pageHtml(title: string, view: Element): string {
+export function pageHtml({ title, view }: View): string {
   return `<!doctype html>
-<html lang="en">
+<html lang="en" data-build="${PAGE_BUILD}">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -37,9 +55,11 @@ export function pageHtml(title: string, view: Element): string {
 <style>${STYLE}</style>
 </head>
 <body>
-<p id="stale" role="alert" hidden></p>
+<div id="stale" class="error" hidden><strong role="alert">NO RESPONSE</strong><p></p><p></p></div>
 ${toHtml(view)}
-<script>${SCRIPT}</script>
+<p id="copied" role="status"></p>
+<script>${PLOT}</script>
+${MODULES.map((script) => `<script type="module">${script}</script>`).join("\n")}
 </body>
 </html>
 `;

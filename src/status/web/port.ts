@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Journal } from "../journal.ts";
+import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
@@ -21,20 +21,6 @@ import {
 } from "./messages.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** Entries of the journal in a snapshot at most, and how many are looked through for them. */
-const EVENTS = 30;
-const LOOKED_THROUGH = 200;
-/** Steps on the way, of which only the log is to tell unless they go wrong. */
-const STEPS = [
-  "connected",
-  "link-bound",
-  "link-up",
-  "open",
-  "record",
-  "resource",
-  "resource-start",
-  "resource-stop",
-];
 /** A Worker that has not ended so long after it was told to is ended by force, in milliseconds. */
 const CLOSE_PATIENCE = 2000;
 /** One that broke down is started anew after so long, in milliseconds. */
@@ -44,7 +30,11 @@ const RESTART_PAUSE = 10_000;
 export interface PortProvider {
   /** The document as of now. */
   status(): StatusDocument;
-  readonly journal: Pick<Journal, "newest">;
+  /** The events and reports of all nodes. */
+  readonly exchange: {
+    merged(cursor: string | null): MergedLog;
+    reports(document: StatusDocument): Snapshot["reports"];
+  };
   /** For the log and the journal. */
   note(level: Note["level"], rule: Rule, text: string): void;
 }
@@ -52,6 +42,8 @@ export interface PortProvider {
 interface Running {
   readonly worker: Worker;
   readonly ended: PromiseWithResolvers<void>;
+  /** Identifies the events that the Worker already has. */
+  cursor: string | null;
 }
 
 /** The main thread's side of the status port. */
@@ -69,10 +61,12 @@ export class StatusPort {
   }
 
   /** Listens as this configuration says, or no more. */
-  follow({ status, nodes }: Pick<Config, "status" | "nodes">): void {
-    const settings = status === undefined
-      ? null
-      : { status, nodes: nodes.map(({ name }) => name.toLowerCase()) };
+  follow({ status, nodes, volumes }: Pick<Config, "status" | "nodes" | "volumes">): void {
+    const settings = status === undefined ? null : {
+      status,
+      nodes: nodes.map(({ name }) => name.toLowerCase()),
+      hasVolumes: volumes.length > 0,
+    };
     if (JSON.stringify(settings) === JSON.stringify(this.#settings)) return;
     this.#settings = settings;
     if (settings === null) void this.close();
@@ -97,7 +91,7 @@ export class StatusPort {
   #start(): void {
     clearTimeout(this.#restart);
     const worker = new Worker(this.#moduleUrl, { type: "module", name: STATUS_PORT });
-    const running: Running = { worker, ended: Promise.withResolvers() };
+    const running: Running = { worker, ended: Promise.withResolvers(), cursor: null };
     worker.onmessage = ({ data }) => this.#heard(running, data as FromStatusPort);
     worker.onerror = (event) => {
       event.preventDefault();
@@ -121,12 +115,12 @@ export class StatusPort {
 
   /** Whatever is wrong here must not end the agent. */
   #give(running: Running): void {
-    const { journal } = this.#provider;
+    const { exchange } = this.#provider;
     try {
       const document = this.#provider.status();
-      const events = journal.newest(LOOKED_THROUGH)
-        .filter(({ level, rule }) => level !== "info" || !STEPS.includes(rule)).slice(-EVENTS);
-      const snapshot: Snapshot = { document, events };
+      const log = exchange.merged(running.cursor);
+      running.cursor = log.cursor;
+      const snapshot: Snapshot = { document, log, reports: exchange.reports(document) };
       tell(running, { type: "snapshot", json: JSON.stringify(snapshot) });
     } catch (error) {
       this.#broken(running, error instanceof Error ? error.message : String(error));

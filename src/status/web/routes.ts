@@ -5,28 +5,27 @@
  * @module
  */
 
-import type { StatusConfig } from "../../config/types.ts";
 import { METRICS_TYPE, metricsText } from "../metrics/text.ts";
-import type { ConfigStatus } from "../types.ts";
+import type { Dashboard } from "./dashboard/model.ts";
+import { viewOf } from "./dashboard/view.ts";
 import { groupHealth, type Health, nodeHealth, syncHealth } from "./health.ts";
-import type { Snapshot } from "./messages.ts";
-import { PAGE_POLICY, pageHtml } from "./page.ts";
+import { PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
 import { plain, type Reply } from "./server.ts";
-import { titleOf, viewOf } from "./view.ts";
 
-/** The answer to a path. `status`: how the port is served. */
-export function answerTo(path: string, snapshot: Snapshot, status: StatusConfig): Reply {
-  const known = withoutValues(snapshot);
-  const { document } = known;
+/** The answer to a path. */
+export function answerTo(path: string, dashboard: Dashboard): Reply {
+  const { document } = dashboard;
   const { groups, volumes, node } = document;
   switch (path) {
     case "/": {
-      const body = pageHtml(titleOf(known), viewNow(known, status));
+      const body = pageHtml(viewOf(dashboard));
       const headers = { "content-security-policy": PAGE_POLICY };
       return { status: 200, type: "text/html; charset=utf-8", body, headers };
     }
     case "/page.json":
-      return json({ title: titleOf(known), view: viewNow(known, status) });
+      return json({ ...viewOf(dashboard), build: PAGE_BUILD });
+    case "/history.json":
+      return json(dashboard.series);
     case "/v1/status":
       return json(document);
     case "/metrics":
@@ -54,12 +53,6 @@ export function answerTo(path: string, snapshot: Snapshot, status: StatusConfig)
   );
 }
 
-/** Links to the other nodes lead somewhere if all of them listen on their addresses. */
-function viewNow(snapshot: Snapshot, { host, port }: StatusConfig) {
-  const everywhere = host === "0.0.0.0" || host === "::";
-  return viewOf(snapshot, everywhere ? port : null, Date.now());
-}
-
 function health({ well, text }: Health): Reply {
   return plain(well ? 200 : 503, text);
 }
@@ -71,31 +64,4 @@ function json(value: unknown): Reply {
 function absent(what: string, name = "", all: readonly { readonly name: string }[]): Reply {
   const names = all.map((each) => each.name).join(", ") || "none";
   return plain(404, `unknown ${what} ${name} (configured: ${names})`);
-}
-
-/** Values of the configuration, passwords of services among them, stay on the machine. */
-function withoutValues({ document, events }: Snapshot): Snapshot {
-  const { config } = document;
-  return {
-    document: config === undefined ? document : { ...document, config: keysOnly(config) },
-    events: events.map((event) =>
-      event.rule === "config-file" ? { ...event, text: placeOnly(event.text) } : event
-    ),
-  };
-}
-
-function keysOnly({ live, restart, refused, problem, ...rest }: ConfigStatus): ConfigStatus {
-  const key = (line: string) => line.replace(/ was .*$/s, " changes");
-  return {
-    ...rest,
-    live: live.map(key),
-    restart: restart.map(key),
-    refused: refused.map(key),
-    problem: problem === null ? null : placeOnly(problem),
-  };
-}
-
-/** What is wrong at a place of a file may quote what stands there. */
-function placeOnly(text: string): string {
-  return text.replace(/(:\d+:\d+): .*$/s, `$1: run "bascule check" for details`);
 }

@@ -14,12 +14,21 @@ export type Element = readonly [
   children: readonly Tree[],
 ];
 
-/** Makes one. */
+/** The content of an element. `false` and `null` stand for content that is left out. */
+export type Child = Tree | false | null | undefined;
+
+/** Creates an element. Adjacent texts are joined, as they are when a browser parses the HTML. */
 export function element(
   tag: string,
   attributes: Readonly<Record<string, string>>,
-  ...children: readonly Tree[]
+  ...content: readonly Child[]
 ): Element {
+  const children: Tree[] = [];
+  for (const child of content) {
+    if (!child) continue;
+    const joins = typeof child === "string" && typeof children.at(-1) === "string";
+    children.push(joins ? `${children.pop()}${child}` : child);
+  }
   return [tag, attributes, children];
 }
 

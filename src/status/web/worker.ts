@@ -1,5 +1,8 @@
 /** The Worker that serves the status port. See `port.ts`. */
 
+import type { Dashboard } from "./dashboard/model.ts";
+import { SAMPLE_INTERVAL } from "./dashboard/history.ts";
+import { Recorder } from "./dashboard/recorder.ts";
 import type { FromStatusPort, PortSettings, Snapshot, ToStatusPort } from "./messages.ts";
 import { isOwnName, type RequestHead } from "./request.ts";
 import { answerTo } from "./routes.ts";
@@ -40,9 +43,11 @@ class Port {
   #notedAt = -NOTE_PAUSE;
   /** What was answered from the newest snapshot, by path. */
   #replies = new Map<string, Reply>();
-  #snapshot: Snapshot | null = null;
+  readonly #recorder = new Recorder();
+  #sampling: ReturnType<typeof setInterval> | undefined;
+  #dashboard: Dashboard | null = null;
   #takenAt = -FRESH;
-  #awaited: PromiseWithResolvers<Snapshot | null> | null = null;
+  #awaited: PromiseWithResolvers<Dashboard | null> | null = null;
   #changes: Promise<void> = Promise.resolve();
 
   constructor(post: (message: FromStatusPort) => void) {
@@ -53,6 +58,10 @@ class Port {
   serve(settings: PortSettings | null): Promise<void> {
     return this.#changes = this.#changes.then(async () => {
       clearTimeout(this.#retry);
+      clearInterval(this.#sampling);
+      if (settings?.hasVolumes) {
+        this.#sampling = setInterval(() => this.#current(), SAMPLE_INTERVAL);
+      }
       await this.#server?.close();
       this.#server = null;
       this.#settings = settings;
@@ -63,10 +72,18 @@ class Port {
 
   /** A snapshot came. */
   show(json: string): void {
-    this.#snapshot = JSON.parse(json) as Snapshot;
+    const { host, port } = this.#settings?.status ?? {};
+    // Links to the other nodes work only if every node listens on all its addresses.
+    const shared = host === "0.0.0.0" || host === "::" ? port! : null;
+    const snapshot = JSON.parse(json) as Snapshot;
+    this.#dashboard = {
+      ...this.#recorder.add(snapshot, performance.now()),
+      port: shared,
+      now: Date.now(),
+    };
     this.#takenAt = performance.now();
     this.#replies.clear();
-    this.#awaited?.resolve(this.#snapshot);
+    this.#awaited?.resolve(this.#dashboard);
     this.#awaited = null;
   }
 
@@ -114,22 +131,21 @@ class Port {
   }
 
   async #replyTo(path: string): Promise<Reply> {
-    const { status } = this.#settings!;
-    const snapshot = await this.#current();
-    if (snapshot === null) {
+    const dashboard = await this.#current();
+    if (dashboard === null) {
       return plain(503, `the agent is running but has not responded for ${PATIENCE / 1000} s`);
     }
     const known = this.#replies.get(path);
     if (known !== undefined) return known;
-    const reply = answerTo(path, snapshot, status);
+    const reply = answerTo(path, dashboard);
     // Any path can be asked for; those that exist are few.
     if (reply.status !== 404) this.#replies.set(path, reply);
     return reply;
   }
 
   /** One that is fresh; null: the main thread gives none. */
-  async #current(): Promise<Snapshot | null> {
-    if (performance.now() - this.#takenAt < FRESH) return this.#snapshot;
+  async #current(): Promise<Dashboard | null> {
+    if (performance.now() - this.#takenAt < FRESH) return this.#dashboard;
     if (this.#awaited === null) {
       this.#awaited = Promise.withResolvers();
       this.#post({ type: "ask" });

@@ -1,0 +1,119 @@
+/** Each node with the groups that it runs, and the state of each resource. */
+import { count } from "../../amounts.ts";
+import type { ClusterHealth } from "../../health/types.ts";
+import type { GroupStatus, NodeStatus } from "../../types.ts";
+import { type Child, type Element, element } from "../tree.ts";
+import { type Dashboard, resourcesOn, toneOf } from "./model.ts";
+import { ago, badge, quiet, section, spanText } from "./parts.ts";
+
+/** The section. Groups that have no active node come first. */
+export function groupsByNode(dashboard: Dashboard, health: ClusterHealth): Element {
+  const { nodes, groups } = dashboard.document;
+  const placeless = groups.filter(({ owner }) => !nodes.some(({ name }) => name === owner));
+  return section(
+    "groups",
+    "Groups by node",
+    placeless.length > 0 && element(
+      "article",
+      { "data-key": "" },
+      element("h3", {}, "No active node"),
+      ...placeless.map((group) => groupItem(dashboard, health, group, null)),
+    ),
+    ...nodes.map((node) => nodeItem(dashboard, health, node)),
+  );
+}
+
+function nodeItem(dashboard: Dashboard, health: ClusterHealth, node: NodeStatus): Element {
+  const groups = dashboard.document.groups.flatMap((group) => {
+    const states = resourcesOn(dashboard, node, group);
+    if (group.owner === node.name) return [groupItem(dashboard, health, group, states)];
+    return states === null ? [] : [remainsItem(group, states)];
+  });
+  return element(
+    "article",
+    { "data-key": node.name },
+    element(
+      "h3",
+      {},
+      nodeTitle(dashboard, node),
+      " ",
+      badge(node.state, toneOf(node.state)),
+      element("span", { class: "quiet" }, ` ${nodeFacts(node).join(", ")}`),
+    ),
+    ...groups,
+  );
+}
+
+/** The name of another node leads to its page, which shows the cluster as that node sees it. */
+function nodeTitle({ document, port }: Dashboard, { name, links }: NodeStatus): Child {
+  const hosts = links.filter(({ up }) => up).map(({ address }) =>
+    /^udp:\/\/(.+):\d+$/.exec(address)
+  );
+  const host = hosts.find(Boolean)?.[1];
+  if (port === null || host === undefined || name === document.node) return name;
+  return element("a", { href: `http://${host}:${port}/` }, name);
+}
+
+function nodeFacts({ name, state, role, links, reach = {}, heardAgo }: NodeStatus): string[] {
+  const facts = role === "witness" && name !== role ? [role] : [];
+  if (state === "offline") {
+    const last = heardAgo == null ? null : `last heartbeat ${spanText(heardAgo)} ago`;
+    return [...facts, last ?? "no heartbeat received"];
+  }
+  facts.push(`${links.filter(({ up }) => up).length} of ${count(links.length, "link")} up`);
+  const targets = Object.values(reach);
+  if (targets.length === 0) return facts;
+  const reached = targets.filter(Boolean).length;
+  return [...facts, `${reached} of ${count(targets.length, "ping target")} reachable`];
+}
+
+function groupItem(
+  { document, now }: Dashboard,
+  health: ClusterHealth,
+  group: GroupStatus,
+  states: readonly string[] | null,
+): Element {
+  const { name, state, owner, reason } = group;
+  const readiness = health.failover.find((each) => each.group === name);
+  const move = document.failovers?.recent.find((each) => each.group === name);
+  const tone = owner === null && state === "stopped" ? "error" : toneOf(state);
+  // A group is running only while all its resources have been started.
+  const assumed = owner === null ? "stopped" : state === "running" ? "started" : "unknown";
+  return element(
+    "div",
+    { class: `group ${tone}`, "data-key": name },
+    element("h4", {}, `${name} `, badge(state, tone)),
+    state !== "running" && reason !== undefined && element("p", {}, reason),
+    resourceList(group, states ?? group.resources.map(() => assumed)),
+    state === "running" && readiness !== undefined && element(
+      "p",
+      { class: `readiness ${readiness.ready ? "good" : "warning"}` },
+      readiness.ready ? "Can fail over now" : `Cannot fail over: ${readiness.reason}`,
+    ),
+    move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
+  );
+}
+
+/** Resources that are not stopped on a node that is not the group's active node. */
+function remainsItem(group: GroupStatus, states: readonly string[]): Element {
+  return element(
+    "div",
+    { class: "group warning", "data-key": group.name },
+    element("h4", {}, `${group.name} `, badge("not active on this node", "warning")),
+    resourceList(group, states),
+  );
+}
+
+function resourceList({ resources }: GroupStatus, states: readonly string[]): Element {
+  const items = resources.map(({ id }, index) => {
+    const state = states[index]!;
+    return element(
+      "li",
+      { class: state === "started" ? "plain" : toneOf(state) },
+      element("span", {}, id),
+      " ",
+      element("b", {}, state),
+    );
+  });
+  return element("ul", { class: "resources" }, ...items);
+}

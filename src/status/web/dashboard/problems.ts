@@ -1,0 +1,104 @@
+/** The verdict, and each problem with the commands that resolve it. */
+import { count } from "../../amounts.ts";
+import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health/types.ts";
+import { type Element, element } from "../tree.ts";
+import type { Dashboard, Tone } from "./model.ts";
+import { badge, clockText, quiet, spanText, time } from "./parts.ts";
+
+/** The colour of each verdict. */
+export const VERDICT_TONES: Readonly<Record<Verdict, Tone>> = {
+  OK: "good",
+  DEGRADED: "warning",
+  DOWN: "error",
+};
+const SEVERITY_TONES = { critical: "error", warning: "warning", info: "plain" } as const;
+
+/** The band at the top of the page, which can be read from across a room. */
+export function verdictBand({ document, now }: Dashboard, health: ClusterHealth): Element {
+  const { cluster, node, quorum: { have, votes, expected } } = document;
+  const at = new Date(now);
+  return element(
+    "header",
+    { id: "verdict", class: VERDICT_TONES[health.verdict] },
+    element("strong", { role: "status" }, health.verdict),
+    element("div", {}, element("h1", {}, cluster), element("p", {}, summaryOf(health))),
+    element(
+      "p",
+      { class: "source" },
+      element("span", {}, `${have ? "Quorum" : "No quorum"}, ${votes} of ${expected} votes`),
+      " ",
+      element("span", {}, `Reported by ${node} at `, time(at.toISOString(), clockText(at))),
+    ),
+  );
+}
+
+/** The number of problems that affect the verdict. */
+export function alarmCount({ problems }: ClusterHealth): number {
+  return problems.filter(({ severity }) => severity !== "info").length;
+}
+
+/** The list of problems, or null if there are none. */
+export function problemList({ problems }: ClusterHealth, now: number): Element | null {
+  if (problems.length === 0) return null;
+  return element(
+    "section",
+    { id: "problems", "aria-label": "Problems" },
+    ...problems.map((problem) => problemCard(problem, now)),
+  );
+}
+
+function summaryOf(health: ClusterHealth): string {
+  const stuck = health.failover.filter(({ ready }) => !ready).map(({ group }) => group);
+  const alarms = alarmCount(health);
+  const problems = alarms === 0
+    ? "No problems."
+    : `${count(alarms, "problem")} ${alarms === 1 ? "needs" : "need"} attention.`;
+  if (health.verdict === "DOWN") return `A group is not serving. ${problems}`;
+  if (health.failover.length === 0) return problems;
+  if (stuck.length === 0) return `${problems} Every group can fail over.`;
+  const which = stuck.length > 3 ? count(stuck.length, "group") : stuck.join(", ");
+  return `${problems} Failover is not possible for ${which}.`;
+}
+
+function problemCard(problem: Problem, now: number): Element {
+  const { id, code, severity, since, summary, consequence, remedies } = problem;
+  const tone = SEVERITY_TONES[severity];
+  const lasted = since === null ? "" : `, for ${spanText(now - Date.parse(since))}`;
+  return element(
+    "article",
+    { class: `panel problem ${tone}`, "data-key": id },
+    element(
+      "div",
+      {},
+      element("h2", {}, summary),
+      element("p", {}, consequence),
+      quiet(badge(severity, tone), ` ${code}${lasted}`),
+    ),
+    remedies.length > 0 && element("div", { class: "remedies" }, ...remedies.map(remedyBlock)),
+  );
+}
+
+function remedyBlock({ text, destroys, steps }: Remedy, index: number): Element {
+  return element(
+    "div",
+    { class: "remedy" },
+    element("h3", {}, index > 0 && element("span", { class: "quiet" }, "Or: "), text),
+    destroys !== null &&
+      element("p", { class: "destroys" }, `Warning: this destroys data on ${destroys}.`),
+    element("ol", { class: steps.length > 1 ? "numbered" : "" }, ...steps.map(stepItem)),
+  );
+}
+
+function stepItem({ node, text, command }: Step): Element {
+  return element(
+    "li",
+    {},
+    element("p", {}, element("b", {}, `On ${node}: `), text),
+    command !== null && element(
+      "div",
+      { class: "command" },
+      element("code", {}, command),
+      element("button", { type: "button", "aria-label": `Copy the command for ${node}` }, "Copy"),
+    ),
+  );
+}

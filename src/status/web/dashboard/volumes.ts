@@ -1,0 +1,51 @@
+/** Each volume with its replicas, and the progress of a resync or a verification. */
+import { formatBytes, formatDuration } from "../../amounts.ts";
+import { type Element, element } from "../tree.ts";
+import { type Dashboard, replicaOn, type Replication } from "./model.ts";
+import { badge, quiet } from "./parts.ts";
+
+/** Describes one volume. */
+export function volumeItem(dashboard: Dashboard, replication: Replication): Element {
+  const { volume: { name, size, peers, upToDate }, nodes, state, tone, walk } = replication;
+  const replicas = nodes.map((node) => {
+    const reported = replicaOn(dashboard, node, name);
+    const disk = reported?.disk ?? peers.find((peer) => peer.node === node)?.disk ?? "Unknown";
+    const missing = replicaOn(dashboard, replication.primary ?? "", name)?.outOfSyncBytes ?? 0;
+    const isBehind = node !== replication.primary && missing > 0 && walk === null;
+    return `${node}: ` + [
+      ...(reported === undefined ? [] : [reported.role]),
+      disk.endsWith("Unknown") ? "state unknown" : disk,
+      ...(isBehind ? [`${formatBytes(missing)} out of sync`] : []),
+      ...(isBehind || upToDate.includes(node) ? [] : ["out of sync"]),
+    ].join(", ");
+  });
+  return element(
+    "article",
+    { class: "volume", "data-key": name },
+    element(
+      "h3",
+      {},
+      `Volume ${name} `,
+      size !== undefined && element("span", { class: "quiet" }, `${formatBytes(size)} `),
+      badge(state, tone),
+    ),
+    ...replicas.map((text) => quiet(text)),
+    walk && progress(walk),
+  );
+}
+
+function progress(walk: NonNullable<Replication["walk"]>): Element {
+  const { what, doneBytes, totalBytes, bytesPerSecond } = walk;
+  const share = totalBytes === 0 ? 1 : Math.min(1, doneBytes / totalBytes);
+  const left = bytesPerSecond > 0
+    ? `, ${formatBytes(bytesPerSecond)}/s, ` +
+      `${formatDuration(1000 * Math.max(0, totalBytes - doneBytes) / bytesPerSecond)} left`
+    : "";
+  return element(
+    "p",
+    { class: "walk" },
+    element("progress", { value: share.toFixed(3), "aria-label": what }),
+    `${what}: ${Math.floor(100 * share)} %, ${formatBytes(doneBytes)} of ` +
+      `${formatBytes(totalBytes)}${left}`,
+  );
+}

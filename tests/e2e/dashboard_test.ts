@@ -1,0 +1,38 @@
+/** The dashboard of a real cluster in Chromium, through a failover and a resync. */
+import assert from "node:assert/strict";
+import { shown } from "../dashboard/browser.ts";
+import { until, withSite } from "../dashboard/cluster.ts";
+import { e2eTest } from "./network.ts";
+
+e2eTest(
+  "the witness's dashboard follows the other nodes through a failover",
+  ["chromium"],
+  () =>
+    withSite(async ({ node1, witness, open, url }) => {
+      const page = await open(url(witness));
+      await shown(page, "#verdict.good", "Every group can fail over");
+      await shown(page, ".node.active", /node1.*ACTIVE.*web/);
+      await shown(page, ".replication.good", "data: in sync");
+      // Only node1 knows the states of its resources and its I/O.
+      await shown(page, '#groups [data-key="node1"] .resources li', "process:app running");
+      const client = await node1.nbd();
+      await until("the graph has the writes of node1", async () => {
+        await client.write(0, new Uint8Array(4096));
+        return /^Write [1-9]/.test(await page.locator("figcaption p").first().innerText());
+      }).finally(() => client.disconnect());
+
+      await node1.powerCut();
+      await shown(page, ".node.active", /node2.*ACTIVE.*web/);
+      await shown(page, "#verdict.warning", "Failover is not possible for web");
+      await shown(page, ".problem h2", "node1");
+      await shown(page, ".incident h3", /Group web moved from node1 to node2 because/);
+      await shown(page, ".caveat", /Events of node1 after .* may be missing/);
+      await shown(page, ".replication.broken", "data: not connected");
+
+      await node1.powerOn();
+      await shown(page, "#verdict.good", "OK");
+      await shown(page, ".incident", /resolved after .*Group web moved/);
+      assert.equal(await witness.stop(), 0);
+      await shown(page, "#stale", /NO RESPONSE.*Try node1 or node2/);
+    }),
+);

@@ -1,0 +1,77 @@
+/** The history and the model behind the dashboard. */
+import assert from "node:assert/strict";
+import { History } from "../../src/status/web/dashboard/history.ts";
+import { replicationOf, resourcesOn } from "../../src/status/web/dashboard/model.ts";
+import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
+import { type NodeReport, reportOf } from "../../src/status/web/node_report.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
+import { DOCUMENT, exchangeOf } from "./fixtures.ts";
+
+const REPORT = reportOf(DOCUMENT, 0);
+
+/** The report of a Primary that has completed `writes` requests of 1000 bytes and 2 ms each. */
+function after(at: number, writes: number): NodeReport {
+  const write = { requests: writes, bytes: 1000 * writes, microseconds: 2000 * writes };
+  const io = { write, read: { requests: 0, bytes: 0, microseconds: 0 } };
+  return { ...REPORT, at, volumes: [{ ...REPORT.volumes[0]!, io }] };
+}
+
+Deno.test("the history has rates, and gaps where a node was silent or its counters were reset", () => {
+  const history = new History();
+  const reports = [after(0, 10), after(4000, 50), after(9000, 5), null, after(20_000, 9)];
+  for (const [index, report] of [...reports, after(25_000, 9)].entries()) {
+    const all = new Map(report === null ? [] : [["node1", report]]);
+    history.add(5000 * index, all);
+    history.add(5000 * index + 100, all);
+  }
+  const { age, write, writeMs, readMs, outOfSync, resync } = history.series(26_000);
+  assert.deepEqual(age, [26, 21, 16, 11, 6, 1]);
+  assert.deepEqual(write, [null, 10_000, null, null, null, 0]);
+  assert.deepEqual([writeMs[1], writeMs[5], readMs[1]], [2, null, null]);
+  assert.deepEqual([outOfSync[0], resync[0], outOfSync[3]], [3 * 2 ** 30, 2 ** 27, null]);
+});
+
+Deno.test("the history covers one hour", () => {
+  const history = new History();
+  for (let at = 0; at <= 4_000_000; at += 5000) history.add(at, new Map());
+  assert.equal(history.series(4_000_000).age[0], 3600);
+});
+
+function dashboardOf(document: StatusDocument, reports: [string, NodeReport][]) {
+  const log = exchangeOf([]).merged();
+  return { ...new Recorder().add({ document, reports, log }, 0), port: null, now: 0 };
+}
+
+Deno.test("a node without a replica shows the same replication as the Primary", () => {
+  const [volume] = DOCUMENT.volumes;
+  const peers = ["node1", "node2"].map((node) => ({ node, disk: "UpToDate", outOfSyncBytes: 0 }));
+  const remote = { ...volume!, role: "Unknown", connection: "StandAlone", peers } as const;
+  const witness = { ...DOCUMENT, node: "witness", volumes: [remote] };
+  const own = replicationOf(dashboardOf(DOCUMENT, [["node1", REPORT]]), volume!);
+  assert.deepEqual([own.primary, own.state, own.walk?.what], [
+    "node1",
+    "resync",
+    "resync to node2",
+  ]);
+  const seen = replicationOf(dashboardOf(witness, [["node1", REPORT]]), remote);
+  assert.deepEqual({ ...seen, volume }, own);
+  // An older agent sends no report. The volume must not appear to be in sync because of that.
+  const blind = replicationOf(dashboardOf(witness, []), remote);
+  assert.deepEqual([blind.primary, blind.tone === "good"], ["node1", false]);
+});
+
+Deno.test("a resync whose source has died is not shown as running", () => {
+  const nodes = DOCUMENT.nodes.map((node) =>
+    node.name === "node2" ? { ...node, state: "offline" as const } : node
+  );
+  const dashboard = dashboardOf({ ...DOCUMENT, nodes }, [["node1", REPORT]]);
+  const { state, walk } = replicationOf(dashboard, DOCUMENT.volumes[0]!);
+  assert.deepEqual([state, walk], ["not connected", null]);
+});
+
+Deno.test("the resource states of a node with another configuration are not shown", () => {
+  const dashboard = dashboardOf(DOCUMENT, [["node2", REPORT]]);
+  const [node, group] = [DOCUMENT.nodes[1]!, DOCUMENT.groups[0]!];
+  assert.deepEqual(resourcesOn(dashboard, node, group), ["running", "suspended"]);
+  assert.equal(resourcesOn(dashboard, { ...node, sameConfig: false }, group), null);
+});
