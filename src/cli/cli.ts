@@ -11,7 +11,7 @@ import { runParserSync } from "@optique/core/facade";
 import { formatMessage, type Message, message } from "@optique/core/message";
 import { map } from "@optique/core/modifiers";
 import { commands } from "./commands.ts";
-import { CommandError, EXIT } from "./base/exit.ts";
+import { CommandError, EXIT, PLUGIN_EXIT } from "./base/exit.ts";
 import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { VERSION } from "./inspect/version.ts";
@@ -68,7 +68,8 @@ function parse(args: readonly string[]): () => Promise<number> {
       stderr: () => {},
       onError: (_, error) => {
         printError(`bascule: ${oneLine(error)} See "bascule --help".`);
-        return end(EXIT.usage);
+        // A monitoring system would take the usual code 2 for a critical state of the cluster.
+        return end(args.includes("--nagios") ? PLUGIN_EXIT.UNKNOWN : EXIT.usage);
       },
     },
   );

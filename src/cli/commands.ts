@@ -16,6 +16,7 @@ import { demoCommand } from "./demo.ts";
 import { drillCommand } from "./operate/drill.ts";
 import { eventsCommand } from "./inspect/events.ts";
 import { explainCommand } from "./inspect/explain.ts";
+import { healthCommand } from "./inspect/health.ts";
 import { importCommand } from "./config/import.ts";
 import { initCommand } from "./init/init.ts";
 import { logsCommand } from "./inspect/logs.ts";
@@ -56,6 +57,7 @@ export const commands: readonly Command[] = [
   restartCommand,
   checkCommand,
   statusCommand,
+  healthCommand,
   explainCommand,
   eventsCommand,
   logsCommand,

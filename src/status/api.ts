@@ -3,7 +3,7 @@
  * The read-only status port for other machines is in `web/`.
  *
  * - `api.ts` is the server, and `client.ts` is its client.
- * - `types.ts` defines the status document. `metrics/`, `warnings.ts` and `progress.ts` derive
+ * - `types.ts` defines the status document. `metrics/`, `health/` and `progress.ts` derive
  *   the metrics, the warnings and the progress bars from it.
  * - `timeline/` merges the event logs of all nodes.
  * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.

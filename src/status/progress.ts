@@ -7,14 +7,13 @@
 import type { WalkProgress } from "../volume/types.ts";
 import { count, formatBytes, formatDuration } from "./amounts.ts";
 import type { VolumeStatus } from "./types.ts";
-import { volumeWarnings } from "./volume_warnings.ts";
 
-const BAR_WIDTH = 30;
+const BAR_WIDTH = 20;
 
-/** The lines that `self` shows below the table for a volume: warnings, progress and verify results. */
-export function progressLines(volume: VolumeStatus, self: string): string[] {
+/** Returns the lines below the table of volumes: progress and the result of the last verify. */
+export function progressLines(volume: VolumeStatus): string[] {
   const { name, connection, peers, verified, growth } = volume;
-  const lines = volumeWarnings(volume, self).flatMap(({ text }) => text.split("\n"));
+  const lines = [];
   for (const { node, resync, verify } of peers) {
     const direction = connection === "SyncTarget" ? "from" : "to";
     if (resync) lines.push(`${name}: resync ${direction} ${node} ${formatProgress(resync)}`);
@@ -26,7 +25,7 @@ export function progressLines(volume: VolumeStatus, self: string): string[] {
   if (verified !== undefined) {
     lines.push(`${name}: last verify ${new Date(verified.at).toISOString()}, ${foundBy(volume)}`);
   }
-  return lines.length === 0 ? [] : ["", ...lines];
+  return lines;
 }
 
 function foundBy({ name, peers, verified }: VolumeStatus): string {

@@ -7,7 +7,7 @@ import {
 } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
-import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
+import type { GroupStatus } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, note, RUNNING, withApi } from "../status/fixtures.ts";
 import { bascule } from "./program.ts";
@@ -155,44 +155,13 @@ Deno.test("push promises no restart in place that will be refused", () => {
   assert.match(clients!, /NBD clients.*--disconnect/);
 });
 
-Deno.test("status shows maintenance, pings, and every configuration that is not the pushed one", () => {
-  const show = (change: Partial<StatusDocument>) =>
-    statusLines({ ...DOCUMENT, config: CONFIG, ...change }).slice(1, 6);
-  assert.equal(show({})[0], "");
-  assert.match(show({ maintenance: true })[0]!, /^MAINTENANCE/);
-  const pushed = { ...CONFIG, pushed: "bbbb", file: "bbbb", restart: ["groups.web.resources"] };
-  const nodes = DOCUMENT.nodes.map((node) => ({ ...node, config: "aaaa" }));
-  assert.deepEqual(show({ config: pushed, nodes }).slice(0, 2), [
-    "The pushed configuration takes effect on node1 only after its agent is restarted: " +
-    "groups.web.resources",
-    "CONFIGURATION MISMATCH: the configuration running on node1, node2 differs from the " +
-    "pushed configuration. After a failover, each node would use its own version. Copy the " +
-    "current configuration file to node1, node2. If that file is already in place, restart " +
-    "the agent on node1, node2",
-  ]);
-  assert.match(show({ config: { ...CONFIG, file: "cccc" } })[0]!, /bascule config push/);
-  const smaller = { ...CONFIG, file: "cccc", refused: ["volumes.data.size …"] };
-  assert.match(show({ config: smaller })[0]!, /cannot be pushed: volumes\.data\.size …$/);
-  const unpushed = show({ config: { ...CONFIG, pushed: "bbbb" }, nodes });
-  assert.match(
-    unpushed[0]!,
-    /the pushed configuration\. To apply .* "bascule config push --copy" on node1/,
-  );
-  const unvoted = { ...CONFIG, voters: "witness has no vote yet" };
-  assert.equal(
-    show({ config: unvoted })[0],
-    'witness has no vote yet. To update the voters, run "bascule config push"',
-  );
-  const waits = { ...CONFIG, pushed: "aaaa", waitsFor: "witness to come up and join the voters" };
-  assert.match(
-    show({ config: waits })[0]!,
-    /is waiting for witness to come up and join the voters/,
-  );
+Deno.test("status shows maintenance mode and the ping targets that a node cannot reach", () => {
   const reach = { "192.0.2.254": false, "192.0.2.253": true };
-  const measured = DOCUMENT.nodes.map((node) => ({ ...node, reach }));
-  const lines = show({ nodes: measured, groups: [WEB] });
-  assert.match(lines[1]!, /PINGS$/);
-  assert.match(lines[2]!, /1 of 2; unreachable: 192\.0\.2\.254$/);
+  const nodes = DOCUMENT.nodes.map((node) => ({ ...node, reach }));
+  const text = statusLines({ ...DOCUMENT, config: CONFIG, maintenance: true, nodes, groups: [WEB] })
+    .join("\n");
+  assert.match(text, /^WARNING maintenance \(planned\)$[^]*run: bascule maintenance off$/m);
+  assert.match(text, /node1 cannot ping 192\.0\.2\.254\.[^]*PINGS\nnode1 .* 1 of 2$/m);
 });
 
 withApi("commands reach an agent whose configuration file is broken just now", async ({ dir }) => {
@@ -202,7 +171,7 @@ withApi("commands reach an agent whose configuration file is broken just now", a
     await Deno.writeTextFile(file, `${mistake}[paths]\n# runtime = "/x"\nruntime = "${dir}"\n`);
     const [code, out, err] = await bascule("status", "-c", file);
     assert.deepEqual([code, err], [0, ""]);
-    assert.match(out, /^cluster /);
+    assert.match(out, /^cluster /m);
   }
   assert.deepEqual(await bascule("unstandby", "-c", file), [
     0,

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { forcedQuorumRisk } from "../../src/cli/operate/quorum_force.ts";
 import { checkCommand } from "../../src/status/api.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { warningsOf } from "../../src/status/warnings.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { DOCUMENT } from "../status/fixtures.ts";
 
@@ -15,10 +14,6 @@ const ALONE: StatusDocument = {
   ),
   groups: DOCUMENT.groups.map((group) => ({ ...group, state: "frozen" })),
 };
-
-function warnings(document: StatusDocument): string {
-  return warningsOf(document).map(({ text }) => text).join("\n");
-}
 
 Deno.test("the prompt names the unreachable nodes, the risk and the effect on each group", () => {
   const text = forcedQuorumRisk(ALONE, makeConfig({ groups: ["app"] }).groups).join("\n");
@@ -32,13 +27,6 @@ Deno.test("the prompt warns that a group which another node serves will be stopp
   const groups = ALONE.groups.map((group) => ({ ...group, owner: "b", state: "running" as const }));
   const text = forcedQuorumRisk({ ...ALONE, groups }, makeConfig().groups).join("\n");
   assert.match(text, /group web: runs on b and WILL BE STOPPED/);
-});
-
-Deno.test("status names the command that works without a quorum", () => {
-  assert.match(warnings(ALONE), /run "bascule quorum force" on node1/);
-  assert.doesNotMatch(warnings(DOCUMENT), /quorum force/);
-  const quorum = { ...ALONE.quorum, mode: "fencing", joint: false };
-  assert.match(warnings({ ...ALONE, quorum, volumes: [] }), /bascule confirm-off node2/);
 });
 
 Deno.test("the API accepts forceQuorum, and no further keys with it", () => {

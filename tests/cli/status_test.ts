@@ -1,26 +1,48 @@
 import assert from "node:assert/strict";
 import { formatBytes, formatDuration } from "../../src/status/amounts.ts";
+import { pluginOutput } from "../../src/cli/inspect/health.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { SAMPLE } from "../config/sample.ts";
-import { DOCUMENT, withApi, withDirectory } from "../status/fixtures.ts";
+import { DOCUMENT, HEALTHY, withApi, withDirectory } from "../status/fixtures.ts";
 import { bascule, command } from "./program.ts";
 
 const TABLE = `\
+DOWN: 3 problems (1 planned)
 cluster web, seen from node1: quorum, 2 of 3 votes (majority)
+
+CRITICAL group-down
+  Group mail is not running: no candidate is online.
+  Clients of mail are not served.
+
+WARNING node-unreachable
+  Node witness is unreachable.
+  The cluster has 2 of 3 votes.
+  Action: Bring back witness.
+    1. On witness: Power on witness and check its network connections.
+    2. On witness, run: systemctl start bascule
+
+WARNING resync-running (planned)
+  The replica of volume data on node2 is being resynchronized.
+  Only node1 has all writes, so node2 cannot take over.
 
 NODE     STATE    ROLE     LINKS
 node1    online   data     1 of 1 up
-node2    late     data     1 of 2 up; down: udp://198.51.100.2:6940
+node2    late     data     1 of 2 up
 witness  offline  witness  0 of 0 up
 
-GROUP  OWNER  STATE    LOCAL RESOURCES
-web    node1  running  volume:data, ip:192.0.2.3/24 (suspended)
-mail   -      stopped  no candidate is online
+GROUP  OWNER  STATE    CAN FAIL OVER
+web    node1  running  no
+mail   -      stopped  -
+
+web: resources on node1: volume:data, ip:192.0.2.3/24 (suspended)
+mail: no candidate is online
+web cannot fail over: no other node is configured to run it
+web would stop if one of these failed: node node1, the disk of data on node1
 
 VOLUME  ROLE     DISK      CONNECTION  PEER   PEER DISK     OUT OF SYNC
 data    Primary  UpToDate  SyncSource  node2  Inconsistent  3.0 GiB
 
-data: resync to node2 [#######-----------------------] 25 %, 1.0 GiB of 4.0 GiB, 128 MiB/s, 24 s left
+data: resync to node2 [#####---------------] 25 %, 1.0 GiB of 4.0 GiB, 128 MiB/s, 24 s left
 `;
 
 withApi("status shows tables, or the document", async ({ dir }) => {
@@ -104,7 +126,7 @@ Deno.test("a resync is a bar with its pace and the time left", () => {
     const volumes = [{ ...volume!, peers: [{ ...peer!, resync }] }];
     return statusLines({ ...DOCUMENT, volumes }).at(-1)!;
   };
-  assert.match(line(100, 0), /\[###-+\] 10 %, 100 B of 1\.0 KiB$/);
+  assert.match(line(100, 0), /\[##-+\] 10 %, 100 B of 1\.0 KiB$/);
   assert.match(line(200, 100), /20 %, 200 B of 1\.0 KiB, 100 B\/s, 8 s left$/);
   assert.match(line(60, 10), /, 1 min 34 s left$/);
   assert.match(line(1000, 10), /\[#+\] 100 %, .* 0 s left$/);
@@ -131,33 +153,66 @@ Deno.test("sizes and durations are short", () => {
   ]);
 });
 
-Deno.test("the table names the nodes that a running group could not go to", () => {
-  const [web] = DOCUMENT.groups;
-  const groups = [{ ...web!, failed: { "node2": "it did not stop in order" } }];
-  assert.equal(
-    statusLines({ ...DOCUMENT, groups })[1],
-    "web CANNOT FAIL OVER TO node2, where it failed: it did not stop in order. " +
-      'For details, run "bascule explain web"',
-  );
+Deno.test("status shows each remedy with its node and command, and warns of data loss", () => {
+  const text = statusLines({
+    ...HEALTHY,
+    quorum: { have: false, mode: "fencing", votes: 1, expected: 2, joint: false },
+    nodes: [HEALTHY.nodes[0]!, { ...HEALTHY.nodes[1]!, state: "offline" }],
+    groups: [{ ...HEALTHY.groups[0]!, state: "unknown" }],
+  }).join("\n");
+  assert.match(text, /^DOWN: 1 problem\n.*NO QUORUM.*\n\nCRITICAL waiting-for-peer\n/);
+  assert.match(text, /Option 2 \(DESTROYS DATA on node2\)/);
+  assert.match(text, /^ {4}2\. On node1, run: bascule volume promote data --force$/m);
 });
 
-Deno.test("the table says what is unusual about a pair, and the way on", () => {
-  const lines = (quorum: Partial<typeof DOCUMENT["quorum"]>) =>
-    statusLines({ ...DOCUMENT, quorum: { ...DOCUMENT.quorum, mode: "fencing", ...quorum } })
-      .slice(1, 3).join("\n");
-  assert.match(
-    lines({ have: false, joint: false }),
-    /IS WAITING FOR ITS PEER[^]*bascule volume promote/,
+Deno.test("status fits 100 columns with long names and long reasons", () => {
+  const long = JSON.stringify({
+    ...DOCUMENT,
+    groups: [{ ...DOCUMENT.groups[0]!, failed: { node2: `${"x".repeat(250)} and\nmore` } }],
+  }).replace(/node\d|"data"/g, (name) => name.replace(/\w+/, `$&${"-long".repeat(6)}`));
+  assert.deepEqual(statusLines(JSON.parse(long)).filter((line) => line.length > 100), []);
+});
+
+Deno.test("a long command is continued on the next line", () => {
+  const key = `/${"k".repeat(50)} y`;
+  const nodes = HEALTHY.nodes.map((node, at) =>
+    at < 2 ? node : { ...node, state: "offline" as const }
   );
-  assert.match(lines({ joint: true, solo: "node1" }), /node1 is running the cluster alone/);
-  const fence = { node: "node2", state: "failed", attempts: 3, detail: "no answer" } as const;
-  assert.match(
-    lines({ joint: true, fence }),
-    /node2 COULD NOT BE FENCED \(3 attempts\): no answer[^]*bascule confirm-off node2/,
-  );
-  assert.equal(
-    lines({ joint: true }).startsWith("\n"),
-    true,
-    "an ordinary pair shows nothing more",
-  );
+  const lines = statusLines({ ...HEALTHY, nodes, otherKey: true, paths: { key, config: "" } });
+  const at = lines.indexOf("    1. On node1, run:");
+  assert.deepEqual(lines.slice(at + 1, at + 3).map((line) => line.trim()), [
+    `scp -p '${key}' \\`,
+    `'root@witness:${key}'`,
+  ]);
+});
+
+withApi("health computes the verdict if the agent is too old to report it", async ({ dir }) => {
+  const [code, out, err] = await bascule("health", "--runtime-dir", dir);
+  assert.deepEqual([code, err], [4, ""]);
+  assert.match(out, /^DOWN: 3 problems \(1 planned\)\n\nCRITICAL group-down\n/);
+  const [plugin, line] = await bascule("health", "--nagios", "--runtime-dir", dir);
+  assert.equal(plugin, 2);
+  assert.match(line, /^BASCULE CRITICAL - DOWN: Group mail is not running.* \(and 2 more\) \| /);
+});
+
+withDirectory("health without an agent fails, and is UNKNOWN as a plugin", async (dir) => {
+  assert.equal((await bascule("health", "--runtime-dir", dir))[0], 1);
+  const [code, out] = await bascule("health", "--nagios", "--runtime-dir", dir);
+  assert.equal(code, 3);
+  assert.match(out, /^BASCULE UNKNOWN - no agent is listening/);
+  assert.equal((await bascule("health", "--nagios", "--no-such-option"))[0], 3);
+});
+
+Deno.test("the plugin output has one status line with performance data", () => {
+  assert.deepEqual(pluginOutput(HEALTHY), {
+    state: "OK",
+    lines: [
+      "BASCULE OK - cluster web has no problems | critical=0;;0;0 warnings=0;0;;0 votes=3;;;0;3 " +
+      "nodes_online=3;;;0;3 groups_down=0;;0;0;1 failover_ready=1;;;0;1 out_of_sync=0B;;;0",
+    ],
+  });
+  const groups = [{ ...HEALTHY.groups[0]!, failed: { node2: "a | b\nc" } }];
+  const { state, lines } = pluginOutput({ ...HEALTHY, groups });
+  assert.deepEqual([state, lines.join("\n").match(/[|\n]/g)], ["WARNING", ["|", "\n"]]);
+  assert.equal(pluginOutput({ ...HEALTHY, stateDirectory: "It IS FULL" }).state, "CRITICAL");
 });

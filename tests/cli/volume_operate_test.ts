@@ -7,7 +7,7 @@ import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
 import { VolumeOperations } from "../../src/agent/volumes/volume_operations.ts";
 import { VOLUME_OPERATIONS, type VolumeOrder, type VolumeReport } from "../../src/volume/types.ts";
-import { DOCUMENT } from "../status/fixtures.ts";
+import { DOCUMENT, HEALTHY } from "../status/fixtures.ts";
 
 const VOLUME: VolumeStatus = {
   ...DOCUMENT.volumes[0]!,
@@ -41,70 +41,52 @@ Deno.test("before a discard both sides are summed up: how much differs, who wrot
   assert.match(passive[3]!, /DISCARD the changes on node2, .* discard data" on node2\.$/);
 });
 
+function shown(change: Partial<VolumeStatus>): string {
+  const volumes = [{ ...VOLUME, ...change }];
+  return volumeLines(volumes, { ...HEALTHY, volumes }).join("\n");
+}
+
 Deno.test("volume status says what each side of a split wrote", () => {
   // Breaks when only the command that gives data up tells which to keep.
-  const shown = volumeLines([{ ...VOLUME, split: SPLIT }], "node1").join("\n");
-  assert.match(shown, /discard data"\n.*\n {2}node1 \(serving\): 3 blocks.*\n {2}node2: 5 blocks/);
+  assert.match(
+    shown({ split: SPLIT }),
+    /discard data\n\n {2}node1 \(serving\): 3 blocks.*\n {2}node2: 5 blocks/,
+  );
 });
 
-Deno.test("the status shows a verify, its last result, a split and a disconnection", () => {
-  assert.deepEqual(progressLines(VOLUME, "node1"), []);
-  const broken = { ...VOLUME, failure: "/dev/x does not exist: …" };
-  assert.deepEqual(progressLines({ ...broken, role: "Secondary" }, "node1"), [
-    "",
-    "data: THE DISK OF node1 IS NOT IN USE: /dev/x does not exist: …",
-  ]);
+Deno.test("the status shows a verify, its last result, a failed disk and a disconnection", () => {
+  assert.deepEqual(progressLines(VOLUME), []);
   assert.match(
-    progressLines({ ...broken, role: "Primary" }, "node1")[1]!,
-    /after the group has moved away from node1$/,
+    shown({ failure: "/dev/x does not exist", upToDate: ["node2"] }),
+    /on node1 is not in use: \/dev\/x does not exist[^]*run: bascule move web node2/,
   );
   const verify = { doneBytes: 500, totalBytes: 1000, bytesPerSecond: 100 };
   const running = { ...VOLUME, peers: [{ ...VOLUME.peers[0]!, verify }] };
   assert.match(
-    progressLines(running, "node1")[1]!,
+    progressLines(running)[0]!,
     /^data: verify with node2 \[#+-+\] 50 %, .* 5 s left$/,
   );
   const verified = { at: 0, differing: 2, repaired: true };
-  assert.deepEqual(progressLines({ ...VOLUME, verified }, "node1"), [
-    "",
+  assert.deepEqual(progressLines({ ...VOLUME, verified }), [
     "data: last verify 1970-01-01T00:00:00.000Z, 2 blocks differed, repaired",
   ]);
   const open = [{ ...VOLUME.peers[0]!, outOfSyncBytes: 8192 }];
   const found = { at: 0, differing: 2, repaired: false, unread: 32 };
   assert.match(
-    progressLines({ ...VOLUME, peers: open, verified: found }, "node1")[1]!,
+    progressLines({ ...VOLUME, peers: open, verified: found })[0]!,
     /2 blocks differed\. .* "bascule volume verify data --repair" on the Primary; 32 blocks /,
   );
   assert.match(
-    progressLines({ ...VOLUME, verified: { ...found, differing: 0 } }, "node1")[1]!,
+    progressLines({ ...VOLUME, verified: { ...found, differing: 0 } })[0]!,
     /Z, the compared blocks are identical; 32 blocks could not be read on the Primary and /,
   );
-  const split = (change: Partial<typeof VOLUME>) =>
-    progressLines({ ...VOLUME, split: SPLIT, ...change }, "node1").join("\n");
-  assert.match(
-    split({ role: "Primary" }),
-    /data on node1 and DESTROY the changes on node2, run on node2: "bascule volume discard data"/,
-  );
-  assert.match(
-    split({ role: "Secondary" }),
-    /data on node2 and DESTROY the changes on node1, run on node1: "bascule volume discard data"/,
-  );
-  assert.match(
-    split({ role: "Secondary", discard: true }),
-    /changes on node1 have been marked for discarding/,
-  );
-  assert.equal(
-    progressLines({ ...VOLUME, standAlone: "disconnected by an operator" }, "node1")[1],
-    "data: disconnected by an operator",
-  );
+  assert.match(shown({ split: SPLIT, discard: true }), /changes on node1 have been marked/);
+  assert.match(shown({ standAlone: "disconnected" }), /stopped: disconnected[^]*volume connect/);
 });
 
 Deno.test("a growth that is still to come says what it waits for, and a status what memory it takes", () => {
   const growth = { size: 96 * 2 ** 20, problem: "beta: 4096 bytes are missing" };
-  assert.deepEqual(progressLines({ ...VOLUME, growth }, "node1"), [
-    "",
-    "data: cannot grow to 96 MiB yet: beta: 4096 bytes are missing",
-  ]);
+  assert.match(shown({ growth }), /cannot grow to 96 MiB yet: beta: 4096 bytes are missing/);
   const memory = { bitmap: 2 ** 25, log: 2 ** 20 };
   assert.deepEqual(sizeLines({ ...VOLUME, size: 2 ** 40, memory }), [
     "",

@@ -42,7 +42,8 @@ e2eTest(
       await alpha.stop();
       await mountAndWrite(alpha);
       for (const node of [alpha, beta]) node.start();
-      const advice = /THE DISK OF alpha WAS USED OUTSIDE.*"bascule volume accept data" on alpha/;
+      const advice =
+        /on alpha was used outside bascule[^]*On alpha, run: bascule volume accept data/;
       await cluster.until("the witness shows what to do", async () => {
         const { stdout } = await witness.bascule("status");
         return advice.test(stdout);

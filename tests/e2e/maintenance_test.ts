@@ -39,7 +39,7 @@ async function endsWithStrayCopy(cluster: Cluster): Promise<void> {
   await say(alpha, "maintenance", "off");
   assert.match(
     await say(alpha, "status"),
-    /until the search for stray copies has finished on .*beta/,
+    /search for stray copies of web has not finished on .*beta/,
   );
   assert.equal(await services(cluster, alpha), 0);
   Deno.removeSync(`${beta.directory}/run/slow`);

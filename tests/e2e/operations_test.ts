@@ -47,7 +47,7 @@ e2eTest(
           async () => (await node.status())?.maintenance === true,
         );
       }
-      assert.match(await say(witness, "status"), /MAINTENANCE MODE: no group is started/);
+      assert.match(await say(witness, "status"), /Maintenance mode is on\.\s+No group is started/);
 
       const [pid] = await appPids(cluster, alpha);
       Deno.kill(pid!, "SIGKILL");
@@ -174,7 +174,10 @@ e2eTest(
           /beta reaches 1 of 1 ping targets and alpha reaches 0.* 2 s /,
         );
         assert.deepEqual([said?.known.own, said?.known.reaches], [0, 1]);
-        assert.match(await say(beta, "status"), /alpha .*0 of 1; unreachable: 10\.88\.0\.100/);
+        assert.match(
+          await say(beta, "status"),
+          /alpha cannot ping 10\.88\.0\.100[^]*alpha .*0 of 1/,
+        );
 
         await network.cut("beta", ["client"]);
         await pass(6000);

@@ -24,14 +24,14 @@ e2eTest(
       await showsLogs(cluster);
       assert.match(
         await must(cluster.witness.command("status")),
-        /serve DIFFERS between nodes \(alpha: \w{12}, beta: \w{12}\)/,
+        /serve differs between nodes\s+\(alpha:\s+\w{12},\s+beta:\s+\w{12}\)/,
       );
       await sh(cluster.network.directory, "cp alpha/etc/serve beta/etc");
       await refusesRotation(cluster, ssh);
       await rotates(cluster, ssh);
       await cluster.until(
         "the scripts are the same",
-        async () => !(await must(cluster.witness.command("status"))).includes("DIFFERS"),
+        async () => !(await must(cluster.witness.command("status"))).includes("file-differs"),
       );
     }),
 );

@@ -69,7 +69,7 @@ e2eTest(
       assert.ok(!await holdsAddress(cluster, beta), "beta took nothing");
       // Between two attempts.
       await cluster.until("the status says so", async () =>
-        /COULD NOT BE FENCED/.test((await beta.bascule("status")).stdout));
+        /could not be fenced/.test((await beta.bascule("status")).stdout));
 
       // Alpha fences first, as it owns the group: beta is dead, alpha goes on where it was.
       const epoch = await cluster.epoch(alpha);
@@ -95,7 +95,7 @@ e2eTest(
       loser.start();
       // That no time ends this wait is shown in simulated time, by `fencing_test.ts`.
       await cluster.until("it says so", async () =>
-        /IS WAITING FOR ITS PEER/.test((await loser.bascule("status")).stdout));
+        /is waiting for its peer/.test((await loser.bascule("status")).stdout));
       assert.equal(cluster.fences.length, asked);
       assert.equal((await loser.status())?.quorum.have, false);
       assert.equal((await winner.group())?.state, "running");

@@ -42,7 +42,7 @@ e2eTest(
       await push(alpha);
       beta.start();
       for (const node of [alpha, beta]) {
-        await shows(cluster, node, /web CANNOT FAIL OVER TO beta, whose outdated configuration/);
+        await shows(cluster, node, /web cannot fail over to beta, whose outdated configuration/);
       }
       assert.match(
         (await alpha.bascule("move", "web", "beta")).stderr,
@@ -73,7 +73,7 @@ e2eTest(
       await shows(
         cluster,
         beta,
-        /NOT A MEMBER.*\nbeta IS NOT IN THE CONFIGURATION of alpha, witness/,
+        /NOT A MEMBER[^]*beta is not in the configuration of alpha and witness/,
       );
       await alpha.stop();
       await cluster.waitForOwner(spare);
@@ -111,7 +111,7 @@ e2eTest(
       await shows(
         cluster,
         alpha,
-        /web WOULD FAIL ON beta: ip:fe80::1\/64: interface ens3 does not exist/,
+        /web would fail on beta: ip:fe80::1\/64: interface ens3 does not exist/,
       );
       const ip = (words: string) => must(network.on("beta", ["ip", ...words.split(" ")]));
       await ip("link add ens3 up type veth peer name ens4");

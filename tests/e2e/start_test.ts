@@ -55,9 +55,13 @@ e2eTest(
       assert.equal(JSON.parse(seen.stdout).groups[0].owner, "alpha");
 
       const table = (await alpha.bascule("status")).stdout;
-      assert.match(table, /^cluster e2e, seen from alpha: quorum, 3 of 3 votes \(majority\)\n/);
+      assert.match(table, /^cluster e2e, seen from alpha: quorum, 3 of 3 votes \(majority\)$/m);
       assert.match(table, /^beta +online +data +2 of 2 up$/m);
-      assert.match(table, /^web +alpha +running +volume:data, ip:10\.88\.0\.10\/24, process:app/m);
+      assert.match(table, /^web +alpha +running /m);
+      assert.match(
+        table,
+        /^web: resources on alpha: volume:data, ip:10\.88\.0\.10\/24, process:app/m,
+      );
       assert.match(table, /^data +Primary +UpToDate +Connected +beta +UpToDate +0 B$/m);
 
       const uri = `nbd+unix:///data?socket=${alpha.socket}`;

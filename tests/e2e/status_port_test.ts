@@ -38,7 +38,10 @@ e2eTest(
       await cluster.until("beta answers", async () => await web(beta) !== "no answer");
       assert.equal(await web(beta), "503 web is running on alpha, not on beta");
       const own = `http://${network.address("alpha", 0)}:6940/health`;
-      assert.equal(await ask(network, "client", own), "200 alpha is healthy (3 of 3 votes)");
+      await cluster.until(
+        "alpha is healthy",
+        async () => await ask(network, "client", own) === "200 alpha is healthy (3 of 3 votes)",
+      );
       assert.equal(await ask(network, "witness", own), "no answer", "it is not in allow");
 
       await alpha.powerCut();

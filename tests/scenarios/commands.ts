@@ -6,6 +6,8 @@ import type { OperatorCommand } from "../../src/cluster/protocol/operator_comman
 import type { Machine } from "../../src/sim/machine/machine.ts";
 import { adoptCopy, copyOf, createReplica } from "../../src/sim/hardware/replica.ts";
 import type { Route } from "../../src/sim/hardware/routes.ts";
+import { findingsOf } from "../../src/status/health/findings.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
 import { SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import { encodeSuperblock, newestSuperblock } from "../../src/volume/disk/superblock.ts";
 import { RequestKind, VOLUME_OPERATIONS } from "../../src/volume/types.ts";
@@ -329,9 +331,26 @@ function request(stage: Stage, kind: RequestKind, words: readonly string[]): voi
 }
 
 function status(stage: Stage, machine: Machine): void {
-  const { agent } = machine;
-  if (agent === null) return stage.lines.push(`${machine.name}: agent not running`);
-  const document = statusDocument(
+  if (machine.agent === null) return stage.lines.push(`${machine.name}: agent not running`);
+  for (const line of statusLines(documentOf(stage, machine))) {
+    if (line !== "") stage.lines.push(line);
+  }
+}
+
+/** Returns a node's status document, with the findings that real heartbeats would have carried. */
+export function documentOf(stage: Stage, machine: Machine): StatusDocument {
+  const document = ownDocument(stage, machine);
+  const nodes = document.nodes.map((node) => {
+    const other = stage.machine(node.name);
+    const isHeard = other !== machine && other.agent !== null && node.state !== "offline";
+    return isHeard ? { ...node, findings: findingsOf(ownDocument(stage, other)) } : node;
+  });
+  return { ...document, nodes };
+}
+
+function ownDocument(stage: Stage, machine: Machine): StatusDocument {
+  const agent = machine.agent!;
+  return statusDocument(
     stage.config,
     agent.state,
     machine.now,
@@ -339,9 +358,6 @@ function status(stage: Stage, machine: Machine): void {
     { resources: (group) => agent.groups.get(group)?.resources() ?? null },
     { bound: () => true, isNarrow: () => false },
   );
-  for (const line of statusLines(document)) {
-    if (line !== "") stage.lines.push(line);
-  }
 }
 
 function describe(record: ClusterRecord | GroupRecord): string {

@@ -68,6 +68,29 @@ export const DOCUMENT: StatusDocument = {
   ],
 };
 
+/** The same cluster without any problem. */
+export const HEALTHY: StatusDocument = {
+  ...DOCUMENT,
+  quorum: { ...DOCUMENT.quorum, votes: 3 },
+  nodes: DOCUMENT.nodes.map((node, index) => ({
+    ...node,
+    state: "online",
+    config: "aaaa",
+    links: [{ address: `udp://192.0.2.${index + 1}:6940`, up: true }],
+  })),
+  groups: [{
+    ...DOCUMENT.groups[0]!,
+    resources: DOCUMENT.groups[0]!.resources.map((each) => ({ ...each, state: "running" })),
+    candidates: ["node1", "node2"].map((node) => ({ node, against: null, reaches: null, of: 0 })),
+  }],
+  volumes: [{
+    ...DOCUMENT.volumes[0]!,
+    connection: "Connected",
+    peers: [{ node: "node2", disk: "UpToDate", outOfSyncBytes: 0 }],
+    upToDate: ["node1", "node2"],
+  }],
+};
+
 /** Of an agent whose file holds what it runs. */
 export const RUNNING: ConfigStatus = {
   running: "aaaa",

@@ -136,7 +136,10 @@ portTest("each question has its code and a line that says why", async ({ get }) 
     "503 data is degraded: the replica on node2 is out of sync\n",
   );
   assert.equal(await answers("/health/volumes/data"), await answers("/health/volumes"));
-  assert.match(await answers("/health"), /^503 mail is stopped: no candidate is online/);
+  assert.match(
+    await answers("/health"),
+    /^503 DOWN: Group mail is not running: no candidate is online/,
+  );
   assert.match(await answers("/metrics"), /^200 .*[^]*^bascule_quorum 1$/m);
   assert.match(await answers("/v1/status?x=1"), /^200 \{"cluster":"web"/);
   assert.match(await answers("/v1/command"), /^404 /);

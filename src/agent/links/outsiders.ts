@@ -7,7 +7,6 @@
 import { sameRun } from "../../cluster/protocol/ballot.ts";
 import type { Frame, Heartbeat, NodeRun, Note } from "../../cluster/protocol/messages.ts";
 import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
-import { outsideText } from "../../status/warnings.ts";
 
 /** Between two answers to one node, milliseconds. */
 const PAUSE = 1000;
@@ -85,4 +84,14 @@ function answerTo(outsider: NodeRun, { timing, speaks, phase }: ClusterState): H
     failed: {},
     reach: {},
   };
+}
+
+/** Returns the event's text for a node that is missing from the configuration of `others`. */
+function outsideText(node: string, others: readonly string[]): string {
+  const [first] = others;
+  return `${node} IS NOT IN THE CONFIGURATION of ${others.join(", ")}, so it cannot join the ` +
+    `cluster. If ${node} was replaced, stop its agent. If it was renamed, copy the ` +
+    `configuration file from ${first} to it and restart its agent under the new name. If it ` +
+    'is new, add it to the configuration file on every node and run "bascule config push" on ' +
+    `${first}`;
 }

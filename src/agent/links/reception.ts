@@ -24,8 +24,8 @@ export interface NoticeCarrier {
 
 /** Opens datagrams, and tells of senders who do not belong here. */
 export class Reception {
-  /** The findings that this node's heartbeats carry. */
-  findings: readonly Finding[] = [];
+  /** The findings that this node's heartbeats carry. There are none before the first evaluation. */
+  findings: readonly Finding[] | undefined;
   readonly #state: ClusterState;
   readonly #node: string;
   readonly #peers: ClusterState["membership"]["peers"];
@@ -57,9 +57,9 @@ export class Reception {
   /** Returns a function for each datagram of a frame, which seals it for a recipient. */
   sealers(frame: Frame): ((node: string) => Uint8Array)[] {
     this.#meter.keep((node) => this.#peers.has(node));
-    const { body } = frame;
+    const [{ body }, { findings }] = [frame, this];
     const whole = body.type === "HEARTBEAT"
-      ? { ...frame, body: { ...body, findings: this.findings, exchange: EXCHANGE_VERSION } }
+      ? { ...frame, body: { ...body, ...(findings && { findings }), exchange: EXCHANGE_VERSION } }
       : frame;
     const stamped = this.#meter.stamp(this.#files.told(whole), boottimeMs());
     return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each));

@@ -13,7 +13,7 @@ import type { GroupChange } from "../../config/changes/diff.ts";
 import { restartsItself } from "../../config/changes/self_restart.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
-import { restartOrder } from "../../status/warnings.ts";
+import { restartSequence } from "../../status/health/config_problems.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { type Changed, type CopyOptions, copyToNodes } from "../copy/copy.ts";
@@ -225,9 +225,11 @@ export function outcomeLines(
         howToRestart(status, restart),
     );
   }
-  const order = restartOrder(
-    { nodes: nodes.filter(({ name }) => late.includes(name)), groups },
-    hash,
-  );
-  return order === null ? lines : [...lines, order];
+  if (late.length < 2 || !groups.some(({ owner }) => late.includes(owner ?? ""))) return lines;
+  const order = restartSequence(status, hash).filter((name) => late.includes(name));
+  return [
+    ...lines,
+    `Restart the agents of passive nodes first: ${order.join(", then ")}. Before each ` +
+    "restart, wait until the previous node is online and all replicas are UpToDate",
+  ];
 }

@@ -14,32 +14,38 @@ import type {
 import { formatTable } from "../base/output.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { progressLines } from "../../status/progress.ts";
-import { barredWarnings, clusterWarnings, isOutside } from "../../status/warnings.ts";
+import { reportedHealth } from "../../status/health/health.ts";
+import { isOutside } from "../../status/health/quorum_problems.ts";
+import type { Readiness } from "../../status/health/types.ts";
+import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
 
-/** The lines of a document. */
+/** Returns the verdict, the problems and the tables. Explanations are below the tables. */
 export function statusLines(document: StatusDocument): string[] {
-  const { cluster, node, quorum } = document;
+  const { cluster, node, quorum, nodes, groups, volumes } = document;
+  const health = reportedHealth(document);
   const have = quorum.have ? "quorum" : isOutside(document) ? "NOT A MEMBER" : "NO QUORUM";
   return [
-    `cluster ${cluster}, seen from ${node}: ${have}, ` +
-    `${quorum.votes} of ${quorum.expected} votes (${quorum.mode})`,
-    ...[
-      ...clusterWarnings(document),
-      // One that does not run says why in its row.
-      ...document.groups.filter(({ state }) => state === "running").flatMap(barredWarnings),
-    ].flatMap(({ text }) => text.split("\n")),
-    ...watchdogLines(document),
-    "",
-    ...formatTable(
-      ["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)],
-      document.nodes.map(nodeRow),
+    verdictLine(health),
+    ...wrapped(
+      `cluster ${cluster}, seen from ${node}: ${have}, ` +
+        `${quorum.votes} of ${quorum.expected} votes (${quorum.mode})`,
     ),
-    ...section(["GROUP", "OWNER", "STATE", "LOCAL RESOURCES"], document.groups.map(groupRow)),
+    ...watchdogLines(document).flatMap((line) => wrapped(line)),
+    ...health.problems.flatMap(problemLines),
+    ...section(["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)], nodes.map(nodeRow)),
+    ...section(
+      ["GROUP", "OWNER", "STATE", "CAN FAIL OVER"],
+      groups.map((group) => groupRow(group, health.failover)),
+    ),
+    ...paragraph([
+      ...groups.flatMap((group) => groupLines(group, node)),
+      ...health.failover.flatMap(forecastLines),
+    ]),
     ...section(
       ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEER", "PEER DISK", "OUT OF SYNC"],
-      document.volumes.flatMap(volumeRows),
+      volumes.flatMap(volumeRows),
     ),
-    ...document.volumes.flatMap((volume) => progressLines(volume, node)),
+    ...paragraph(volumes.flatMap(progressLines).flatMap((line) => wrapped(line))),
   ];
 }
 
@@ -52,7 +58,7 @@ export function formatMicroseconds(microseconds: number): string {
   return `< ${value.toFixed(value < 10 ? 1 : 0)} ${unit}`;
 }
 
-/** What the machine's watchdog does. What is wrong with it is among the warnings. */
+/** What the machine's watchdog does. What is wrong with it is among the problems. */
 function watchdogLines({ node, watchdog, maintenance }: StatusDocument): string[] {
   const { device, state, timeout } = watchdog ?? {};
   if (state === "armed") {
@@ -62,8 +68,20 @@ function watchdogLines({ node, watchdog, maintenance }: StatusDocument): string[
   return state === "off" ? [`watchdog ${device} is off: ${why}`] : [];
 }
 
+function paragraph(lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : ["", ...lines];
+}
+
+/** If long names make a table too wide, each row becomes a list of labelled values. */
 function section(header: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  return rows.length === 0 ? [] : ["", ...formatTable(header, rows)];
+  if (rows.length === 0) return [];
+  const table = formatTable(header, rows);
+  if (table.every((line) => line.length <= WIDTH)) return paragraph(table);
+  return paragraph(
+    rows.flatMap((row) =>
+      wrapped(header.flatMap((label, at) => row[at] ? [`${label} ${row[at]}`] : []).join(", "))
+    ),
+  );
 }
 
 /** A column for ping targets, where there are any. */
@@ -72,32 +90,30 @@ function pingHeader({ groups }: StatusDocument): string[] {
   return asks ? ["PINGS"] : [];
 }
 
-function pingCell(reach: NodeStatus["reach"] = {}): string {
-  const lost = Object.entries(reach).filter(([, answers]) => !answers).map(([target]) => target);
-  const all = Object.keys(reach).length;
-  if (all === 0) return "-";
-  const ok = `${all - lost.length} of ${all}`;
-  return lost.length === 0 ? ok : `${ok}; unreachable: ${lost.join(", ")}`;
+function share(states: readonly boolean[]): string {
+  return `${states.filter((state) => state).length} of ${states.length}`;
 }
 
-function nodeRow({ name, state, role, links, reach }: NodeStatus): string[] {
-  const down = links.filter((link) => !link.up).map((link) => link.address);
-  const up = `${links.length - down.length} of ${links.length} up`;
-  const narrow = links.filter((link) => link.narrow === true).map((link) => link.address);
-  const shown = [
-    up,
-    ...(down.length === 0 ? [] : [`down: ${down.join(", ")}`]),
-    ...(narrow.length === 0 ? [] : [`MTU mismatch: ${narrow.join(", ")}`]),
+function nodeRow({ name, state, role, links, reach = {} }: NodeStatus): string[] {
+  const pings = Object.values(reach);
+  const up = `${share(links.map(({ up }) => up))} up`;
+  return [name, state, role, up, pings.length === 0 ? "-" : share(pings)];
+}
+
+function groupRow({ name, owner, state }: GroupStatus, failover: readonly Readiness[]): string[] {
+  const ready = failover.find(({ group }) => group === name)?.ready ? "yes" : "no";
+  return [name, owner ?? "-", state, state === "running" ? ready : "-"];
+}
+
+/** Returns the latest decision about a group, and its resources if any is active on `node`. */
+function groupLines({ name, state, resources, reason }: GroupStatus, node: string): string[] {
+  const usual = state === "running" ? "running" : "stopped";
+  const shown = resources.map(({ id, state: its }) => its === usual ? id : `${id} (${its})`);
+  const isIdle = resources.every((each) => each.state === "stopped");
+  return [
+    ...(reason === undefined ? [] : wrapped(`${name}: ${reason}`)),
+    ...(isIdle ? [] : wrapped(`${name}: resources on ${node}: ${shown.join(", ")}`)),
   ];
-  return [name, state, role, shown.join("; "), pingCell(reach)];
-}
-
-function groupRow({ name, owner, state, resources, reason }: GroupStatus): string[] {
-  const unusual = state === "running" ? "running" : "stopped";
-  const shown = resources.map(({ id, state: its }) => its === unusual ? id : `${id} (${its})`);
-  const why = reason === undefined ? [] : [reason];
-  const local = resources.every((each) => each.state === "stopped") ? [] : [shown.join(", ")];
-  return [name, owner ?? "-", state, [...local, ...why].join("; ")];
 }
 
 /** `Primary (frozen)` while clients wait. */

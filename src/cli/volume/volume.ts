@@ -13,6 +13,7 @@ import { readReplica, type ReplicaOnDisk } from "../../agent/disk/volume_inspect
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import { count, formatBytes } from "../../status/amounts.ts";
 import { AgentUnreachable, request } from "../../status/client.ts";
+import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
 import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
@@ -24,6 +25,7 @@ import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { splitLines } from "./split_lines.ts";
+import { problemLines } from "../inspect/problem_lines.ts";
 import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
 
 /** The command `volume create`. */
@@ -127,7 +129,7 @@ export async function runVolumeStatus(
     const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
     const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
     if (known.length > 0) {
-      printVolumes(known, status.node, options.json === true);
+      printVolumes(known, status, options.json === true);
       return EXIT.done;
     }
   }
@@ -137,9 +139,9 @@ export async function runVolumeStatus(
     : [findVolume(config, options.volume)];
   const names = new Set(wanted.map((volume) => volume.name));
   try {
-    const answer = await request(config.paths.runtime, "GET", "/v1/status");
-    const { volumes, node } = answer as StatusDocument;
-    printVolumes(volumes.filter((volume) => names.has(volume.name)), node, options.json === true);
+    const status = await request(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+    const volumes = status.volumes.filter((volume) => names.has(volume.name));
+    printVolumes(volumes, status, options.json === true);
     return EXIT.done;
   } catch (error) {
     if (!(error instanceof AgentUnreachable)) throw error;
@@ -192,13 +194,21 @@ function creationLines(volume: VolumeConfig, node: string, created: CreatedRepli
   ];
 }
 
-function printVolumes(volumes: readonly VolumeStatus[], node: string, json: boolean): void {
+function printVolumes(
+  volumes: readonly VolumeStatus[],
+  status: StatusDocument,
+  json: boolean,
+): void {
   if (json) return printLine(JSON.stringify(volumes, null, 2));
-  for (const line of volumeLines(volumes, node)) printLine(line);
+  for (const line of volumeLines(volumes, status)) printLine(line);
 }
 
-/** What `volume status` shows of the volumes, as the agent of `node` knows them. */
-export function volumeLines(volumes: readonly VolumeStatus[], node: string): string[] {
+/** What `volume status` shows of the volumes, as the agent that reported `status` knows them. */
+export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocument): string[] {
+  const { node } = status;
+  const problems = reportedHealth(status).problems.filter(({ subject }) =>
+    subject.kind === "volume"
+  );
   const rows = volumes.map((volume) => [
     volume.name,
     roleOf(volume),
@@ -212,11 +222,15 @@ export function volumeLines(volumes: readonly VolumeStatus[], node: string): str
   const header = ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEERS", "UP TO DATE"];
   return [
     ...formatTable(header, rows),
-    // The first line about a split brain repeats its warning.
-    ...volumes.flatMap((each) => [
-      ...progressLines(each, node),
-      ...splitLines(each, node).slice(1),
-    ]),
+    ...volumes.flatMap((each) => {
+      // The problem already describes a split brain and its remedies, but not the two sides.
+      const sides = splitLines(each, node).slice(1, -1);
+      const details = [...sides, ...progressLines(each)];
+      return [
+        ...problems.filter(({ subject }) => subject.name === each.name).flatMap(problemLines),
+        ...(details.length === 0 ? [] : ["", ...details]),
+      ];
+    }),
     ...volumes.flatMap(({ name, device }) =>
       device ? [`volume ${name} is ${device} on ${node}`] : []
     ),

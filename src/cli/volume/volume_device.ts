@@ -11,7 +11,7 @@ import type { Config, MountResource } from "../../config/types.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { isStoppedByOperator } from "../../status/warnings.ts";
+import { isStoppedByOperator } from "../../status/health/survey.ts";
 import { askAgent, hasSocket } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printError } from "../base/output.ts";

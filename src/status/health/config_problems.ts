@@ -137,8 +137,10 @@ function mismatches(survey: Survey): Problem[] {
     });
 }
 
-function differingFiles({ files = [], cluster }: StatusDocument): Problem[] {
+function differingFiles({ files = [], cluster, groups }: StatusDocument): Problem[] {
+  const unready = groups.flatMap(({ unready = {} }) => Object.values(unready));
   return files.flatMap(({ path, hashes }) => {
+    if (unready.some((lack) => lack.includes(path))) return [];
     const entries = Object.entries(hashes);
     if (new Set(Object.values(hashes)).size < 2) return [];
     const versions = Map.groupBy(

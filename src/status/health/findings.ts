@@ -9,8 +9,8 @@ import { count, formatBytes } from "../amounts.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "./codes.ts";
 
-/** The findings in a heartbeat must not slow down a serial link. These are the limits. */
-const MOST_SENT = 12;
+/** The most findings in one heartbeat, which must not become too long for a serial link. */
+export const MOST_SENT = 12;
 const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
 
 function found(code: Code, name: string, detail = ""): Finding {

@@ -58,9 +58,14 @@ class Aftermath {
   /** Whether the group would be serving again without an administrator. */
   serves(group: GroupStatus): boolean {
     if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
+    // The other nodes place their groups without regard to one that continues without quorum.
+    const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
+    if (isApart(group)) return true;
     const claims = group.ties.placed.flatMap((name) => {
       const each = this.#survey.document.groups.find((other) => other.name === name);
-      if (each?.ties === undefined || each.why?.rule === "operator-stop") return [];
+      if (each?.ties === undefined || each.why?.rule === "operator-stop" || isApart(each)) {
+        return [];
+      }
       const at = this.#stays(each) ? each.owner! : undefined;
       const nodes = [...(at === undefined ? [] : [at]), ...this.#takers(each)];
       return [{ name, partners: each.ties.partners, rivals: each.ties.rivals, nodes, at }];
@@ -129,7 +134,10 @@ class Aftermath {
     const votes = this.#alive.filter((other) =>
       other.voter !== false && (other === node || this.#isConnected(node, other))
     );
-    return 2 * votes.length > expected;
+    const beyond = this.#survey.offline.filter((other) =>
+      other.voter && this.#survey.isHeardBy(other, node) && this.#isConnected(node, other)
+    );
+    return 2 * (votes.length + beyond.length) > expected;
   }
 
   #isConnected(one: NodeStatus, other: NodeStatus): boolean {

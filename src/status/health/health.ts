@@ -52,6 +52,13 @@ export function reportedHealth(document: StatusDocument): ClusterHealth {
   return document.health ?? healthOf(document);
 }
 
+/** Returns one line with the verdict and the most severe problem. */
+export function headline({ verdict, problems }: ClusterHealth): string {
+  const [first, ...rest] = problems.filter(({ severity }) => severity !== "info");
+  if (first === undefined) return verdict;
+  return `${verdict}: ${first.summary}${rest.length === 0 ? "" : ` (and ${rest.length} more)`}`;
+}
+
 function verdictOf(problems: readonly Problem[]): Verdict {
   if (problems.some(({ stops }) => stops !== undefined)) return "DOWN";
   return problems.some(({ severity }) => severity !== "info") ? "DEGRADED" : "OK";
@@ -63,8 +70,9 @@ function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readines
   if (ready || owner === null) return [];
   const others = candidates.filter(({ node }) => node !== owner);
   const isConfigured = others.every(({ against }) => /_with\)$/.test(against ?? ""));
-  // A node that has announced its shutdown is reported as stopped a moment later.
-  const planned = survey.document.starting || survey.online.some(({ stopping }) => stopping);
+  // A node that is late or shutting down either recovers or becomes a problem of its own shortly.
+  const planned = survey.document.starting ||
+    survey.online.some(({ name }) => !survey.isSteady(name));
   return [problem(isConfigured ? "no-failover-target" : "failover-blocked", "group", name, {
     summary: `Group ${name} cannot fail over: ${reason}`,
     consequence: `${name} stops if ${owner} fails`,

@@ -68,7 +68,9 @@ function missingNode(survey: Survey, node: NodeStatus): Problem {
   const { name, stopping, heardAgo } = node;
   const replicas = volumes.filter((volume) => survey.replicasOf(volume).includes(name));
   const targets = groups.filter(({ candidates }) => candidates?.some(({ node }) => node === name));
+  const hearing = survey.online.filter((other) => !stopping && survey.isHeardBy(node, other));
   const effects = [
+    ...hearing.slice(0, 1).map((other) => `${other.name} still receives its heartbeats`),
     quorum.solo === undefined
       ? `The cluster has ${quorum.votes} of ${quorum.expected} votes`
       : `${quorum.solo} is running the cluster alone until ${name} rejoins`,

@@ -1,7 +1,7 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "./codes.ts";
-import { findingsOf } from "./findings.ts";
+import { findingsOf, MOST_SENT } from "./findings.ts";
 
 /** A finding together with the node that reports it. */
 export interface Report {
@@ -48,10 +48,25 @@ export class Survey {
 
   /** Whether either node reports that it does not receive the other's heartbeats over a link. */
   isLinkDown(index: number, one: string, other: string): boolean {
-    return this.isSteady(one) && this.isSteady(other) &&
-      this.reports("link-down", String(index)).some(({ node, detail }) =>
-        (node === one || node === other) && detail.split(" ").includes(node === one ? other : one)
-      );
+    const ends = this.online.filter(({ name }) => name === one || name === other);
+    if (ends.length < 2 || ends.some(({ stopping }) => stopping)) return false;
+    const isDown = (at: number) => this.#misses(one, other, at) || this.#misses(other, one, at);
+    // A late node that has lost all its links is about to be reported as unreachable.
+    const shared = Math.min(...ends.map(({ links }) => links.length));
+    const isDying = ends.some(({ state }) => state === "late") &&
+      Array.from({ length: shared }, (_, at) => at).every(isDown);
+    return isDown(index) && !isDying;
+  }
+
+  #misses(receiver: string, sender: string, link: number): boolean {
+    return this.reports("link-down", String(link))
+      .some(({ node, detail }) => node === receiver && detail.split(" ").includes(sender));
+  }
+
+  /** Whether another node reports that it still receives the heartbeats of an offline node. */
+  isHeardBy(offline: NodeStatus, { name, findings, links }: NodeStatus): boolean {
+    return findings !== undefined && findings.length < MOST_SENT &&
+      offline.links.slice(0, links.length).some((_, at) => !this.#misses(name, offline.name, at));
   }
 
   /** Returns the volumes of a group. */

@@ -178,7 +178,8 @@ function splitBrain(survey: Survey, volume: VolumeStatus): Problem[] {
 function keep(volume: string, kept: string, lost: string, swaps: boolean): Remedy {
   return destructive(
     lost,
-    `Keep the data on ${kept} and DESTROY the changes on ${lost}`,
+    `Keep the data on ${kept} and DESTROY the changes on ${lost}` +
+      (swaps ? `. The last step is refused until ${lost} reports the split brain again` : ""),
     ...(!swaps ? [] : [
       run(lost, "Stop the agent", "systemctl stop bascule"),
       confirmed(kept, "Promote the replica", `bascule volume promote ${volume} --force`),
@@ -206,8 +207,10 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
       )],
     })
   );
-  // A node that is missing or shutting down explains why its replica is not connected.
-  const isWhole = survey.document.quorum.have && replicas.every((node) => survey.isSteady(node));
+  const copying = survey.reports("resync-running", name).length > 0;
+  // A node that is missing, late or shutting down explains why its replica is not connected.
+  const isWhole = survey.document.quorum.have &&
+    replicas.every((node) => copying ? survey.isOnline(node) : survey.isSteady(node));
   if (stopped.length > 0 || !isWhole) return stopped;
   const [down] = survey.reports("replication-down", name);
   if (down !== undefined) {
@@ -221,7 +224,6 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
     })];
   }
   if (behind === undefined) return [];
-  const copying = survey.reports("resync-running", name).length > 0;
   return [problem(copying ? "resync-running" : "replica-out-of-sync", "volume", name, {
     at: behind,
     summary: `The replica of volume ${name} on ${behind} is ` +

@@ -6,8 +6,9 @@
  */
 
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import { replicaNodes } from "../volume_warnings.ts";
-import { warningsOf } from "../warnings.ts";
+import { headline, reportedHealth } from "../health/health.ts";
+import { replicaNodes } from "../health/survey.ts";
+import type { Problem } from "../health/types.ts";
 
 /** An answer. */
 export interface Health {
@@ -16,16 +17,13 @@ export interface Health {
   readonly text: string;
 }
 
-/** Can this node decide, and is there nothing that an operator should not overlook? */
+/** Passes only if the verdict is `OK`. */
 export function nodeHealth(document: StatusDocument): Health {
-  const { node, quorum: { have, votes, expected } } = document;
-  const counted = `${votes} of ${expected} votes`;
-  if (!have) return { well: false, text: `${node} has no quorum (${counted})` };
-  const troubles = warningsOf(document).filter(({ level }) => level !== "note");
-  const [first] = troubles;
-  if (first === undefined) return { well: true, text: `${node} is healthy (${counted})` };
-  const more = troubles.length === 1 ? "" : ` (and ${troubles.length - 1} more)`;
-  return { well: false, text: `${first.text}${more}` };
+  const { node, quorum: { votes, expected } } = document;
+  const health = reportedHealth(document);
+  return health.verdict === "OK"
+    ? { well: true, text: `${node} is healthy (${votes} of ${expected} votes)` }
+    : { well: false, text: headline(health) };
 }
 
 /** Does the node that answers run the group, wholly, now? */
@@ -49,7 +47,11 @@ export function groupHealth(
 }
 
 /** Does every replica of these volumes hold every write, so that any of their nodes may be lost? */
-export function syncHealth(volumes: readonly VolumeStatus[], node: string): Health {
+export function syncHealth(
+  volumes: readonly VolumeStatus[],
+  node: string,
+  problems: readonly Problem[] = [],
+): Health {
   for (const volume of volumes) {
     const { name, upToDate, peers, connection, role } = volume;
     const nodes = replicaNodes(volume, node);
@@ -68,6 +70,10 @@ export function syncHealth(volumes: readonly VolumeStatus[], node: string): Heal
     if (dirty !== undefined) {
       return { well: false, text: `${name}: some blocks may be out of sync on ${dirty.node}` };
     }
+    const problem = problems.find(({ severity, subject }) =>
+      severity === "critical" && subject.kind === "volume" && subject.name === name
+    );
+    if (problem !== undefined) return { well: false, text: problem.summary };
   }
   const names = volumes.map(({ name }) => name).join(", ");
   return {

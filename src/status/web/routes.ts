@@ -33,7 +33,7 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
     case "/health":
       return health(nodeHealth(document));
     case "/health/volumes":
-      return health(syncHealth(volumes, node));
+      return health(syncHealth(volumes, node, document.health?.problems));
   }
   const [, kind, name] = /^\/health\/(groups|volumes)\/([^/]+)$/.exec(path) ?? [];
   if (kind === "groups") {
@@ -44,7 +44,7 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
     const volume = volumes.find((each) => each.name === name);
     return volume === undefined
       ? absent("volume", name, volumes)
-      : health(syncHealth([volume], node));
+      : health(syncHealth([volume], node, document.health?.problems));
   }
   return plain(
     404,

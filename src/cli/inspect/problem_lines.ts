@@ -1,0 +1,91 @@
+/** Formats the verdict, the problems and the failover forecast for a terminal. */
+import { count } from "../../status/amounts.ts";
+import type {
+  ClusterHealth,
+  Problem,
+  Readiness,
+  Remedy,
+  SingleFailure,
+  Step,
+} from "../../status/health/types.ts";
+
+/** The width that `status` and `health` do not exceed, except with a very long path in a command. */
+export const WIDTH = 100;
+
+/** Breaks a text into lines. The first begins with `first`, and the others with `indent`. */
+export function wrapped(text: string, first = "", indent = "  "): string[] {
+  const lines = [];
+  let [line, isEmpty] = [first, true];
+  // A quoted command stays on one line, so that it can be copied.
+  for (const word of text.match(/"bascule [^"\n]{1,70}"\S*|\S+/g) ?? []) {
+    if (!isEmpty && line.length + 1 + word.length > WIDTH) {
+      lines.push(line);
+      [line, isEmpty] = [indent, true];
+    }
+    line += isEmpty ? word : ` ${word}`;
+    isEmpty = false;
+    for (; line.length > WIDTH; line = indent + line.slice(WIDTH)) lines.push(line.slice(0, WIDTH));
+  }
+  return [...lines, line];
+}
+
+/** Returns a line such as "DEGRADED: 2 problems (1 planned)". */
+export function verdictLine({ verdict, problems }: ClusterHealth): string {
+  const counted = problems.filter(({ severity }) => severity !== "info");
+  const planned = counted.filter((each) => each.planned).length;
+  if (counted.length === 0) return `${verdict}: no problems`;
+  return `${verdict}: ${count(counted.length, "problem")}${planned ? ` (${planned} planned)` : ""}`;
+}
+
+/** Returns the lines of a problem, beginning with an empty line. */
+export function problemLines(problem: Problem): string[] {
+  const { severity, code, since, planned, summary, consequence, remedies } = problem;
+  const began = since === null ? "" : `, since ${since.replace(/\.\d+Z$/, "Z")}`;
+  return [
+    "",
+    `${severity.toUpperCase()} ${code}${planned ? " (planned)" : ""}${began}`,
+    ...wrapped(summary, "  "),
+    ...wrapped(consequence, "  "),
+    ...remedies.flatMap((remedy, index) =>
+      remedyLines(remedy, remedies.length === 1 ? "Action" : `Option ${index + 1}`)
+    ),
+  ];
+}
+
+function remedyLines({ text, destroys, steps }: Remedy, label: string): string[] {
+  const warning = destroys === null ? "" : ` (DESTROYS DATA on ${destroys})`;
+  return [
+    ...wrapped(text, `  ${label}${warning}: `, "    "),
+    ...steps.flatMap((step, index) => stepLines(step, `    ${index + 1}. `)),
+  ];
+}
+
+function stepLines({ node, text, command }: Step, number: string): string[] {
+  const indent = " ".repeat(number.length);
+  if (command === null) return wrapped(`On ${node}: ${text}`, number, indent);
+  const start = `${number}On ${node}, run:`;
+  const line = `${start} ${command}`;
+  if (line.length <= WIDTH) return [line];
+  // The shell joins lines that end with a backslash, so the command can still be pasted.
+  const lines: string[] = [];
+  for (const word of command.match(/(?:'[^']*'|\\.|\S)+/g) ?? []) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (lines.length > 0 && longer.length + 2 <= WIDTH) lines[lines.length - 1] = longer;
+    else lines.push(indent + word);
+  }
+  return [start, ...lines.join(" \\\n").split("\n")];
+}
+
+/** Says why a group cannot fail over, and which failures would stop it. */
+export function forecastLines({ group, reason, stoppedBy }: Readiness): string[] {
+  if (stoppedBy.length === 0) return [];
+  return [
+    ...(reason === null ? [] : wrapped(`${group} cannot fail over: ${reason}`)),
+    ...wrapped(`${group} would stop if one of these failed: ${stoppedBy.map(partName).join(", ")}`),
+  ];
+}
+
+function partName({ kind, node, name }: SingleFailure): string {
+  if (kind === "node") return `node ${node}`;
+  return kind === "disk" ? `the disk of ${name} on ${node}` : `link ${name} of ${node}`;
+}

@@ -1,0 +1,24 @@
+/** Generates the reference of problem codes, `docs/reference/problems.md`. */
+import { CODES } from "./codes.ts";
+
+const OPENING = `# Problem reference
+
+\`bascule status\`, \`bascule health\`, the status page, notifications and metrics identify each problem
+by one of these codes. Codes never change, but later versions may add more.
+[Monitoring](../monitoring.md#health) explains the verdict and the severities. The remedy depends on
+the state of the cluster, so \`bascule status\` shows it with each problem.
+
+A *planned* problem counts for the verdict, but is not an alarm. Other problems are also marked as
+planned while an agent is starting or shutting down.
+
+| Code | Severity | Meaning |
+| --- | --- | --- |
+`;
+
+/** Returns the whole page. */
+export function problemsPage(): string {
+  return OPENING +
+    Object.entries(CODES).map(([code, { severity, planned, explanation }]) =>
+      `| \`${code}\` | ${severity}${planned ? ", planned" : ""} | ${explanation} |\n`
+    ).join("");
+}

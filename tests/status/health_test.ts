@@ -1,0 +1,259 @@
+import assert from "node:assert/strict";
+import type {
+  GroupStatus,
+  NodeStatus,
+  StatusDocument,
+  VolumeStatus,
+} from "../../src/status/types.ts";
+import { groupHealth, nodeHealth, syncHealth } from "../../src/status/web/health.ts";
+import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
+import { healthOf, isAlarm } from "../../src/status/health/health.ts";
+import { DOCUMENT, HEALTHY as WELL, RUNNING } from "./fixtures.ts";
+
+type Change = Partial<StatusDocument>;
+
+const ids = (change: Change) => {
+  const { verdict, problems } = healthOf({ ...WELL, ...change });
+  return [verdict, ...problems.map(({ id }) => id)].join(" ");
+};
+const first = (change: Change) => healthOf({ ...WELL, ...change }).problems[0]!;
+const commands = (change: Change) =>
+  first(change).remedies.map(({ steps }) =>
+    steps.flatMap(({ node, command }) => command === null ? [] : `${node}: ${command}`).join("; ")
+  );
+
+const node = (changes: Record<string, Partial<NodeStatus>>): Change => ({
+  nodes: WELL.nodes.map((each) => ({ ...each, ...changes[each.name] })),
+});
+const group = (change: Partial<GroupStatus>) => ({ groups: [{ ...WELL.groups[0]!, ...change }] });
+const volume = (change: Partial<VolumeStatus>) => ({
+  volumes: [{ ...WELL.volumes[0]!, ...change }],
+});
+const peer = (change: object) => ({ peers: [{ ...WELL.volumes[0]!.peers[0]!, ...change }] });
+const quorum = (change: Partial<StatusDocument["quorum"]>) => ({
+  quorum: { ...WELL.quorum, ...change },
+});
+const config = (change: Partial<typeof RUNNING>) => ({ config: { ...RUNNING, ...change } });
+
+const OFF = { state: "offline" } as const;
+const ALONE = {
+  ...node({ node2: OFF, witness: OFF }),
+  ...quorum({ have: false, votes: 1 }),
+  ...group({ state: "frozen" }),
+};
+const PAIR = { ...ALONE, nodes: ALONE.nodes!.slice(0, 2) };
+const SIDE = { dirtyBlocks: 1, lastWrite: 0, primarySince: 0 };
+const SPLIT = { reason: "both were written", blocks: 2, own: SIDE, peer: SIDE };
+const WATCHDOG = { device: "/dev/watchdog", timeout: 5, required: false, problem: "busy" };
+const FENCE = { node: "node2", state: "pending", attempts: 1, detail: "" } as const;
+const LINK = WELL.nodes[1]!.links[0]!;
+
+/** The conditions that only node1 can see. */
+const LOCAL: readonly (readonly [string, Change])[] = [
+  ["DEGRADED state-directory:node1", { stateDirectory: "The disk of /s on node1 IS FULL" }],
+  ["DEGRADED watchdog-failed:node1", { watchdog: { ...WATCHDOG, state: "failed" } }],
+  ["DEGRADED watchdog-resetting:node1", { watchdog: { ...WATCHDOG, state: "resetting" } }],
+  ["DEGRADED config-invalid:node1", config({ problem: "/f:1:2: bad secret" })],
+  ["DEGRADED config-not-applied:node1", config({ file: "cccc", refused: ["key was secret"] })],
+  ["DOWN group-frozen:web", group({ state: "frozen" })],
+  ["DEGRADED stray-copy:web:node1", group({ strays: ["process 7"] })],
+  [
+    "DEGRADED resource-failed:web:node1:ip:x",
+    group({ resources: [{ id: "ip:x", kind: "ip", state: "unclean" }] }),
+  ],
+  ["DEGRADED split-brain:data", volume({ split: SPLIT, standAlone: "diverged" })],
+  ["DEGRADED disk-failed:data:node1", volume({ failure: "I/O error" })],
+  ["DEGRADED disk-file-lost:data:node1", volume({ fileLost: "/d was deleted" })],
+  ["DOWN disk-full:data:node1", volume({ full: true })],
+  ["DOWN volume-frozen:data", volume({ frozen: true })],
+  ["DEGRADED volume-cannot-grow:data:node1", volume({ growth: { size: 1, problem: "no room" } })],
+  ["DEGRADED replication-down:data", volume(peer({ why: "refused" }))],
+  ["DEGRADED replication-mtu:data", volume(peer({ path: "1500 bytes" }))],
+  ["DEGRADED replication-stopped:data:node1", volume({ standAlone: "disconnected" })],
+  ["DEGRADED link-down:0", node({ node2: { links: [{ ...LINK, up: false }] } })],
+  ["DEGRADED link-mtu:0", node({ node2: { links: [{ ...LINK, narrow: true }] } })],
+];
+
+const SHARED: readonly (readonly [string, Change])[] = [
+  ["OK", {}],
+  ["OK", node({ node2: { state: "late" } })],
+  ["DOWN no-quorum:web", ALONE],
+  ["DEGRADED no-quorum:web", { ...ALONE, ...group({}) }],
+  ["DOWN not-a-member:node1", { ...ALONE, unknownTo: ["node2"] }],
+  ["DOWN waiting-for-peer:web", { ...PAIR, ...quorum({ have: false, joint: false }) }],
+  ["DOWN fencing-pending:node2", { ...PAIR, ...quorum({ have: false, fence: FENCE }) }],
+  ["DOWN fencing-failed:node2", {
+    ...PAIR,
+    ...quorum({ have: false, fence: { ...FENCE, detail: "no" } }),
+  }],
+  ["DEGRADED voters-blocked:web", quorum({ problem: "a change is incomplete" })],
+  ["DOWN key-mismatch:node1", { ...ALONE, otherKey: true, otherKeyFrom: ["node2", "witness"] }],
+  ["DOWN key-mismatch:web", { ...PAIR, otherKey: true, otherKeyFrom: ["node2"] }],
+  ["DEGRADED key-mismatch:node2", { ...node({ node2: OFF }), otherKey: true }],
+  [
+    "DEGRADED node-unreachable:node2 foreign-key:web",
+    { ...node({ node2: OFF }), otherKey: true, otherKeyFrom: [] },
+  ],
+  [
+    "DEGRADED key-removed:node2",
+    { ...node({ node2: OFF }), removedKeys: [{ node: "node2", key: 1, refused: true }] },
+  ],
+  ["DEGRADED maintenance:web", { maintenance: true }],
+  ["DEGRADED node-standby:node2", node({ node2: { state: "standby" } })],
+  ["DEGRADED node-joining:witness", node({ witness: { voter: false } })],
+  ["DEGRADED node-unfit:node2", node({ node2: { unfit: "no watchdog" } })],
+  ["DEGRADED slow-votes:witness", node({ witness: { voteTime: 300 } })],
+  ["DEGRADED ping-failed:node2", node({ node2: { reach: { "192.0.2.254": false } } })],
+  ["DEGRADED config-mismatch:node1", { ...config({}), ...node({ node1: { config: "bbbb" } }) }],
+  ["DEGRADED voters-outdated:web", config({ voters: "witness has no vote yet" })],
+  ["DEGRADED push-waiting:web", config({ waitsFor: "witness to join" })],
+  ["OK file-differs:web:/s", { files: [{ path: "/s", hashes: { node1: "aa", node2: "bb" } }] }],
+  ["DOWN group-down:web", group({ state: "stopped", owner: null })],
+  ["DOWN group-failed:web", group({ state: "failed", failed: { node1: "x", node2: "y" } })],
+  ["DOWN group-in-transition:web", group({ state: "starting" })],
+  [
+    "DEGRADED group-stopped:web",
+    group({
+      state: "stopped",
+      why: { action: "none", rule: "operator-stop", text: "", known: {} },
+    }),
+  ],
+  ["DEGRADED group-banned:web:node2", group({ failed: { node2: "it did not stop" } })],
+  ["DEGRADED group-unready:web:node2", group({ unready: { node2: "no such user" } })],
+  ["OK stray-search:web", group({ searching: ["node2"] })],
+  ["OK no-failover-target:web", group({ candidates: WELL.groups[0]!.candidates!.slice(0, 1) })],
+  [
+    "DEGRADED failover-blocked:web",
+    group({ candidates: [{ node: "node2", against: "has an old copy", reaches: null, of: 0 }] }),
+  ],
+  ["DEGRADED disk-changed:data:node2", volume({ changed: { node2: "it was mounted" } })],
+  ["DEGRADED replica-out-of-sync:data:node2", volume({ upToDate: ["node1"] })],
+  ["DEGRADED resync-running:data:node2", { volumes: DOCUMENT.volumes }],
+];
+
+Deno.test("each condition is exactly one problem", () => {
+  for (const [expected, change] of [...LOCAL, ...SHARED]) assert.equal(ids(change), expected);
+});
+
+Deno.test("a witness reports what only another node can see, under the same id", () => {
+  const replicas = ["node1", "node2"].map((node) => ({
+    node,
+    disk: "UpToDate",
+    outOfSyncBytes: 0,
+  }));
+  for (const [expected, change] of LOCAL) {
+    const findings = forHeartbeat(findingsOf({ ...WELL, ...change }));
+    const seen = {
+      node: "witness",
+      ...node({ node1: { findings } }),
+      ...volume({ role: "Unknown", disk: "Diskless", connection: "StandAlone", peers: replicas }),
+    };
+    assert.equal(ids(seen), expected);
+    assert.doesNotMatch(JSON.stringify([findings, first(change)]), /secret/);
+  }
+});
+
+Deno.test("the findings in a heartbeat are limited in number and length", () => {
+  const many = Array.from(
+    { length: 100 },
+    () => ({ code: "c", name: "n", detail: "x".repeat(5000) }),
+  );
+  assert.ok(JSON.stringify(forHeartbeat(many)).length < 1200);
+});
+
+Deno.test("a dead node is one problem, and a node that was shut down is not an alarm", () => {
+  const lost = (stopping?: true) => ({
+    ...node({ node2: { ...OFF, ...(stopping && { stopping }), links: [{ ...LINK, up: false }] } }),
+    ...volume({ upToDate: ["node1"], ...peer({ why: "nothing was heard" }) }),
+  });
+  assert.equal(ids(lost()), "DEGRADED node-unreachable:node2");
+  assert.equal(ids(lost(true)), "DEGRADED node-stopped:node2");
+  assert.deepEqual([isAlarm(first(lost())), isAlarm(first(lost(true)))], [true, false]);
+});
+
+Deno.test("the way to continue alone depends on the quorum mode and on the volumes", () => {
+  const waiting = { ...PAIR, ...quorum({ have: false, mode: "fencing", joint: false }) };
+  assert.equal(commands(ALONE)[1], "node1: bascule volume promote data --force");
+  assert.equal(first(ALONE).remedies[1]!.destroys, "node2");
+  assert.equal(commands({ ...ALONE, volumes: [] })[1], "node1: bascule quorum force");
+  assert.equal(commands(waiting)[1], "node1: bascule volume promote data --force");
+  assert.equal(commands({ ...waiting, volumes: [] })[1], "node1: bascule confirm-off node2");
+});
+
+Deno.test("a split brain offers both choices by name, even while the peer is offline", () => {
+  const split = { ...node({ node2: OFF }), ...volume({ split: SPLIT }) };
+  assert.deepEqual(first(split).remedies.map(({ destroys }) => destroys), ["node2", "node1"]);
+  assert.equal(commands(split)[0], "node2: bascule volume discard data");
+  assert.match(commands(split)[1]!, /node2: bascule volume promote.*node1: bascule volume discard/);
+  assert.deepEqual(commands(volume({ split: SPLIT, discard: true })), []);
+});
+
+Deno.test("no remedy recreates or closes the only replica that has all writes", () => {
+  for (const loss of [{ failure: "I/O error" }, { fileLost: "/d was deleted" }]) {
+    assert.deepEqual(commands(volume({ ...loss, upToDate: ["node1"] })), [""]);
+  }
+});
+
+Deno.test("agents are restarted for a pushed configuration in one problem, the active node last", () => {
+  const findings = [{ code: "restart-required", name: "", detail: "cluster.keepalive changes" }];
+  const pushed = {
+    ...config({ pushed: "bbbb", file: "bbbb", restart: ["cluster.keepalive was 1s"] }),
+    ...node({ node2: { findings }, witness: { config: "bbbb" } }),
+  };
+  assert.equal(ids(pushed), "DEGRADED restart-required:web");
+  assert.match(commands(pushed)[0]!, /^node2: systemctl restart bascule; node1: /);
+});
+
+Deno.test("/health passes only if the verdict is OK", () => {
+  assert.deepEqual(nodeHealth(WELL), { well: true, text: "node1 is healthy (3 of 3 votes)" });
+  assert.equal(syncHealth(WELL.volumes, "node1").well, true);
+  assert.equal(groupHealth(WELL.groups[0]!, "node1").well, true);
+  assert.deepEqual(nodeHealth({ ...WELL, volumes: DOCUMENT.volumes }), {
+    well: false,
+    text: "DEGRADED: The replica of volume data on node2 is being resynchronized.",
+  });
+  assert.equal(nodeHealth({ ...WELL, ...node({ node2: { state: "standby" } }) }).well, false);
+  const lost = first(volume({ fileLost: "/d was deleted" }));
+  assert.equal(syncHealth(WELL.volumes, "node1", [lost]).well, false);
+});
+
+Deno.test("a group is well on the one node that runs all of it", () => {
+  const group = WELL.groups[0]!;
+  const [first, ...rest] = group.resources;
+  for (
+    const [other, node, why] of [
+      [group, "node2", "web is running on node1, not on node2"],
+      [{ ...group, state: "frozen" }, "node1", "web is frozen on node1"],
+      [
+        { ...group, owner: null, state: "stopped" },
+        "node1",
+        "web is stopped",
+      ],
+      [
+        { ...group, resources: [{ ...first!, state: "failed" }, ...rest] },
+        "node1",
+        "web is active on node1, but the state of volume:data is failed",
+      ],
+    ] as const
+  ) assert.deepEqual(groupHealth(other, node), { well: false, text: why });
+});
+
+Deno.test("a witness knows of replicas what the record says", () => {
+  const seen = {
+    ...WELL.volumes[0]!,
+    role: "Unknown" as const,
+    disk: "Diskless" as const,
+    connection: "StandAlone" as const,
+    peers: ["node1", "node2"].map((node) => ({
+      node,
+      disk: "UpToDate",
+      outOfSyncBytes: 0,
+    })),
+  };
+  assert.equal(ids({ node: "witness", volumes: [seen] }), "OK");
+  assert.equal(syncHealth([seen], "witness").well, true);
+  assert.match(
+    syncHealth([{ ...seen, upToDate: ["node1"] }], "witness").text,
+    /node2 is out of sync/,
+  );
+});
