@@ -29,7 +29,7 @@ import { AgentError } from "./agent_error.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
-import { FenceRunner } from "./fencing/fence_runner.ts";
+import { type FencePorts, FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups, type GroupsPorts } from "./groups/groups.ts";
 import { HealthWatch } from "./health/health_watch.ts";
 import { KeyRing } from "./links/key_ring.ts";
@@ -41,7 +41,7 @@ import { Readiness } from "./groups/readiness.ts";
 import { type NoticeCarrier, Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
-import { SelfFences, selfFenceTexts } from "./fencing/self_fences.ts";
+import { selfFence, SelfFences } from "./fencing/self_fences.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
@@ -126,8 +126,7 @@ export class Agent {
     try {
       // First of all: it finds an agent that runs already, and nothing of that one is to be touched.
       this.#api = serving = api(this);
-      const event = this.#dispatch.bind(this);
-      this.#fences = new FenceRunner(config, node.name, { event, note: init.note });
+      this.#fences = new FenceRunner(config, node.name, this.#fencePorts());
       const runsGroups = config.groups.some(({ candidates }) => candidates.includes(node.name));
       this.#watchdog = new WatchdogKeeper(runsGroups ? config.cluster.watchdog : undefined, {
         active: () => this.#groups.active,
@@ -163,6 +162,7 @@ export class Agent {
       this.#file = new ConfigFile(config, node.name, (file) => this.#fileChanged(file));
       this.#requests = new Requests({
         ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
+        fences: this.#fences,
         file: () => this.readFile(),
         parked: () => this.#ended.resolve("parked"),
         event: (event) => this.#dispatch(event),
@@ -271,6 +271,7 @@ export class Agent {
       ...this.#reception.described(document),
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),
+      ...this.#fences.status,
       ...(watchdog && { watchdog }),
       ...(problem !== null && { stateDirectory: problem }),
     };
@@ -282,6 +283,14 @@ export class Agent {
     return this.#file.read();
   }
 
+  #fencePorts(): FencePorts {
+    return {
+      event: (event) => this.#dispatch(event),
+      note: this.#init.note,
+      lastHeard: (peer) => this.#shell.state.membership.peers.get(peer)?.lastHeard ?? null,
+    };
+  }
+
   #groupsPorts(): GroupsPorts {
     return {
       promote: (volume, record) => this.#promote(volume, record),
@@ -291,7 +300,12 @@ export class Agent {
       sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
       vacate: (address) => this.#volumes.vacate(address),
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
-      selfFence: (group, left) => this.#selfFence(group, left),
+      selfFence: (group, left) =>
+        selfFence(this.#init, this.#watchdog, this.#dispatch.bind(this), {
+          group,
+          left,
+          cleanups: this.#groups.cleanups(group),
+        }),
       event: (event) => this.#dispatch(event),
       note: this.#init.note,
     };
@@ -405,21 +419,6 @@ export class Agent {
     // A timer that fires too early would find nothing due.
     const wait = Math.min(Math.ceil(asked), Math.max(TICK_LEAST, keepalive / TICKS));
     this.#wake = setTimeout(() => this.#dispatch({ type: "tick" }), Math.max(0, wait));
-  }
-
-  /** The last step of a stop that failed. Resolves only if this machine is not reset. */
-  async #selfFence(group: string, left: string): Promise<void> {
-    const { journal, node, note } = this.#init;
-    const said = { level: "error", group, node: node.name, known: { left } } as const;
-    const { reason, text, unfit, failed } = selfFenceTexts(node.name, group, left);
-    note({ ...said, rule: "self-fence", text });
-    journal.flush();
-    const cleanups = this.#groups.cleanups(group);
-    new SelfFences(this.#init.config.paths.state).add(group, reason, cleanups);
-    this.#dispatch({ type: "unfit", reason: unfit });
-    await this.#watchdog.reset(boottimeMs());
-    note({ ...said, rule: "self-fence-failed", text: failed });
-    this.#dispatch({ type: "unfit", reason: null });
   }
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {

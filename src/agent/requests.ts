@@ -12,6 +12,7 @@ import {
   type StatusProvider,
 } from "../status/api.ts";
 import { AgentError, inDirectory } from "./agent_error.ts";
+import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
@@ -20,6 +21,7 @@ import { lackOf } from "../resource/host/prerequisites.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
+  readonly fences: Pick<FenceRunner, "fenceByHand">;
   readonly event: (event: ClusterEvent) => void;
   readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
 }
@@ -57,6 +59,7 @@ export class Requests {
   async command(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
+    if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;
       const what = resource ?? group ?? "the agent";

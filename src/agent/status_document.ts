@@ -129,11 +129,15 @@ function announced(state: ClusterState, node: string): Pick<NodeStatus, "stoppin
   };
 }
 
-function surroundings(state: ClusterState, name: string): Pick<GroupStatus, "searching" | "ties"> {
+function surroundings(
+  state: ClusterState,
+  name: string,
+): Pick<GroupStatus, "searching" | "ties" | "requiresFence"> {
   const group = state.groups.get(name)!;
   const searching = searchingNodes(state, group);
   const { placed, partners, rivals } = group.ties;
   return {
+    ...(group.config.requiresFence && { requiresFence: true }),
     ...(searching.length > 0 && { searching }),
     ...(placed.length > 1 && { ties: { placed, partners, rivals } }),
   };

@@ -17,6 +17,7 @@ import { drillCommand } from "./operate/drill.ts";
 import { eventsCommand } from "./inspect/events.ts";
 import { explainCommand } from "./inspect/explain.ts";
 import { healthCommand } from "./inspect/health.ts";
+import { fenceCommand } from "./operate/fence.ts";
 import { importCommand } from "./config/import.ts";
 import { initCommand } from "./init/init.ts";
 import { logsCommand } from "./inspect/logs.ts";
@@ -71,6 +72,7 @@ export const commands: readonly Command[] = [
   drillCommand,
   shutdownCommand,
   cleanupCommand,
+  fenceCommand,
   confirmOffCommand,
   commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [
     quorumForceCommand,

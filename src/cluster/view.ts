@@ -202,9 +202,9 @@ export function view(state: ClusterState, now: number): ClusterView {
 }
 
 function pairView(state: ClusterState): Pick<ClusterView["quorum"], "solo" | "joint" | "fence"> {
-  if (state.config.cluster.quorum === "majority") return {};
-  const solo = knownCluster(state)?.solo;
   const fence = fenceView(state);
+  if (state.config.cluster.quorum === "majority") return fence === null ? {} : { fence };
+  const solo = knownCluster(state)?.solo;
   return {
     joint: state.pair.joint,
     ...(solo !== undefined && { solo }),
@@ -212,14 +212,10 @@ function pairView(state: ClusterState): Pick<ClusterView["quorum"], "solo" | "jo
   };
 }
 
-function fenceView({ fencing, membership }: ClusterState): FenceView | null {
-  const { pending, attempt, failures, detail } = fencing;
-  const [other] = membership.peers.keys();
-  if (pending !== null) {
-    return { node: pending.node, state: "pending", attempts: attempt, detail };
-  }
-  if (failures === 0 || other === undefined) return null;
-  return { node: other, state: "failed", attempts: attempt, detail };
+function fenceView({ fencing }: ClusterState): FenceView | null {
+  const { pending, target: node, attempt: attempts, failures, detail } = fencing;
+  if (pending === null && failures === 0) return null;
+  return { node, state: pending === null ? "failed" : "pending", attempts, detail };
 }
 
 function nodeView(state: ClusterState, now: number, name: string, witness: boolean): NodeView {

@@ -17,8 +17,8 @@ import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
 import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./sections/heartbeat_room.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
-import { type NodeSet, readNodes } from "./sections/nodes.ts";
 import { readNotify } from "./sections/notify.ts";
+import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table } from "./syntax/schema.ts";
 import { readStatus } from "./sections/status.ts";
@@ -56,7 +56,7 @@ export function parseConfig(
     const pathsConfig = readPaths(reader.optional("paths", table)?.value, paths, problems);
     const nodesTable = reader.section("nodes");
     const nodes: NodeSet = nodesTable === undefined
-      ? { declared: new Map(), nodes: [] }
+      ? { declared: new Map(), fences: new Map(), nodes: [] }
       : readNodes(nodesTable, claims, problems, written?.quorum ?? quorumOf(clusterTable));
     const volumes = readVolumes(reader.optional("volumes", table)?.value, {
       nodes,
@@ -74,7 +74,9 @@ export function parseConfig(
       problems,
       ping: written?.ping ?? [],
       hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
+      quorum: written?.quorum,
     });
+    if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
       problems.warning(groupsTable!.at, hidden);
     }

@@ -147,8 +147,28 @@ export interface BoundedCommand {
   readonly timeout: number;
 }
 
-/** One way to switch a node off or to reset it by power. Exit code 0: it is certain that it was. */
-export type FenceMethod = BoundedCommand;
+/** A power device that is controlled by a standard fence agent. */
+export interface FenceAgent {
+  /** The absolute path of the agent. */
+  readonly agent: string;
+  readonly parameters: Readonly<Record<string, string>>;
+  /** By parameter: the file that contains its value. */
+  readonly parameterFiles: Readonly<Record<string, string>>;
+  /** `reboot`: the power is switched on again after it was confirmed to be off. */
+  readonly action: "off" | "reboot";
+  /** Milliseconds for one run of the agent. */
+  readonly timeout: number;
+  /** Milliseconds between two checks of the device. */
+  readonly monitorInterval: number;
+}
+
+/** One way to switch a node off or to reset it. With several devices, all of them must be off. */
+export type FenceMethod = BoundedCommand | FenceAgent | { readonly devices: readonly FenceAgent[] };
+
+/** The commands or agents that a method consists of. */
+export function devicesOf(method: FenceMethod): readonly (BoundedCommand | FenceAgent)[] {
+  return "devices" in method ? method.devices : [method];
+}
 
 /** Milliseconds: a command that got lost on its way to the disk is repeated by then. */
 export const DEFAULT_DISK_TIMEOUT = 30_000;
@@ -315,6 +335,8 @@ export interface GroupConfig {
    * group. Absent: the group may run here again after a cleanup only.
    */
   readonly onStopFailure?: "self-fence";
+  /** It fails over only after its last owner has been fenced. Absent, never false. */
+  readonly requiresFence?: true;
   /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */
   readonly ping: readonly string[];
   /** Groups that start before it and stop after it. Like the next two it is absent, never empty. */

@@ -84,6 +84,9 @@ export const DECISION_RULES = {
   "awaits-room": news(
     "The group is waiting for another group to move, because of a colocation constraint.",
   ),
+  "awaits-fence": news(
+    "The group has `requires_fence`, and is waiting until its last active node has been fenced.",
+  ),
   "standby": news("The node is in standby mode, so its groups move to other nodes."),
   "failback": news("The group is moving back to a preferred node."),
   "failback-soon": news(

@@ -148,6 +148,11 @@ export const VOTER_RULES = {
     "The other node could not be fenced, so no failover takes place.",
     "Power off the other node manually, then run `bascule confirm-off NODE` on the remaining node.",
   ),
+  "fence-device": soon(
+    "A fence device does not respond, or reports that a running node is powered off.",
+    "Repair the device or its configuration, then run `bascule fence --check`.",
+  ),
+  "fence-device-state": news("A fence device responds again, or reports a new power state."),
   "fence-over": news("A fenced node has rejoined the cluster and votes again."),
   "fence-output": news("Output of the fence command."),
   "confirmed-off": news("An administrator confirmed that the node is powered off."),

@@ -51,8 +51,14 @@ export interface RestartCommand {
   readonly disconnect?: boolean;
 }
 
+/** Powers another node off through its fence devices. */
+export interface FenceCommand {
+  readonly type: "fence";
+  readonly node: string;
+}
+
 /** All that an agent can be told. */
-export type AgentCommand = OperatorCommand | VolumeCommand | RestartCommand;
+export type AgentCommand = OperatorCommand | VolumeCommand | RestartCommand | FenceCommand;
 
 /** What the agent gives. */
 export interface StatusProvider {
@@ -301,6 +307,7 @@ export function checkCommand(value: unknown): AgentCommand {
     "maintenance",
     "push",
     "shutdown",
+    "fence",
     "confirmOff",
     "forceQuorum",
     "promote",
@@ -348,8 +355,9 @@ export function checkCommand(value: unknown): AgentCommand {
         { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
         "refuse",
       )(value, "command");
+    case "fence":
     case "confirmOff":
-      return object({ type: oneOf("confirmOff"), node: name }, "refuse")(value, "command");
+      return object({ type: oneOf("fence", "confirmOff"), node: name }, "refuse")(value, "command");
     case "forceQuorum":
       return object({ type: oneOf("forceQuorum") }, "refuse")(value, "command");
     case "promote":

@@ -22,6 +22,7 @@ import type {
   Verified,
   WalkProgress,
 } from "../volume/types.ts";
+import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 
 /** The cluster as one node sees it. */
@@ -48,6 +49,8 @@ export interface StatusDocument {
   readonly scheduling?: "real-time" | "ordinary";
   /** Of the machine that answers; absent: it has none, or may run no group. */
   readonly watchdog?: WatchdogStatus;
+  /** The fence devices of the other nodes; absent: there are none, or this node is a witness. */
+  readonly fenceDevices?: readonly FenceDeviceStatus[];
   /** Somebody who names this cluster seals with a key that the answering node does not have. */
   readonly otherKey?: true;
   /** With `otherKey`: the offline nodes that those heartbeats name as their sender. */
@@ -213,6 +216,8 @@ export interface GroupStatus {
   /** The newest decision about it, in one sentence. */
   readonly reason?: string;
   readonly epoch?: number;
+  /** It fails over only after its active node has been fenced. */
+  readonly requiresFence?: true;
   /** By node: why it will not run there for now. */
   readonly failed?: Readonly<Record<string, string>>;
   /** By node: the same with how often, and in how many milliseconds it may try again by itself. */

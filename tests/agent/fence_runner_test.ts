@@ -14,6 +14,7 @@ async function fence(...methods: FenceMethod[]): Promise<Fenced> {
   const runner = new FenceRunner({ ...base, nodes }, "a", {
     event: (event) => answer.resolve(event as Fenced),
     note: () => {},
+    lastHeard: () => null,
   });
   runner.fence("b", 7);
   const fenced = await answer.promise;

@@ -79,16 +79,16 @@ bad("booting alone is named with its risk", [
   "the other node wrote in the meantime",
 ]);
 
-bad("fencing without a fence command", [['"majority"', '"fencing"'], NO_WITNESS], [
-  '8:8: nodes.a.fence: this key is missing, and with quorum = "fencing" the other node must be ' +
-  'able to fence a; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a ' +
-  "command that exits with status 0 only when a is confirmed to be powered off or " +
-  "power-cycled",
-  '10:8: nodes.b.fence: this key is missing, and with quorum = "fencing" the other node must ' +
-  'be able to fence b; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a ' +
-  "command that exits with status 0 only when b is confirmed to be powered off or " +
-  "power-cycled",
-]);
+bad(
+  "fencing without a fence method",
+  [['"majority"', '"fencing"'], NO_WITNESS],
+  [["8", "a"], ["10", "b"]].map(([line, node]) =>
+    `${line}:8: nodes.${node}.fence: this key is missing, and with quorum = "fencing" the other ` +
+    `node must be able to fence ${node}; add fence = { agent = "ipmilan", parameters = { … } }, ` +
+    'or fence = { command = ["/usr/local/sbin/power", "off"] } with a command that exits with ' +
+    `status 0 only when ${node} is confirmed to be powered off or power-cycled`
+  ),
+);
 
 bad("fencing with a witness", [['"majority"', '"fencing"'], ...FENCES], [
   '8:2: nodes: quorum = "fencing" requires exactly two data nodes, but w is a witness; write ' +
@@ -112,7 +112,8 @@ bad("keys of another mode have no effect", [
 ], [
   '7:15: cluster.fence_delay: warning: this key has no effect with quorum = "majority"; remove it',
   '8:14: cluster.boot_alone: warning: this key has no effect with quorum = "majority"; remove it',
-  '11:9: nodes.a.fence: warning: this key has no effect with quorum = "majority"; remove it',
+  '11:9: nodes.a.fence: warning: with quorum = "majority", only "bascule fence" uses this key; ' +
+  "remove it, or set requires_fence = true in a group",
 ]);
 
 Deno.test("configuration: fencing takes one method or several, in their order", () => {

@@ -92,6 +92,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["Mail channels", "notify channels admins", { kind: '"mail"', to: '["root"]' }],
   ["Webhook channels", "notify channels hook", { kind: '"slack"', url: '"https://example.org/x"' }],
   ["[nodes.NAME]", "nodes node2", {}],
+  ["Fence agents", "nodes node2 fence", { agent: '"ipmilan"' }],
   ["[volumes.NAME]", "volumes data", {}],
   ["replicas", "volumes data replicas node1", {}],
   ["export", "volumes data export", EXPORT],

@@ -35,7 +35,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["How do I uninstall?", "uninstall", /apt purge/],
   ["Is there an arbiter?", "arbiter", /witness/],
   ["Is there a tiebreaker?", "tiebreaker", /witness/],
-  ["Can I fence with IPMI?", "IPMI", /exit with 0 only when/],
+  ["Can I fence with IPMI?", "IPMI", /must succeed only when/],
   ["Do I need STONITH?", "STONITH", /needs no fencing/],
   ["How do I monitor with Nagios?", "Nagios", /\/health/],
   ["Can alerts call a webhook?", "webhook", /\[notify\.channels\./],

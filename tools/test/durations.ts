@@ -7,6 +7,7 @@
 
 /** The approximate duration of each slow file, in seconds. */
 export const SECONDS: Readonly<Record<string, number>> = {
+  "tests/agent/fence_agent_test.ts": 10,
   "tests/agent/persistence_crash_test.ts": 7,
   "tests/agent/watchdog_test.ts": 6,
   "tests/cli/cli_test.ts": 28,
@@ -24,6 +25,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/cluster/one_way_cuts_test.ts": 7,
   "tests/cluster/promotion_test.ts": 7,
   "tests/cluster/push_test.ts": 10,
+  "tests/cluster/required_fence_test.ts": 6,
   "tests/cluster/restart_faults_test.ts": 8,
   "tests/cluster/reunion_failures_test.ts": 15,
   "tests/cluster/shutdown_test.ts": 8,
@@ -60,6 +62,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/export_access_test.ts": 6,
   "tests/e2e/export_test.ts": 7,
   "tests/e2e/failed_disk_test.ts": 11,
+  "tests/e2e/fence_agents_test.ts": 45,
   "tests/e2e/filesystem_test.ts": 14,
   "tests/e2e/frame_size_test.ts": 32,
   "tests/e2e/groups_test.ts": 9,

@@ -15,6 +15,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "e2fsprogs": ["mkfs.ext4", "mkfs.ext3", "mkfs.ext2", "mke2fs", "e2fsck"],
   "faketime": ["faketime"],
   "fdisk": ["sfdisk"],
+  "fence-agents": ["/usr/sbin/fence_ipmilan", "/usr/sbin/fence_dummy"],
   "fio": ["fio"],
   "fuse3": ["fusermount3"],
   "gcc": ["cc"],

@@ -1,18 +1,16 @@
 /**
- * Runs the commands that fence another node (STONITH). Each method is tried once, in the configured
- * order, until one exits with status 0, which confirms that the node is off. A command that hangs
- * is killed together with its process group.
- *
- * The command receives these environment variables: `BASCULE_FENCE_NODE` (the node to fence),
- * `BASCULE_FENCE_ACTION` (`off`: power off or power cycle), `BASCULE_CLUSTER`, and `BASCULE_NODE`
- * (the node that runs the command).
+ * Carries out the fences that the cluster core or an administrator requests, one at a time, and
+ * checks the fence devices in between.
  *
  * @module
  */
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
-import type { Config, FenceMethod } from "../../config/types.ts";
-import { runCommand } from "../../resource/process/child.ts";
+import type { Config } from "../../config/types.ts";
+import type { FenceDeviceStatus } from "../../status/fence_status.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { DeviceWatch } from "./device_watch.ts";
+import { fenceNode, type FenceResult, restorePower } from "./fence_methods.ts";
 
 /** What the runner needs of the agent. */
 export interface FencePorts {
@@ -20,13 +18,16 @@ export interface FencePorts {
   event(event: ClusterEvent): void;
   /** For the log and the journal. */
   note(note: Note): void;
+  /** When the last heartbeat of a node arrived, on the boot clock; null: never. */
+  lastHeard(node: string): number | null;
 }
 
-/** The configured fence commands, one at a time. */
+/** The configured fence methods. */
 export class FenceRunner {
   readonly #config: Config;
   readonly #node: string;
   readonly #ports: FencePorts;
+  readonly #devices: DeviceWatch;
   readonly #closing = new AbortController();
   #running: Promise<void> = Promise.resolve();
 
@@ -35,65 +36,84 @@ export class FenceRunner {
     this.#config = config;
     this.#node = node;
     this.#ports = ports;
+    this.#devices = new DeviceWatch(config, node, {
+      lastHeard: (node) => ports.lastHeard(node),
+      changed: (now, before) => this.#deviceChanged(now, before),
+    });
+  }
+
+  /** The runner's part of the status document. */
+  get status(): Pick<StatusDocument, "fenceDevices"> {
+    const { states } = this.#devices;
+    return states.length === 0 ? {} : { fenceDevices: states };
   }
 
   /** Fences a node; answered by a `fenced` event unless the runner is closed before. */
   fence(node: string, attempt: number): void {
-    this.#running = this.#running.then(async () => {
-      const { confirmed, detail } = await this.#tryAll(node);
+    this.#enqueue(node, ({ confirmed, detail }) => {
       if (this.#closing.signal.aborted) return;
       this.#ports.event({ type: "fenced", node, attempt, confirmed, detail });
     });
   }
 
+  /**
+   * Fences a node for an administrator, and resolves to an error or null. The core is not told. If
+   * anything waits for that node, the core requests a fence of its own.
+   */
+  fenceByHand(node: string): Promise<string | null> {
+    if (node === this.#node) {
+      return Promise.resolve(`${node} cannot fence itself. Run this command on another node`);
+    }
+    this.#note("info", "command", node, `An administrator requested that ${node} be fenced`);
+    return new Promise((resolve) =>
+      this.#enqueue(node, ({ confirmed, detail }) => {
+        if (confirmed) {
+          this.#note("warning", "fence-confirmed", node, `${node} was fenced: ${detail}`);
+        }
+        resolve(confirmed ? null : `${node} could not be fenced and may be running: ${detail}`);
+      })
+    );
+  }
+
   /** Kills a command that runs, and waits for its end. */
   async close(): Promise<void> {
     this.#closing.abort("the agent is shutting down");
-    await this.#running;
+    await Promise.all([this.#running, this.#devices.close()]);
   }
 
-  async #tryAll(node: string): Promise<{ confirmed: boolean; detail: string }> {
-    const methods = this.#config.nodes.find(({ name }) => name === node)?.fence ?? [];
-    const said: string[] = [];
-    for (const method of methods) {
-      if (this.#closing.signal.aborted) break;
-      const { confirmed, detail } = await this.#try(node, method);
-      if (confirmed) return { confirmed, detail };
-      said.push(detail);
-    }
-    const detail = said.join("; ") || `no fence command is configured in nodes.${node}.fence`;
-    return { confirmed: false, detail: detail.slice(0, 1000) };
-  }
-
-  async #try(node: string, method: FenceMethod): Promise<{ confirmed: boolean; detail: string }> {
-    const late = new AbortController();
-    const timer = setTimeout(
-      () => late.abort(`timed out after ${method.timeout / 1000} s`),
-      method.timeout,
+  #enqueue(node: string, answer: (result: FenceResult) => void): void {
+    const onLine = (line: string) =>
+      this.#note("info", "fence-output", node, `fence ${node}: ${line}`);
+    const call = { node, signal: this.#closing.signal, onLine };
+    this.#running = this.#running.then(() =>
+      this.#devices.without(async () => {
+        const result = await fenceNode(this.#config, this.#node, call);
+        // The failover does not wait until the power is back.
+        answer(result);
+        for (const failure of await restorePower(result, call)) {
+          const text = `The power of ${node} could not be switched on again: ${failure}`;
+          this.#note("warning", "fence-device", node, text);
+        }
+      })
     );
-    try {
-      const { code, text } = await runCommand({
-        command: method.command,
-        environment: {
-          BASCULE_CLUSTER: this.#config.cluster.name,
-          BASCULE_NODE: this.#node,
-          BASCULE_FENCE_NODE: node,
-          BASCULE_FENCE_ACTION: "off",
-        },
-        onLine: (line) =>
-          this.#ports.note({
-            level: "info",
-            rule: "fence-output",
-            node,
-            text: `fence ${node}: ${line}`,
-            known: {},
-          }),
-      }, AbortSignal.any([late.signal, this.#closing.signal]));
-      return { confirmed: code === 0, detail: text };
-    } catch (error) {
-      return { confirmed: false, detail: error instanceof Error ? error.message : String(error) };
-    } finally {
-      clearTimeout(timer);
+  }
+
+  #deviceChanged(
+    { node, device, state, detail }: FenceDeviceStatus,
+    before: FenceDeviceStatus,
+  ): void {
+    const what = `The fence device ${device} of ${node}`;
+    if (state === "failed") {
+      this.#note("warning", "fence-device", node, `${what} fails on ${this.#node}: ${detail}`);
+    } else if (state === "wrong") {
+      const text = `${what} reports that the power is off, but ${node} is running`;
+      this.#note("error", "fence-device", node, text);
+    } else if (before.state !== "unchecked" || state === "off") {
+      this.#note("info", "fence-device-state", node, `${what} reports that the power is ${state}`);
     }
+  }
+
+  #note(level: Note["level"], rule: Note["rule"], node: string, text: string): void {
+    this.#ports.note({ level, rule, node, text, known: {} });
   }
 }

@@ -4,7 +4,10 @@
  * from this node for a while.
  */
 import type { PastFailure } from "../../cluster/protocol/events.ts";
-import { bootId } from "../../os/clock.ts";
+import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config } from "../../config/types.ts";
+import { bootId, boottimeMs } from "../../os/clock.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";
 
 /** Name of the file in the state directory. */
@@ -88,4 +91,30 @@ export class SelfFences {
       return [];
     }
   }
+}
+
+/** What a self-fence needs of the agent. */
+export interface SelfFenceParts {
+  readonly config: Config;
+  readonly node: { readonly name: string };
+  readonly journal: { flush(): void };
+  readonly note: (note: Note) => void;
+}
+
+/** The last step of a stop that has failed. It resolves only if this machine is not reset. */
+export async function selfFence(
+  { config, node, journal, note }: SelfFenceParts,
+  watchdog: { reset(now: number): Promise<unknown> },
+  dispatch: (event: ClusterEvent) => void,
+  { group, left, cleanups }: { group: string; left: string; cleanups: number },
+): Promise<void> {
+  const said = { level: "error", group, node: node.name, known: { left } } as const;
+  const { reason, text, unfit, failed } = selfFenceTexts(node.name, group, left);
+  note({ ...said, rule: "self-fence", text });
+  journal.flush();
+  new SelfFences(config.paths.state).add(group, reason, cleanups);
+  dispatch({ type: "unfit", reason: unfit });
+  await watchdog.reset(boottimeMs());
+  note({ ...said, rule: "self-fence-failed", text: failed });
+  dispatch({ type: "unfit", reason: null });
 }

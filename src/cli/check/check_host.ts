@@ -5,10 +5,11 @@ import { takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
+import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
 import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
+import { agentProblems, exposedFiles } from "./fence_agents.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -16,7 +17,7 @@ export async function hostFindings(
   node: NodeConfig | undefined,
 ): Promise<string[]> {
   const host = node?.name ?? Deno.hostname();
-  const anywhere = [...fencePrograms(config, host), ...alertProgram(config, host)];
+  const anywhere = [...await fencePrograms(config, host), ...alertProgram(config, host)];
   if (node === undefined) {
     const text =
       `this host, ${Deno.hostname()}, is not a node in the configuration file, so disks, ` +
@@ -126,16 +127,25 @@ function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string)
     : [];
 }
 
-/** Fence programs that are not here, where the agent would have to run them. */
-function fencePrograms({ nodes, cluster }: Config, host: string): string[] {
-  if (cluster.quorum !== "fencing") return [];
-  const programs = nodes.flatMap(({ name, fence }) =>
-    fence.map(({ command }) => ({ name, program: command[0]! }))
+/** Reports fence methods that `host` could not use. A witness never fences. */
+async function fencePrograms({ nodes }: Config, host: string): Promise<string[]> {
+  if (nodes.some(({ name, witness }) => name === host && witness)) return [];
+  const findings = nodes.flatMap(({ name, fence }) =>
+    fence.flatMap(devicesOf).map(async (device) => {
+      const program = "agent" in device ? device.agent : device.command[0]!;
+      const install = "agent" in device ? "the package fence-agents" : "the program and test it";
+      const problems = !isProgram(program)
+        ? [
+          `${program} is missing or not executable on ${host}, so ${host} cannot use it to ` +
+          `fence ${name}. Install ${install}`,
+        ]
+        : "agent" in device
+        ? [...exposedFiles(device), ...await agentProblems(device, name)]
+        : [];
+      return problems.map((text) => `nodes.${name}.fence: ${text}`);
+    })
   );
-  return programs.filter(({ program }) => !isProgram(program)).map(({ name, program }) =>
-    `nodes.${name}.fence: ${program} is missing or not executable on ${host}, so ${host} ` +
-    `cannot use it to fence ${name}. Install the program and test it`
-  );
+  return (await Promise.all(findings)).flat();
 }
 
 /** Reports an alert program that cannot be run on `host`. */

@@ -72,11 +72,11 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
   for (const [name, given] of Object.entries(heartbeat.grants)) {
     const group = state.groups.get(name);
     if (!group) continue;
-    const { node, incarnation, epoch, seq } = given;
+    const { node, incarnation, epoch, seq, window = state.timing.deadtime } = given;
     const seen = group.seenGrants.get(peer.node);
     if (!seen || !sameRun(seen.run, given) || seen.epoch !== epoch || seen.seq < seq) {
       const run = { node, incarnation };
-      group.seenGrants.set(peer.node, { run, epoch, seq, at: state.now });
+      group.seenGrants.set(peer.node, { run, epoch, seq, at: state.now, window });
     }
     if (!sameRun(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
     const sent = sendingTime(state, seq);
@@ -170,7 +170,8 @@ function heldUntil(state: ClusterState, group: Group): number {
   if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
-  if (!voters || group.awaitingRead || group.underMark || state.fencing.pending) return 0;
+  const fencesPeer = state.fencing.pending !== null && state.config.cluster.quorum === "fencing";
+  if (!voters || group.awaitingRead || group.underMark || fencesPeer) return 0;
   const base = leasesAlone(state, group)
     ? group.votes.get(state.self.node) ?? null
     : majorityTime(voters, (node) => group.votes.get(node));

@@ -35,6 +35,7 @@ import {
 } from "./ending.ts";
 import { hasRivalHere, isPlaced } from "./places.ts";
 import { noteStartWithout, retryWithEarlier } from "./start_order.ts";
+import { afterFence } from "./required_fence.ts";
 import { isShutDown } from "./shutdown_plan.ts";
 import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
@@ -98,7 +99,7 @@ function decideNow(state: ClusterState, group: Group): Decision {
   // Until the stop has come to its end the group's way is settled.
   if (isLeaving(group)) return group.decision;
   if (state.restart === "parked") return group.decision;
-  const decision = decideWithTies(state, group);
+  const decision = afterFence(state, group, decideWithTies(state, group));
   const before = group.decision;
   group.decision = decision;
   const first = decision.waitsFor;

@@ -8,6 +8,7 @@ import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
 import { endByForce } from "../groups/ending.ts";
 import { takeChange } from "../groups/record_changes.ts";
+import { awaitingFence, epochsOf, markFenced } from "../groups/required_fence.ts";
 import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
 import { isPast, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
@@ -41,13 +42,15 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
       `${node} is not a peer of ${state.self.node}; the other configured nodes are ${names}`,
     );
   }
-  if (quorum === "majority") {
+  if (quorum === "majority" && !state.config.groups.some(({ requiresFence }) => requiresFence)) {
     return refuse(
-      `confirm-off applies only to two-node clusters, and this cluster has quorum = "majority". If ` +
-        `the majority is permanently lost, run "bascule quorum force" on ${state.self.node}`,
+      "confirm-off applies only to two-node clusters and to groups with requires_fence, and this " +
+        'cluster has quorum = "majority" and no such group. If the majority is permanently lost, ' +
+        `run "bascule quorum force" on ${state.self.node}`,
     );
   }
   if (isAlive(peer)) return refuse(`${node} is still sending heartbeats, so it is not powered off`);
+  if (quorum === "majority") return confirmForGroups(state, node);
   const record = knownCluster(state);
   if (!pair.joint && volumes.length > 0) {
     return refuse(
@@ -78,6 +81,21 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
       `An administrator confirmed that ${node} is powered off. ${state.self.node} continues alone`;
     note(state, "warning", "confirmed-off", text, { joint: pair.joint }, { node });
   }
+  return { done: true };
+}
+
+/** In mode `majority`, the statement stands for the fence that groups on this node are waiting for. */
+function confirmForGroups(state: ClusterState, node: string): Progress {
+  const epochs = epochsOf(state, node);
+  if (!awaitingFence(state).some(({ config }) => Object.hasOwn(epochs, config.name))) {
+    return refuse(
+      `no group on ${state.self.node} is waiting for ${node} to be fenced. Run this command on ` +
+        'the node that is to take over; "bascule status" names it',
+    );
+  }
+  markFenced(state, epochs);
+  const text = `An administrator confirmed that ${node} is powered off`;
+  note(state, "warning", "confirmed-off", text, {}, { node });
   return { done: true };
 }
 

@@ -68,6 +68,7 @@ export function forgetEra(state: ClusterState): void {
     group.keeps.clear();
     group.earlyVotes.clear();
     group.supersededIn = group.epoch;
+    group.fencedIn = 0;
   }
   state.pair.joint = false;
   state.pair.togetherSince = null;

@@ -31,6 +31,8 @@ export interface SeenGrant {
   readonly epoch: number;
   readonly seq: number;
   readonly at: number;
+  /** Milliseconds for which the voter refuses to let another node take the group. */
+  readonly window: number;
 }
 
 /** A search for stray copies of a group, see `groups/search.ts`. */
@@ -81,6 +83,8 @@ export interface Group {
   awaitingRead: boolean;
   /** The own epoch that a later epoch or era has ended, even under a `sole` mark; 0: none. */
   supersededIn: number;
+  /** The epoch whose owner is confirmed to be off, see `groups/required_fence.ts`; 0: none. */
+  fencedIn: number;
   /** By voter: sending time of the newest own frame that it granted in this epoch. */
   readonly votes: Map<string, number>;
   /** By voter: until when its votes last that state their window. */
@@ -164,6 +168,7 @@ export function createGroup(
     readAt: 0,
     awaitingRead: false,
     supersededIn: 0,
+    fencedIn: 0,
     votes: new Map(),
     keeps: new Map(),
     earlyVotes: new Map(),

@@ -23,6 +23,8 @@ export function createPair(): Pair {
 /** Memory of `voters/fencing.ts`. */
 export interface Fencing {
   attempt: number;
+  /** The target of the last attempt; empty before the first. */
+  target: string;
   pending: PendingFence | null;
   /** Unconfirmed ones in a row, what the last of them said, and when the next is due. */
   failures: number;
@@ -40,6 +42,8 @@ export interface PendingFence {
   readonly attempt: number;
   /** The newest run of the peer that was heard of when it was asked for. */
   readonly incarnation: number;
+  /** By group: the epochs that the peer was known to own at that time. */
+  readonly epochs: Readonly<Record<string, number>>;
   readonly at: number;
 }
 
@@ -47,6 +51,7 @@ export interface PendingFence {
 export function createFencing(): Fencing {
   return {
     attempt: 0,
+    target: "",
     pending: null,
     failures: 0,
     detail: "",

@@ -8,8 +8,13 @@
  * can decide nothing without this node. Two nodes that fence each other cannot both receive a
  * confirmation and be alive, because each would have been off before the other was told so.
  *
+ * In mode `majority`, a fence gives no vote. It only lets this node take the groups that require
+ * one, see `groups/required_fence.ts`.
+ *
  * @module
  */
+import { devicesOf } from "../../config/types.ts";
+import { awaitingFence, epochsOf, markFenced, ownerToFence } from "../groups/required_fence.ts";
 import { endRun } from "../liveness.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import { isLent } from "../register/electorate.ts";
@@ -31,7 +36,8 @@ const ANSWER_GRACE = 60_000;
 /** Fences when something waits for it, takes the vote of a peer that is off, and gives it back. */
 export function driveFencing(state: ClusterState): void {
   // In a past era nothing is decided, and the ballots would get in the way of who admits this node.
-  if (state.config.cluster.quorum !== "fencing" || isPast(state)) return;
+  if (state.config.cluster.quorum === "survivor" || isPast(state)) return;
+  if (state.config.cluster.quorum === "majority") return fenceForGroups(state);
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (record === null || peer === null) return;
@@ -47,7 +53,21 @@ export function driveFencing(state: ClusterState): void {
     fencing.detail = "";
     return;
   }
-  if (state.now >= Math.max(fenceTime(state, peer), fencing.retryAt)) order(state, peer);
+  if (state.now >= Math.max(fenceTime(state, peer), fencing.retryAt)) {
+    const why = isAlive(peer) ? "does not receive its heartbeats" : "has stopped responding";
+    order(state, peer, why);
+  }
+}
+
+function fenceForGroups(state: ClusterState): void {
+  const { fencing, now } = state;
+  if (fencing.pending !== null) return watchPending(state, fencing.pending);
+  const waiting = awaitingFence(state);
+  if (waiting.length === 0) return forgetFailures(state);
+  for (const group of now < fencing.retryAt ? [] : waiting) {
+    const peer = ownerToFence(state, group);
+    if (peer !== null) return order(state, peer, `did not release group ${group.config.name}`);
+  }
 }
 
 /** Whether a fence is running or will be attempted, unless one has already failed. */
@@ -59,11 +79,12 @@ export function expectsFence(state: ClusterState): boolean {
     state.fencing.failures === 0 && fenceTime(state, peer) < Infinity;
 }
 
-function order(state: ClusterState, peer: Peer): void {
+function order(state: ClusterState, peer: Peer, why: string): void {
   const { fencing, now } = state;
   const attempt = ++fencing.attempt;
-  fencing.pending = { node: peer.node, attempt, incarnation: peer.incarnation, at: now };
-  const why = isAlive(peer) ? "does not receive its heartbeats" : "has stopped responding";
+  const epochs = epochsOf(state, peer.node);
+  fencing.target = peer.node;
+  fencing.pending = { node: peer.node, attempt, incarnation: peer.incarnation, epochs, at: now };
   const text = `${state.self.node} is fencing ${peer.node}, which ${why}`;
   const known = {
     attempt,
@@ -76,7 +97,7 @@ function order(state: ClusterState, peer: Peer): void {
 
 function watchPending(state: ClusterState, { node, attempt, at }: PendingFence): void {
   const methods = state.config.nodes.find(({ name }) => name === node)?.fence ?? [];
-  const most = methods.reduce((sum, { timeout }) => sum + timeout, ANSWER_GRACE);
+  const most = methods.flatMap(devicesOf).reduce((sum, { timeout }) => sum + timeout, ANSWER_GRACE);
   if (state.now - at < most) return;
   handleFenced(state, {
     type: "fenced",
@@ -107,6 +128,10 @@ export function handleFenced(
     return note(state, "error", "fence-failed", text, known, { node });
   }
   forgetFailures(state);
+  if (state.config.cluster.quorum === "majority") {
+    markFenced(state, pending.epochs);
+    return note(state, "warning", "fence-confirmed", `${node} was fenced`, known, { node });
+  }
   if (peer.incarnation > pending.incarnation) {
     const text = `${node} was fenced and has already rejoined the cluster`;
     return note(state, "info", "fence-over", text, known, { node });

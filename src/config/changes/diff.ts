@@ -55,6 +55,7 @@ const GROUP_LIVE = [
   "prefer",
   "failback",
   "failureTimeout",
+  "requiresFence",
   "ping",
   "after",
   "togetherWith",

@@ -14,6 +14,7 @@ import { resource } from "./resources.ts";
 import { pingTargets } from "../values/ping.ts";
 import {
   array,
+  boolean,
   choice,
   type Field,
   placed,
@@ -23,7 +24,7 @@ import {
   text,
 } from "../syntax/schema.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
-import type { Failback, GroupConfig, ResourceConfig } from "../types.ts";
+import type { Failback, GroupConfig, QuorumMode, ResourceConfig } from "../types.ts";
 import { parseDuration } from "../syntax/units.ts";
 import { checkDataNode, type VolumeSet } from "../sections/volumes.ts";
 
@@ -37,6 +38,8 @@ export interface GroupContext {
   readonly ping: readonly string[];
   /** `[cluster]` names a watchdog, or wants to. */
   readonly hasWatchdog: boolean;
+  /** Undefined: `[cluster]` has errors. */
+  readonly quorum: QuorumMode | undefined;
 }
 
 const DEFAULT_FAILURE_TIMEOUT = 10 * 60_000;
@@ -122,6 +125,8 @@ function readGroup(
     const resources = reader.required("resources", array(one, 1, "resources"), `["volume:data"]`);
     const candidates = findCandidates(resources?.value ?? [], context);
     if (resources !== undefined && candidates.length === 0) noCandidate(resources, context);
+    const fence = reader.optional("requires_fence", boolean);
+    if (fence?.value) checkFences(fence, candidates, context);
     checkPrefer(prefer, resources === undefined ? undefined : candidates, context);
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
@@ -131,11 +136,28 @@ function readGroup(
       failback: back?.value ?? "never",
       failureTimeout: forget?.value ?? DEFAULT_FAILURE_TIMEOUT,
       ...(stopFailure?.value === "self-fence" && { onStopFailure: stopFailure.value }),
+      ...(fence?.value && { requiresFence: true as const }),
       ping: ping?.value ?? context.ping,
       resources: resources.value,
       candidates,
     };
   });
+}
+
+function checkFences(
+  { at }: Field<boolean>,
+  candidates: readonly string[],
+  { quorum, nodes, problems }: GroupContext,
+): void {
+  if (quorum !== undefined && quorum !== "majority") {
+    return problems.error(at, `this key applies only to quorum = "majority"; remove it`);
+  }
+  for (const node of candidates.filter((name) => !nodes.fences.has(name))) {
+    problems.error(
+      at,
+      `${node} can run the group but cannot be fenced; add fence to [nodes.${node}]`,
+    );
+  }
 }
 
 /** Data nodes with a replica of every volume of the group, in file order. */

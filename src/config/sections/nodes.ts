@@ -5,33 +5,25 @@
  * @module
  */
 
-import { boundedCommand } from "../values/bounded_command.ts";
 import type { Claims } from "../values/claims.ts";
+import { fenceMethods } from "./fence.ts";
 import { link, LinkPlan } from "./links.ts";
 import { isHostName } from "../values/names.ts";
 import type { Place, Problems } from "../syntax/problem.ts";
 import { bytesPerSecond } from "./resync.ts";
-import {
-  array,
-  boolean,
-  fail,
-  type Field,
-  placed,
-  type Reader,
-  readTable,
-} from "../syntax/schema.ts";
+import { array, boolean, fail, placed, readTable } from "../syntax/schema.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
-import { type FenceMethod, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
+import { type GroupConfig, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
 
 /** A majority of fewer voters cannot lose one. */
 const LEAST_VOTERS = 3;
-/** Milliseconds that a fence command may take. */
-const FENCE_TIMEOUT = 30_000;
 
 /** What later sections may refer to, kept even where a node has errors of its own. */
 export interface NodeSet {
   /** Every name in the file, in file order. */
   readonly declared: ReadonlyMap<string, { readonly witness: boolean }>;
+  /** Where each node's `fence` is written, even if it has errors. */
+  readonly fences: ReadonlyMap<string, Place>;
   /** The nodes without errors. */
   readonly nodes: readonly NodeConfig[];
 }
@@ -44,6 +36,7 @@ export function readNodes(
   quorum: QuorumMode | undefined,
 ): NodeSet {
   const declared = new Map<string, { witness: boolean }>();
+  const fences = new Map<string, Place>();
   const nodes: NodeConfig[] = [];
   const linked = new LinkPlan(claims, problems);
   for (const [name, entry] of table.entries) {
@@ -66,14 +59,15 @@ export function readNodes(
       continue;
     }
     const written = entry.value.entries.get("links")?.value;
-    const hasFence = entry.value.entries.has("fence");
+    const fenceAt = entry.value.entries.get("fence")?.value.at;
+    if (fenceAt !== undefined) fences.set(name, fenceAt);
     readTable(entry.value, problems, (reader) => {
       const witness = reader.optional("witness", boolean)?.value ?? false;
       declared.set(name, { witness });
       const example = `["udp://192.0.2.1:6940"]`;
       const links = reader.required("links", array(placed(link), 1, "links"), example)?.value;
       const fence = reader.optional("fence", fenceMethods);
-      checkFence(name, entry.at, { written: hasFence, fence, witness, quorum }, problems);
+      if (quorum === "fencing" && !fenceAt && !witness) requireFence(name, entry.at, problems);
       const resyncMax = reader.optional("resync_max", bytesPerSecond)?.value ?? null;
       if (links === undefined) return;
       linked.add(links);
@@ -91,7 +85,7 @@ export function readNodes(
   linked.checkCables();
   // Without a quorum mode, which is named already, nobody knows how many there must be.
   if (quorum !== undefined) checkCount(declared, table.at, problems, quorum);
-  return { declared, nodes };
+  return { declared, fences, nodes };
 }
 
 /** The whole name, where its dots have made tables within each other: `[nodes.db01.example.net]`. */
@@ -106,40 +100,31 @@ function dottedName(name: string, value: TomlValue): string | undefined {
   return undefined;
 }
 
-const fenceMethod = boundedCommand(FENCE_TIMEOUT, `["/usr/local/sbin/power", "off"]`);
-
-/** One method as a table, or several in their order. */
-const fenceMethods: Reader<readonly FenceMethod[]> = (value, problems) => {
-  if (value.kind === "array") {
-    return array(fenceMethod, 1, "methods")(value, problems);
-  }
-  const only = fenceMethod(value, problems);
-  return only === undefined ? undefined : [only];
-};
-
-function checkFence(
-  name: string,
-  at: Place,
-  { written, fence, witness, quorum }: {
-    readonly written: boolean;
-    readonly fence: Field<readonly FenceMethod[]> | undefined;
-    readonly witness: boolean;
-    readonly quorum: QuorumMode | undefined;
-  },
+/** Warns of fence methods that the cluster would never use. */
+export function checkFenceUse(
+  { fences }: NodeSet,
+  quorum: QuorumMode,
+  groups: readonly GroupConfig[],
   problems: Problems,
 ): void {
-  if (quorum === "fencing" && !written && !witness) {
-    problems.error(
-      { ...at, key: `nodes.${name}.fence` },
-      'this key is missing, and with quorum = "fencing" the other node must be able to fence ' +
-        `${name}; add fence = { command = ["/usr/local/sbin/power", "off"] }, with a command ` +
-        `that exits with status 0 only when ${name} is confirmed to be powered off or ` +
-        "power-cycled",
+  if (quorum === "fencing" || groups.some(({ requiresFence }) => requiresFence)) return;
+  const fix = quorum === "majority" ? ", or set requires_fence = true in a group" : "";
+  for (const at of fences.values()) {
+    problems.warning(
+      at,
+      `with quorum = "${quorum}", only "bascule fence" uses this key; remove it${fix}`,
     );
   }
-  if (fence !== undefined && quorum !== undefined && quorum !== "fencing") {
-    problems.warning(fence.at, `this key has no effect with quorum = "${quorum}"; remove it`);
-  }
+}
+
+function requireFence(name: string, at: Place, problems: Problems): void {
+  problems.error(
+    { ...at, key: `nodes.${name}.fence` },
+    'this key is missing, and with quorum = "fencing" the other node must be able to fence ' +
+      `${name}; add fence = { agent = "ipmilan", parameters = { … } }, or fence = { command = ` +
+      `["/usr/local/sbin/power", "off"] } with a command that exits with status 0 only when ` +
+      `${name} is confirmed to be powered off or power-cycled`,
+  );
 }
 
 /** Fencing and survivor mode are rules between two machines. */

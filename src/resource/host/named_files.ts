@@ -2,7 +2,7 @@
  * Lists the scripts and certificates that a configuration refers to, and the nodes that need each.
  */
 import { basename, isAbsolute, resolve } from "node:path";
-import type { Config, ResourceConfig } from "../../config/types.ts";
+import { type Config, devicesOf, type ResourceConfig } from "../../config/types.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
@@ -24,11 +24,13 @@ const OF_SYSTEM = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
 export function furtherFiles(config: Config): NamedFile[] {
   const { cluster, groups, volumes } = config;
   const all = config.nodes.map(({ name }) => name);
-  const bounded = [cluster.alert ?? [], ...config.nodes.map(({ fence }) => fence)].flat();
+  const devices = config.nodes.flatMap(({ fence }) => fence.flatMap(devicesOf));
+  const bounded = [cluster.alert ?? [], ...devices.filter((each) => "command" in each)].flat();
   const files = (kind: NamedFile["kind"], nodes: readonly string[], paths: readonly string[]) =>
     paths.map((path) => ({ path: resolve(path), kind, nodes }));
   const further = [
     ...files("script", all, bounded.flatMap(({ command }) => scriptsIn(command))),
+    ...files("script", all, devices.flatMap((each) => "agent" in each ? [each.agent] : [])),
     ...groups.flatMap((group) =>
       files("script", group.candidates, group.resources.flatMap(scriptsOf))
     ),

@@ -34,6 +34,11 @@ const TABLE = {
   ),
   "fencing-pending": critical("The peer is being fenced. I/O waits until fencing is confirmed."),
   "fencing-failed": critical("The fence command did not confirm that the peer is powered off."),
+  "fence-device-wrong": critical(
+    "A fence device reports that a running node is powered off. It may control another machine.",
+  ),
+  "fence-unavailable": warning("Every fence method of a node has a device that does not respond."),
+  "fence-device-failed": warning("A fence device does not respond, but another method remains."),
   "key-mismatch": warning(
     "A node uses a different cluster key, so its heartbeats are ignored. The problem is critical " +
       "on a node that has no quorum because of it.",

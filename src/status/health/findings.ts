@@ -29,6 +29,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...(watchdog?.state === "failed" && !watchdog.required
       ? [found("watchdog-failed", "", watchdog.problem ?? "")]
       : []),
+    ...fenceFindings(document),
     ...linkFindings(document),
     ...configFindings(document),
     ...volumes.flatMap(replicationFindings),
@@ -91,6 +92,22 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
         : []
     ),
   ];
+}
+
+/** A fence finding is named by the node that the device controls. */
+function fenceFindings({ fenceDevices = [] }: StatusDocument): Finding[] {
+  return [...Map.groupBy(fenceDevices, ({ node }) => node)].flatMap(([node, devices]) => {
+    const failed = devices.filter(({ state }) => state === "failed");
+    const isLost = devices.every(({ method }) => failed.some((each) => each.method === method));
+    const code = isLost ? "fence-unavailable" : "fence-device-failed";
+    const wrong = devices.find(({ state }) => state === "wrong");
+    return [
+      ...(wrong === undefined ? [] : [found("fence-device-wrong", node, wrong.device)]),
+      ...(failed.length === 0
+        ? []
+        : [found(code, node, failed.map(({ detail }) => detail).join("; "))]),
+    ];
+  });
 }
 
 /** A link is named by its position in `links`. The detail lists the nodes that it does not reach. */

@@ -94,7 +94,7 @@ class Aftermath {
     if (copies.some((nodes) => nodes.length === 0)) return false;
     const isSole = volumes.length > 0 &&
       volumes.every(({ upToDate }) => upToDate.length === 1 && upToDate[0] === owner);
-    return isSole || this.#hasQuorum(owner);
+    return isSole || this.#hasQuorum(owner) && !this.#lacksFence(owner, group);
   }
 
   /** The other nodes that could start the group. */
@@ -112,7 +112,17 @@ class Aftermath {
     if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
     const lacks = group.unready?.[node];
     if (lacks !== undefined) return `would fail to start it (${lacks})`;
+    if (this.#lacksFence(node, group)) return `could not fence ${this.#failure.node}`;
     return this.#hasQuorum(node) ? null : "would have no quorum";
+  }
+
+  /** Whether a node would have to fence the failed node to run the group, but cannot. */
+  #lacksFence(by: string, { owner, requiresFence }: GroupStatus): boolean {
+    const { kind, node } = this.#failure;
+    const { mode, solo } = this.#survey.document.quorum;
+    const isNeeded = mode === "fencing" ? solo !== by : requiresFence === true && owner === node;
+    return kind === "node" && isNeeded &&
+      this.#survey.reports("fence-unavailable", node).some((report) => report.node === by);
   }
 
   #node(name: string): NodeStatus | undefined {

@@ -13,6 +13,7 @@ const ABOUT_TO_START = [
   "booting",
   "other-takes",
   "after-you",
+  "awaits-fence",
 ];
 
 /** Returns the problems of a group. `isExplained`: another problem says why it is not serving. */

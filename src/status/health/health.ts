@@ -8,6 +8,7 @@
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { CODES } from "./codes.ts";
 import { configProblems } from "./config_problems.ts";
+import { fenceProblems } from "./fence_problems.ts";
 import { readinessOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
@@ -30,6 +31,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
   const found = [
     ...membership,
     ...nodeProblems(survey),
+    ...fenceProblems(survey),
     ...configProblems(survey),
     ...document.groups.flatMap((group) =>
       groupProblems(survey, group, explained.includes(group.name))

@@ -146,7 +146,9 @@ function fencing(survey: Survey): Problem {
   const { node: self, quorum } = survey.document;
   const { node, state, attempts, detail } = quorum.fence!;
   const common = {
-    consequence: "I/O is suspended and no group fails over until fencing is confirmed",
+    consequence: quorum.mode === "majority"
+      ? `The groups of ${node} that require fencing do not fail over until fencing is confirmed`
+      : "I/O is suspended and no group fails over until fencing is confirmed",
     stops: survey.stopped,
   };
   // A retry is pending again, but the problem is still that fencing does not succeed.

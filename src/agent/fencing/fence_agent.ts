@@ -1,0 +1,154 @@
+/**
+ * Runs a standard fence agent, as the `fence-agents` package provides them. An agent reads one
+ * `name=value` from each line of its standard input, so no value appears in its command line.
+ *
+ * @module
+ */
+import { basename } from "node:path";
+import type { FenceAgent } from "../../config/types.ts";
+import { runCommand } from "../../resource/process/child.ts";
+
+/** How a run of an agent ended. `code` is null if it could not start or was killed. */
+export interface AgentResult {
+  readonly code: number | null;
+  /** A description without secrets. */
+  readonly text: string;
+}
+
+/** The circumstances of a run. */
+export interface AgentCall {
+  /** The node whose power the device controls. */
+  readonly node: string;
+  readonly signal: AbortSignal;
+  /** Receives the agent's output, without secrets. */
+  readonly onLine?: (line: string) => void;
+}
+
+/** What a device reports. `on`: it also stands for a responding device that cannot report a state. */
+export type DeviceState = "on" | "off" | "failed";
+
+/** The exit code of the action `status` for a node that is powered off. */
+const STATUS_OFF = 2;
+const SECRET_NAME = /pass|secret|token|key|community|_kg$|credential/i;
+/** Python's warnings would otherwise be taken for the reason of a failure. */
+const ENVIRONMENT = { PYTHONWARNINGS: "ignore", LC_ALL: "C.UTF-8" };
+
+/** Names a device by its agent and, where it has them, its address and outlet. */
+export function deviceName({ agent, parameters }: FenceAgent): string {
+  const address = parameters["ip"] ?? parameters["ipaddr"];
+  const plug = parameters["plug"] ?? parameters["port"];
+  const where = [address, plug && `plug ${plug}`].filter((part) => part).join(", ");
+  return basename(agent) + (where === "" ? "" : ` (${where})`);
+}
+
+/** Performs one action. It never rejects. */
+export async function runAgent(
+  device: FenceAgent,
+  action: "off" | "on" | "status" | "monitor" | "validate-all",
+  { node, signal, onLine }: AgentCall,
+): Promise<AgentResult> {
+  let hide = (text: string) => text;
+  try {
+    const fromFiles = await readParameterFiles(device);
+    hide = hider([
+      ...Object.values(fromFiles),
+      ...Object.entries(device.parameters).flatMap(([name, value]) =>
+        SECRET_NAME.test(name) ? [value] : []
+      ),
+    ]);
+    const values = { nodename: node, ...device.parameters, ...fromFiles, action };
+    const input = Object.entries(values).map(([name, value]) => `${name}=${quoted(value)}\n`);
+    // The first error is the cause. Further errors follow from it.
+    let [reason, isError] = ["", false];
+    const { code } = await withTimeout(device, signal, (signal) =>
+      runCommand({
+        command: [device.agent],
+        title: deviceName(device),
+        environment: ENVIRONMENT,
+        input: input.join(""),
+        onLine: (line) => {
+          if (line.trim() === "") return;
+          const text = hide(line.replace(/^[\d-]+ [\d:,]+ [A-Z]+: /, ""));
+          if (!isError) [reason, isError] = [text, / ERROR: /.test(line)];
+          onLine?.(text);
+        },
+      }, signal));
+    const said = reason === "" ? "" : `: ${reason}`;
+    return { code, text: `${deviceName(device)} exited with code ${code}${said}` };
+  } catch (error) {
+    return { code: null, text: hide(error instanceof Error ? error.message : String(error)) };
+  }
+}
+
+/** The XML in which an agent describes its parameters and actions. Rejects if the agent fails. */
+export async function metadataOf(device: FenceAgent, signal: AbortSignal): Promise<string> {
+  const lines: string[] = [];
+  const { code, text } = await withTimeout(device, signal, (signal) =>
+    runCommand({
+      command: [device.agent],
+      environment: ENVIRONMENT,
+      input: "action=metadata\n",
+      onLine: (line, from) => void (from === "stdout" && lines.push(line)),
+    }, signal));
+  if (code !== 0) throw new Error(text);
+  return lines.join("\n");
+}
+
+/** Asks a device for the power state of its node, and changes nothing. */
+export async function probeDevice(
+  device: FenceAgent,
+  call: AgentCall,
+): Promise<{ readonly state: DeviceState; readonly detail: string }> {
+  const { code, text } = await runAgent(device, "status", call);
+  if (code === 0) return { state: "on", detail: "" };
+  // An interpreter that cannot start the agent uses this exit code too.
+  if (code === STATUS_OFF && /\boff\b/i.test(text)) return { state: "off", detail: "" };
+  const metadata = code === null ? null : await metadataOf(device, call.signal).catch(() => null);
+  if (metadata === null || /<action\s+name="status"/.test(metadata)) {
+    return { state: "failed", detail: text };
+  }
+  const monitor = await runAgent(device, "monitor", call);
+  return monitor.code === 0
+    ? { state: "on", detail: "" }
+    : { state: "failed", detail: monitor.text };
+}
+
+/** Runs `work` with a signal that is also aborted after a timeout in milliseconds. */
+export async function withTimeout<T>(
+  { timeout }: { readonly timeout: number },
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(`timed out after ${timeout / 1000} s`), timeout);
+  try {
+    return await work(AbortSignal.any([late.signal, signal]));
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The files are read for every run, so a changed password needs no restart. */
+async function readParameterFiles(device: FenceAgent): Promise<Record<string, string>> {
+  const values: Record<string, string> = {};
+  for (const [name, path] of Object.entries(device.parameterFiles)) {
+    const what = `the file ${path}, which holds the ${name} for ${deviceName(device)},`;
+    const content = await Deno.readTextFile(path).catch((error: Error) => {
+      const reason = error instanceof Deno.errors.NotFound ? "does not exist" : "cannot be read";
+      throw new Error(`${what} ${reason}`, { cause: error });
+    });
+    values[name] = content.replace(/\r?\n$/, "");
+    if (/[\r\n]/.test(values[name])) throw new Error(`${what} has more than one line`);
+  }
+  return values;
+}
+
+/** Agents remove the blanks around a value, and then one pair of quotation marks. */
+function quoted(value: string): string {
+  return /^".*"$|^\s|\s$/.test(value) ? `"${value}"` : value;
+}
+
+function hider(secrets: readonly string[]): (text: string) => string {
+  const longestFirst = secrets.filter((each) => each !== "").sort((a, b) => b.length - a.length);
+  return (text) => longestFirst.reduce((rest, secret) => rest.replaceAll(secret, "***"), text);
+}
