@@ -25,7 +25,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PAGE_MASK_LOW 4095UL
 #define MAX_SEGMENTS 32
 #define OPTIONS_BYTES 1024
 #define MAX_WORDS (OPTIONS_BYTES / 2) /* the most words that fit: a letter and its NUL each */
@@ -153,7 +152,15 @@ struct image {
     char interpreter[256];
 };
 
-static void load(long fd, uint64_t file_offset, struct image *image) {
+/* Kernels for aarch64 have pages of 4, 16 or 64 KiB, and mmap(2) requires multiples of that size. */
+static uintptr_t page_size(const uintptr_t *auxiliary) {
+    for (; auxiliary[0] != AT_NULL; auxiliary += 2)
+        if (auxiliary[0] == AT_PAGESZ) return auxiliary[1];
+    fail("the kernel does not report its page size", 0);
+}
+
+static void load(long fd, uint64_t file_offset, uintptr_t page_bytes, struct image *image) {
+    const uintptr_t page_mask = page_bytes - 1;
     Elf64_Ehdr elf;
     Elf64_Phdr segments[MAX_SEGMENTS];
     read_fully(fd, &elf, sizeof elf, file_offset);
@@ -163,7 +170,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
         fail("the runtime or the system's loader is not a position-independent executable for this architecture", 0);
     read_fully(fd, segments, elf.e_phnum * sizeof(Elf64_Phdr), file_offset + elf.e_phoff);
 
-    uint64_t low = UINT64_MAX, high = 0, align = PAGE_MASK_LOW + 1;
+    uint64_t low = UINT64_MAX, high = 0, align = page_bytes;
     image->interpreter[0] = 0;
     for (int i = 0; i < elf.e_phnum; i++) {
         Elf64_Phdr *s = &segments[i];
@@ -172,12 +179,14 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
             read_fully(fd, image->interpreter, s->p_filesz, file_offset + s->p_offset);
         }
         if (s->p_type != PT_LOAD) continue;
+        if ((file_offset + s->p_offset - s->p_vaddr) & page_mask)
+            fail("the runtime was linked for smaller pages than this kernel uses; boot a kernel with 4 KiB pages", 0);
         if (s->p_vaddr < low) low = s->p_vaddr;
         if (s->p_vaddr + s->p_memsz > high) high = s->p_vaddr + s->p_memsz;
         if (s->p_align > align) align = s->p_align;
     }
-    low &= ~PAGE_MASK_LOW;
-    high = (high + PAGE_MASK_LOW) & ~PAGE_MASK_LOW;
+    low &= ~page_mask;
+    high = (high + page_mask) & ~page_mask;
     uintptr_t area = (uintptr_t)must(
         syscall6(__NR_mmap, 0, (long)(high - low + align), PROT_NONE,
                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0), "cannot reserve memory");
@@ -192,7 +201,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
         if (s->p_type != PT_LOAD || s->p_memsz == 0) continue;
         int protection = (s->p_flags & PF_R ? PROT_READ : 0) | (s->p_flags & PF_W ? PROT_WRITE : 0) |
                          (s->p_flags & PF_X ? PROT_EXEC : 0);
-        uintptr_t at = image->base + s->p_vaddr, page = at & ~PAGE_MASK_LOW;
+        uintptr_t at = image->base + s->p_vaddr, page = at & ~page_mask;
         uintptr_t file_end = at + s->p_filesz, memory_end = at + s->p_memsz;
         uintptr_t mapped_end = page;
         if (s->p_filesz > 0) {
@@ -200,7 +209,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
                           MAP_PRIVATE | MAP_FIXED, fd,
                           (long)(file_offset + s->p_offset - (at - page))),
                  "cannot map the runtime");
-            mapped_end = (file_end + PAGE_MASK_LOW) & ~PAGE_MASK_LOW;
+            mapped_end = (file_end + page_mask) & ~page_mask;
         }
         if (memory_end > file_end) {
             /* The rest of the file's last page is to be zero, and what lies beyond it fresh memory. */
@@ -208,7 +217,7 @@ static void load(long fd, uint64_t file_offset, struct image *image) {
                 if (!(s->p_flags & PF_W)) fail("the runtime has a read-only segment that needs zero filling", 0);
                 memset((void *)file_end, 0, mapped_end - file_end);
             }
-            uintptr_t last = (memory_end + PAGE_MASK_LOW) & ~PAGE_MASK_LOW;
+            uintptr_t last = (memory_end + page_mask) & ~page_mask;
             if (last > mapped_end)
                 must(syscall6(__NR_mmap, (long)mapped_end, (long)(last - mapped_end), protection,
                               MAP_PRIVATE | MAP_FIXED | MAP_ANONYMOUS, -1, 0), "cannot map memory");
@@ -286,24 +295,24 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     if (!equal(t.magic, MAGIC, sizeof MAGIC) || t.file_size != size ||
         t.options[OPTIONS_BYTES - 1] != 0 || t.environment[OPTIONS_BYTES - 1] != 0) fail(CUT, 0);
 
-    load(fd, t.deno_offset, &runtime);
+    size_t variables = 0, pairs = 0;
+    while (environment[variables] != NULL) variables++;
+    uintptr_t *auxiliary = (uintptr_t *)(environment + variables + 1);
+    while (auxiliary[2 * pairs] != AT_NULL) pairs++;
+
+    load(fd, t.deno_offset, page_size(auxiliary), &runtime);
     uintptr_t entry = runtime.entry;
     if (runtime.interpreter[0] != 0) {
         long loader_fd = must(syscall6(__NR_openat, AT_FDCWD, (long)runtime.interpreter,
                                        O_RDONLY | O_CLOEXEC, 0, 0, 0),
                               "cannot open the system's dynamic loader; is glibc installed?");
-        load(loader_fd, 0, &loader);
+        load(loader_fd, 0, page_size(auxiliary), &loader);
         syscall6(__NR_close, loader_fd, 0, 0, 0, 0, 0);
         entry = loader.entry;
     }
     publish_bundle(fd, &t, bundle_path);
     syscall6(__NR_close, fd, 0, 0, 0, 0, 0);
     leave_lost_directory();
-
-    size_t variables = 0, pairs = 0;
-    while (environment[variables] != NULL) variables++;
-    uintptr_t *auxiliary = (uintptr_t *)(environment + variables + 1);
-    while (auxiliary[2 * pairs] != AT_NULL) pairs++;
 
     /* The new stack: the same, with deno's arguments and variables put in, and deno as the program. */
     size_t words = 1 + ((size_t)argc + MAX_WORDS + 3) + (variables + MAX_WORDS + 1) + 2 * (pairs + 1);
