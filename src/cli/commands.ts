@@ -18,7 +18,7 @@ import { eventsCommand } from "./inspect/events.ts";
 import { explainCommand } from "./inspect/explain.ts";
 import { healthCommand } from "./inspect/health.ts";
 import { fenceCommand } from "./operate/fence.ts";
-import { importCommand } from "./config/import.ts";
+import { importCommand } from "./import/import.ts";
 import { initCommand } from "./init/init.ts";
 import { logsCommand } from "./inspect/logs.ts";
 import { maintenanceCommand } from "./operate/maintenance.ts";

@@ -1,134 +1,136 @@
-/**
- * Imports the nodes, links and timeouts from `corosync.conf`.
- *
- * @module
- */
+/** Imports the nodes, links and timeouts from `corosync.conf`. */
 
 import { parseIp } from "../config/values/address.ts";
-import { named, readBlocks, type Statement } from "./blocks.ts";
-import { type Draft, plainName, quoted, type SourceFile } from "./draft.ts";
+import { type Draft, type NodeDraft, plainName } from "./result/draft.ts";
+import { addressOf } from "./result/services.ts";
+import { type Dialect, readBlocks } from "./tree/blocks.ts";
+import { contentsOf, effective, type Item, type SourceFile } from "./tree/item.ts";
+import { AUTHENTICATED, explain, LOGS, notCarried, notNeeded, UNICAST } from "./tree/reasons.ts";
+import { takeInteger } from "./tree/values.ts";
 
-/** Keys of `totem`, `quorum` and the rest, and why nothing is written for them. */
-const WHY_NOT: Readonly<Record<string, string>> = {
-  version: "",
-  cluster_name: "",
-  token: "",
-  config_version: "",
-  nodeid: "",
-  provider: "",
-  transport: "heartbeats are always sent as unicast UDP datagrams",
-  secauth: "every message is authenticated",
-  crypto_cipher:
-    "heartbeats are authenticated but not encrypted; to encrypt replication, set encrypt = " +
-    "true on the volume",
-  crypto_hash: "every message is authenticated",
-  crypto_model: "every message is authenticated",
-  expected_votes: "every configured node has one vote",
-  two_node: "two nodes need a witness or a different quorum mode; see the top of this file",
-  wait_for_all: "nodes wait for a majority or, in a two-node cluster, for each other",
-  last_man_standing: "the only up-to-date replica keeps serving without quorum when that is safe",
-  auto_tie_breaker: "a witness breaks ties",
-  mcastaddr: "heartbeats use unicast, not multicast",
-  mcastport: "links use port 6940; to use a different port, edit links",
-  bindnetaddr: "each node's own addresses are listed in links",
-  ttl: "heartbeats use unicast, not multicast",
+/** The colon after a key is not a token, so it is skipped. */
+const COROSYNC: Dialect = {
+  name: "corosync",
+  end: "\n",
+  token:
+    /#.*|\{[{%]|<%|[{}\n]|(?<=^[ \t]{0,80})[\w.-]+(?=[ \t]{0,80}:)|(?<=\s):?:[^\s{}]+|[^\s{}:][^\s{}]*/gm,
 };
 
-/** Reads a `corosync.conf`. */
-export function importCorosync(file: SourceFile, draft: Draft): void {
-  const { cluster } = draft;
-  for (const { words: [section], body = [] } of readBlocks(file, { end: "\n", comment: "#" })) {
-    if (section === "logging") {
-      cluster.notes.push(
-        `${file.name}, logging: the agent logs to standard error, which journald collects`,
-      );
-      continue;
+const REASONS = [
+  notNeeded(
+    "version|config_version|provider|compatibility|threads|clear_node_high_bit|vsftype|" +
+      "ip_version|netmtu|max_messages|window_size|token_retransmits?(_before_loss_const)?|" +
+      "token_coefficient|join|send_join|consensus|merge|hold|downcheck|fail_recv_const|" +
+      "cluster_uuid|amf|mode disabled|aisexec|user root|group root|system|service|" +
+      "name pacemaker|ver|use_mgmtd|use_logd|move_to_root_cgroup|allow_knet_handle_fallback",
+    "it applies only to corosync's own protocol or processes",
+  ),
+  notNeeded(
+    "transport|knet_transport udp|mcastaddr|mcastport|broadcast|ttl|bindnetaddr|ringnumber|" +
+      "linknumber",
+    UNICAST,
+  ),
+  notNeeded("rrp_mode|link_mode|knet_link_priority", "every heartbeat is sent on all links"),
+  notNeeded("crypto_hash|crypto_model|keyfile|key|secauth off|crypto_cipher none", AUTHENTICATED),
+  notCarried(
+    "crypto_cipher|secauth",
+    "heartbeats are authenticated but not encrypted; to encrypt replication, set encrypt = true " +
+      "on the volume",
+  ),
+  notNeeded(
+    "logging|logger_subsys|subsys|fileline|function_name|to_stderr|to_logfile|to_syslog|" +
+      "logfile|logfile_priority|syslog_facility|syslog_priority|debug|timestamp|tags|blackbox",
+    LOGS,
+  ),
+  notNeeded("expected_votes|(quorum_)?votes 1", "every configured node has one vote"),
+  notCarried("(quorum_)?votes", "every configured node has exactly one vote"),
+  notNeeded(
+    "(two_node|wait_for_all|last_man_standing|auto_tie_breaker) 0|wait_for_all 1",
+    "the quorum mode in [cluster] determines when a node may run groups",
+  ),
+  notCarried(
+    "two_node|last_man_standing(_window)?|auto_tie_breaker(_node)?",
+    "a node without a majority cannot take over. Two nodes need a witness, or the quorum mode " +
+      '"fencing" or "survivor"',
+  ),
+  notNeeded(
+    "model net|algorithm ffsplit|tls|port|tie_breaker|timeout|sync_timeout",
+    "the witness runs bascule instead of corosync-qnetd, and it votes like any other node",
+  ),
+];
+
+/** Parses a `corosync.conf`. */
+export function readCorosync(file: SourceFile): Item {
+  return readBlocks(file, COROSYNC);
+}
+
+/** Translates the files. */
+export function importCorosync(roots: readonly Item[], draft: Draft): void {
+  for (const root of roots) {
+    const totem = contentsOf(root, "totem");
+    const name = plainName(effective(totem, "cluster_name")?.takeValue() ?? "");
+    if (name !== "") draft.cluster.name = name;
+    const token = effective(totem, "token");
+    if (token !== undefined) draft.cluster.deadtime = takeInteger(token);
+    for (const node of contentsOf(root, "nodelist")) {
+      if (node.name === "node") readNode(node.take(), draft);
     }
-    const values = new Map(body.filter((each) => each.body === undefined).map(keyAndValue));
-    if (section === "totem") {
-      const name = plainName(values.get("cluster_name") ?? "");
-      if (name !== "") cluster.name = name;
-      const token = Number(values.get("token"));
-      if (token > 0) cluster.deadtime = token;
-    }
-    for (const node of section === "nodelist" ? named(body, "node") : []) {
-      readNode(file, node, draft);
-    }
-    // Version 1 had addresses of members, and no names.
-    for (const [index, { body: its = [] }] of named(body, "interface").entries()) {
-      const members = named(its, "member").flatMap((each) => each.body ?? []).map(keyAndValue)
-        .flatMap(([key, value]) =>
-          key === "memberaddr" && parseIp(value) !== undefined ? [value] : []
-        );
-      if (members.length > 0) draft.ucast.set(`ring ${index}`, members);
-    }
-    const device = named(body, "device")[0];
-    if (device !== undefined) readQuorumDevice(file, device, draft);
-    for (
-      const statement of [
-        ...body,
-        ...named(body, "interface").flatMap((each) => each.body ?? []),
-      ]
-    ) {
-      if (statement.body !== undefined) continue;
-      const [key] = keyAndValue(statement);
-      const why = WHY_NOT[key] ?? "has no equivalent in bascule";
-      if (why !== "") {
-        cluster.notes.push(`${quoted(file, statement.line, statement.words)}: ${why}`);
+    const rings = totem.filter((each) => each.name === "interface");
+    for (const [index, ring] of rings.entries()) {
+      // Version 1 listed the addresses of the members, without their names.
+      for (const member of contentsOf(ring.take(), "member")) {
+        const ip = member.name === "memberaddr" ? addressOf(draft, member.value) : undefined;
+        if (ip === undefined) continue;
+        draft.addToPool(`ring ${index}`, ip);
+        member.take(1);
       }
     }
+    for (const each of contentsOf(root, "quorum")) {
+      if (each.name === "device") readQuorumDevice(each, draft);
+    }
+    explainAll(root);
   }
 }
 
-function keyAndValue({ words }: Statement): [string, string] {
-  const [, key = "", value = ""] = /^([^:\s]+):?\s*(.*)$/.exec(words.join(" ")) ?? [];
-  return [key, value];
+function explainAll({ children }: Item): void {
+  explain(children, REASONS);
+  children.forEach(explainAll);
 }
 
-function readNode(file: SourceFile, { body = [], line }: Statement, draft: Draft): void {
-  const values = new Map(body.map(keyAndValue));
-  const rings = [...values].filter(([key]) => /^ring\d+_addr$/.test(key)).sort(([a], [b]) =>
-    a < b ? -1 : 1
-  ).map(([, address]) => address);
-  const name = values.get("name") ?? rings.find((address) => parseIp(address) === undefined);
-  const node = draft.node(name ?? `node${values.get("nodeid") ?? draft.nodes.size + 1}`);
-  if (name === undefined) {
-    draft.open.push(
-      `${file.name}:${line} does not name this node; replace ${node.name} with its host name`,
-    );
-  }
-  for (const address of rings) {
-    const ip = parseIp(address)?.text ?? draft.surroundings.addressesOf(address)[0];
-    if (ip !== undefined) node.links.push(ip);
-    else node.notes.push(`host names are not resolved; add the address of ${address} to links`);
-  }
-  const votes = values.get("quorum_votes");
-  if (votes !== undefined && votes !== "1") {
-    node.notes.push(`quorum_votes: ${votes}: every node has one vote`);
+function readNode(section: Item, draft: Draft): void {
+  const { children } = section;
+  const keys = new Set(children.map(({ name }) => name).filter((key) => /^ring\d_addr$/.test(key)));
+  const rings = [...keys].sort().flatMap((key) => effective(children, key) ?? []);
+  const hosts = rings.map((ring) => ring.takeValue());
+  const addresses = hosts.map((host) => addressOf(draft, host));
+  const name = effective(children, "name")?.takeValue();
+  const id = effective(children, "nodeid")?.takeValue();
+  const node: NodeDraft = (name === undefined ? undefined : draft.findNode(name)) ??
+    draft.nodes.find((each) => id !== undefined && each.id === id) ??
+    addresses.map((ip) => ip === undefined ? undefined : draft.nodeAt(ip)).find(Boolean) ??
+    newNode(name ?? hosts[0], section, draft);
+  node.isMember = true;
+  for (const [index, ip] of addresses.entries()) {
+    if (ip === undefined) {
+      rings[index]!.lose("host names are not resolved; add the address to the node's links");
+    } else if (!node.links.includes(ip)) node.links.push(ip);
   }
 }
 
-/** The host of a quorum device can be the witness. */
-function readQuorumDevice(file: SourceFile, { body = [], line }: Statement, draft: Draft): void {
-  const net = named(body, "net")[0]?.body ?? [];
-  const host = new Map(net.map(keyAndValue)).get("host");
-  if (host === undefined) {
-    draft.cluster.notes.push(
-      `${quoted(file, line, ["device"])}: use a witness on a third machine instead`,
-    );
-    return;
-  }
-  const ip = parseIp(host)?.text ?? draft.surroundings.addressesOf(host)[0];
-  const node = draft.node(parseIp(host) === undefined ? host : "witness");
+function newNode(name: string | undefined, section: Item, draft: Draft): NodeDraft {
+  const isName = name !== undefined && parseIp(name) === undefined;
+  return isName ? draft.node(name, section) : draft.placeholder(section);
+}
+
+/** The host of a quorum device becomes the witness. */
+function readQuorumDevice(device: Item, draft: Draft): void {
+  const host = effective(contentsOf(device, "net"), "host")?.takeValue();
+  if (host === undefined) return device.lose("use a witness on a third machine instead");
+  device.take();
+  const ip = addressOf(draft, host);
+  const node = (ip === undefined ? undefined : draft.nodeAt(ip)) ??
+    (parseIp(host) === undefined ? draft.node(host, device) : draft.placeholder(device, "witness"));
   node.witness = true;
-  if (ip !== undefined) node.links.push(ip);
-  node.notes.push(
-    `${file.name}:${line}: this is the host of the quorum device; run bascule on it instead of ` +
-      "corosync-qnetd",
-  );
-  if (node.name === "witness") {
-    draft.open.push(
-      'the name of the witness is unknown: replace "witness" in [nodes.witness] with its host name',
-    );
-  }
+  if (ip !== undefined && !node.links.includes(ip)) node.links.push(ip);
+  draft.open.add(`run bascule instead of corosync-qnetd on ${host}, which becomes the witness`);
 }

@@ -1,83 +1,87 @@
-/**
- * Detects the format of a file from its contents.
- *
- * @module
- */
+/** Detects the format of a file from its contents. */
 
 import { parseIp } from "../config/values/address.ts";
-import { ImportError, type SourceFile } from "./draft.ts";
-import { wordLines } from "./heartbeat.ts";
+import { ImportError, type SourceFile } from "./tree/item.ts";
+import { wordLines } from "./tree/lines.ts";
 
-/** What can be imported, in the order in which the files are read: later ones refer to earlier ones. */
+/** The formats in the order in which they are read. Later ones refer to earlier ones. */
 export const FORMATS = [
   "drbd",
-  "corosync",
   "heartbeat",
   "keepalived",
   "haresources",
-  "pacemaker",
+  "cib",
+  "crm",
+  "pcs",
+  "corosync",
   "authkeys",
 ] as const;
 
-/** One of them. */
+/** One format. */
 export type Format = typeof FORMATS[number];
 
+/** Patterns for one line without its indentation. The first format with a matching line wins. */
 const SIGNS: readonly (readonly [Format, RegExp])[] = [
-  ["pacemaker", /<(cib|configuration|resources)[\s>]/],
-  ["corosync", /^\s*totem\s*\{/m],
-  ["keepalived", /^\s*(vrrp_\w+|global_defs|virtual_server|static_ipaddress)\b[^;]*$/m],
-  ["drbd", /^\s*((resource|common|global|skip)\b[^;]*\{|include\s+[^;]+;)/m],
-  ["authkeys", /^\s*auth\s+\d+\s*$/m],
+  ["cib", /^(<\?xml[^>]*>\s*)?<(cib|configuration|resources)([\s>]|$)/],
+  ["pcs", /^(Cluster Name:|Corosync Nodes:|Resource: \S+ \(class=)/],
+  ["crm", /^(crm )?(configure )?(primitive\s+\S+\s|property\s|rsc_defaults\s|node\s+(\d+:|\$id))/],
+  ["corosync", /^(totem|nodelist)\s*\{/],
+  ["keepalived", /^(@\S+\s+)?(vrrp_\w+|global_defs|virtual_server|static_ipaddress)\b[^;]*$/],
+  ["drbd", /^((resource\s+[^\s{]+|common|global|skip)\s*(\{|$)|include\s[^;]+;)/],
+  ["authkeys", /^auth\s+\d+$/],
   [
     "heartbeat",
-    /^\s*(node|keepalive|deadtime|warntime|initdead|udpport|[bmu]cast|serial|auto_failback|logfacility)\s+[^\s=]/m,
+    /^(node|keepalive|(dead|warn)time|initdead|udpport|[bmu]cast|serial|auto_failback|logfacility)\s+[^\s=]/,
   ],
-  ["haresources", /^\s*[A-Za-z0-9][\w.-]*\s+([\w.-]+::|\d+\.\d+\.\d+\.\d+|\w)/m],
+  ["keepalived", /^include\s+[^\s;]+$/],
 ];
 
-/** Pacemaker's configuration as its shells show it to people. */
-const SHOWN: readonly (readonly [string, RegExp])[] = [
-  ["crm configure show", /^\s*(primitive|property|rsc_defaults|colocation)\s+\S/m],
-  ["pcs config", /^(Cluster Name:|Corosync Nodes:|\s*Resource: .*\(?class=)/m],
-];
+/** The format of a file, unless it is `haresources`, which has no keywords. */
+export function signedFormat(file: SourceFile): Format | undefined {
+  const lines = codeOf(file);
+  return SIGNS.find(([, sign]) => lines.some((line) => sign.test(line)))?.[0];
+}
 
 /**
  * The format of a file.
  *
- * @throws {ImportError} if it is none that is known
+ * @param hasHaCf whether an `ha.cf` is imported with it
+ * @throws {ImportError} if the format is unknown
  */
-export function formatOf(file: SourceFile): Format {
-  // A part may have no sign of its own.
-  if (file.includedBy !== undefined) return formatOf(file.includedBy);
-  const shown = SHOWN.find(([, sign]) => sign.test(file.text))?.[0];
-  if (shown !== undefined) {
-    throw new ImportError(
-      `${file.name}: this is the output of "${shown}", which cannot be imported; import the ` +
-        'output of "cibadmin --query" instead',
-    );
-  }
-  const found = SIGNS.find(([, sign]) => sign.test(withoutComments(file.text)))?.[0];
-  if (found !== undefined && (found !== "haresources" || beginsWithNodes(file))) return found;
+export function formatOf(file: SourceFile, hasHaCf: boolean): Format {
+  const found = signedFormat(file);
+  if (found !== undefined) return found;
+  if (isHaresources(file, hasHaCf)) return "haresources";
+  const line = file.text.split("\n").findIndex(isCode) + 1;
   throw new ImportError(
-    `${file.name}: the file format is not recognized; specify ha.cf, haresources, drbd.conf, ` +
-      'keepalived.conf, corosync.conf, or the output of "cibadmin --query"',
+    `${file.name}:${line}: the file format is not recognized; specify ha.cf, haresources, ` +
+      'drbd.conf, keepalived.conf, corosync.conf, or the output of "cibadmin --query", ' +
+      '"crm configure show" or "pcs config"',
   );
 }
 
-/** Whether each line can be one of `haresources`: nearly every text has words in lines. */
-function beginsWithNodes(file: SourceFile): boolean {
-  return wordLines(file).every(({ words: [node = "", ...items] }) =>
-    // Lines that end so are a damaged file of another format.
+/** Any prose consists of lines of words, so there must be further evidence. */
+function isHaresources(file: SourceFile, hasHaCf: boolean): boolean {
+  const lines = wordLines(file).map((words) => words.map(({ text }) => text));
+  const isPossible = lines.every(([node = "", ...items]) =>
+    // A line that ends like this belongs to a damaged file of another format.
     /^[\w.-]+$/.test(node) && parseIp(node) === undefined && !/[{};]$/.test(items.at(-1) ?? "") &&
     !items.includes("=")
   );
+  const isTypical = (item: string) => /^[\w.-]+::|^\d+(\.\d+){3}(\/|$)/.test(item);
+  return isPossible &&
+    (hasHaCf || /haresources/.test(file.name) || lines.some((words) => words.some(isTypical)));
 }
 
-/** Whether it has comments only, as `haresources` has where Pacemaker does the work. */
-export function isEmpty({ text }: SourceFile): boolean {
-  return withoutComments(text).trim() === "";
+/** Whether it has only comments, as `haresources` does when Pacemaker manages the resources. */
+export function isEmpty(file: SourceFile): boolean {
+  return codeOf(file).length === 0;
 }
 
-function withoutComments(text: string): string {
-  return text.replace(/^\s*[#!].*$/gm, "");
+function codeOf({ text }: SourceFile): string[] {
+  return text.split("\n").filter(isCode).map((line) => line.trim());
+}
+
+function isCode(line: string): boolean {
+  return /^[^#!]/.test(line.trim());
 }

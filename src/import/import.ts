@@ -1,100 +1,172 @@
 /**
  * Converts the configuration files of other cluster software into the text of one `bascule.toml`.
  *
- * Each old format has a file in this folder that reads it into a {@link Draft}, and `write.ts`
- * writes the draft as TOML. A setting without an equivalent becomes a comment that gives the
- * reason. The top of the result lists the information that is still missing.
+ * Each format has a reader, which parses its files into trees (`tree`) and translates them into a
+ * draft (`result`). The result lists the values that are still missing, and every item of the trees
+ * that was not translated.
  *
  * @module
  */
 
-import { readBlocks } from "./blocks.ts";
 import { parseConfig } from "../config/parse.ts";
-import { importCorosync } from "./corosync.ts";
-import { Draft, type SourceFile, type Surroundings } from "./draft.ts";
-import { DRBD, importDrbd } from "./drbd.ts";
-import { finish } from "./finish.ts";
-import { type Format, formatOf, FORMATS, isEmpty } from "./format.ts";
-import { importHaresources } from "./haresources.ts";
-import { importHeartbeat } from "./heartbeat.ts";
-import { importKeepalived, KEEPALIVED } from "./keepalived.ts";
-import { importPacemaker } from "./pacemaker.ts";
-import { writeConfiguration } from "./write.ts";
+import { importCorosync, readCorosync } from "./corosync.ts";
+import { importDrbd, readDrbd } from "./drbd/drbd.ts";
+import { type Format, formatOf, FORMATS, isEmpty, signedFormat } from "./format.ts";
+import { importAuthkeys, importHaCf, readHaCf } from "./heartbeat/ha_cf.ts";
+import { importHaresources } from "./heartbeat/haresources.ts";
+import { importKeepalived } from "./keepalived/keepalived.ts";
+import { keepalivedIncludes } from "./keepalived/lines.ts";
+import { readCrm } from "./pacemaker/crm.ts";
+import { importPacemaker } from "./pacemaker/pacemaker.ts";
+import { readPcs } from "./pacemaker/pcs.ts";
+import { readXml } from "./pacemaker/xml.ts";
+import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
+import { Draft, type Surroundings } from "./result/draft.ts";
+import { finish, type Gap } from "./result/finish.ts";
+import { writeConfiguration, writeSummary } from "./result/write.ts";
+import { type Account, accountOf } from "./tree/account.ts";
+import { includePatterns, readWithIncludes } from "./tree/blocks.ts";
+import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
 
-const each =
-  (read: (file: SourceFile, draft: Draft) => void) =>
-  (files: readonly SourceFile[], draft: Draft) => {
-    for (const file of files) read(file, draft);
+/** The result of an import. */
+export interface Imported {
+  /** The configuration file. */
+  readonly text: string;
+  /** The lists at its top: the remaining steps, and everything that was not carried over. */
+  readonly summary: readonly string[];
+  readonly account: Account;
+  /** The missing values that {@link Answers} can supply. */
+  readonly gaps: readonly Gap[];
+  readonly hasPassword: boolean;
+}
+
+/** Translates all files of one format and returns their trees. */
+type Reader = (files: readonly SourceFile[], draft: Draft) => readonly Item[];
+
+function reader(
+  read: (file: SourceFile) => Item,
+  translate: (roots: readonly Item[], draft: Draft) => void,
+): Reader {
+  return (files, draft) => {
+    const roots = files.map((file) => readWithIncludes(file, read));
+    translate(roots, draft);
+    return roots;
   };
+}
 
-const READERS: Readonly<Record<Format, (files: readonly SourceFile[], draft: Draft) => void>> = {
-  drbd: importDrbd,
-  corosync: each(importCorosync),
-  heartbeat: each(importHeartbeat),
-  keepalived: importKeepalived,
-  haresources: each(importHaresources),
-  pacemaker: each(importPacemaker),
-  authkeys: each(({ name }, draft) => {
-    draft.cluster.notes.push(
-      `${name}: keys are not imported; create a new cluster key with "bascule config key"`,
-    );
-  }),
+const PACEMAKER = ["pacemaker", "corosync"];
+
+/** The reader of each format, and the systemd units of the software that uses the format. */
+const READERS: Readonly<Record<Format, readonly [Reader, readonly string[]]>> = {
+  drbd: [reader(readDrbd, importDrbd), ["drbd"]],
+  heartbeat: [reader(readHaCf, importHaCf), ["heartbeat"]],
+  keepalived: [importKeepalived, ["keepalived"]],
+  haresources: [importHaresources, ["heartbeat"]],
+  cib: [reader(readXml, importPacemaker), PACEMAKER],
+  crm: [reader(readCrm, importPacemaker), PACEMAKER],
+  pcs: [reader(readPcs, importPacemaker), PACEMAKER],
+  corosync: [reader(readCorosync, importCorosync), PACEMAKER],
+  authkeys: [importAuthkeys, ["heartbeat"]],
 };
 
-/** What runs by these files. */
-const UNITS: Readonly<Record<Format, readonly string[]>> = {
-  pacemaker: ["pacemaker", "corosync"],
-  corosync: ["pacemaker", "corosync"],
-  heartbeat: ["heartbeat"],
-  haresources: ["heartbeat"],
-  authkeys: ["heartbeat"],
-  keepalived: ["keepalived"],
-  drbd: ["drbd"],
-};
-
-/** File patterns that a file includes, relative to its folder; read them, too. */
-export function includesOf(file: SourceFile): readonly string[] {
-  const format = formatOf(file);
-  const dialect = format === "drbd" ? DRBD : format === "keepalived" ? KEEPALIVED : undefined;
-  if (dialect === undefined) return [];
-  return readBlocks(file, dialect).filter(({ words: [name = ""] }) =>
-    /^include[abmrw]?$/.test(name)
-  )
-    .flatMap(({ words }) => words.slice(1, 2));
+/**
+ * The include patterns in a file.
+ *
+ * @param main the file on the command line that includes this one, and that determines its format
+ */
+export function includesOf(file: SourceFile, main = file): readonly string[] {
+  switch (signedFormat(main)) {
+    case "drbd":
+      return includePatterns(readDrbd(file));
+    case "heartbeat":
+      return includePatterns(readHaCf(file));
+    case "keepalived":
+      return keepalivedIncludes(file);
+    default:
+      return [];
+  }
 }
 
 /**
- * One configuration from all files.
+ * Creates one configuration from all files.
  *
- * @throws {ImportError} when a file cannot be read
+ * @throws {ImportError} if a file is malformed or an answer is invalid
  */
 export function importConfiguration(
   files: readonly SourceFile[],
   surroundings: Surroundings,
-): string {
-  const draft = new Draft(surroundings);
-  const full = files.filter((file) => !isEmpty(file));
-  for (const { name } of files.filter(isEmpty)) {
-    draft.cluster.notes.push(`${name}: the file contains no settings`);
+  answers: Answers = {},
+): Imported {
+  let { draft, account } = translate(files, new Draft(surroundings));
+  const realNames = realNamesOf(draft, answers);
+  // Names end up in many places, so it is simplest to know them from the start.
+  if (realNames.size > 0) {
+    ({ draft, account } = translate(files, new Draft(surroundings, realNames)));
   }
-  // One that is alone has to say something.
-  const formats = (full.length > 0 ? full : files).map(formatOf);
-  for (const format of FORMATS) {
-    const its = full.filter((_, index) => formats[index] === format);
-    if (its.length === 0) continue;
-    READERS[format](its, draft);
-    for (const unit of UNITS[format]) draft.oldUnits.add(unit);
+  applyAnswers(draft, answers);
+  const gaps = finish(draft);
+  const names = withIncluded(files).map(({ name }) => name);
+  const preliminary = writeConfiguration(draft, account, names);
+  const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
+  if (hasPassword) {
+    draft.open.add(
+      "this file contains a password from the old files: keep it at mode 0600 on every node",
+    );
   }
-  finish(draft);
-  const names = files.map(({ name }) => name);
-  draft.open.push(...mistakes(writeConfiguration(draft, names)));
-  return writeConfiguration(draft, names);
+  for (const mistake of mistakesIn(preliminary, gaps)) draft.open.add(mistake);
+  const text = writeConfiguration(draft, account, names);
+  return { text, summary: writeSummary(draft, account), account, gaps, hasPassword };
 }
 
-/** What a check will find beside the gaps that are named already: the old files may contradict themselves. */
-function mistakes(text: string): string[] {
-  const named = /^nodes$|\.links$|\.size$/;
+/** Passwords in command lines: `password=…`, `--password …`, `user:…@` in a URL, `mysql -p…`. */
+const PASSWORD =
+  /(?:passw(?:or)?d|secret|token)=[^\s…]|--passw|:\/\/[^\s/:]{1,64}:[^\s/@]{1,64}@|(?:mysql|redis-cli|curl)[^\n]{0,200}[ "](?:-p[^\s"]|-[au][ "])/i;
+
+function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; account: Account } {
+  const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
+  // Of files that include each other, the first one counts as the main file.
+  const isMain = (file: SourceFile) => !included.has(file);
+  const mains = files.some(isMain) ? files.filter(isMain) : files.slice(0, 1);
+  const full = mains.filter((file) => !isEmpty(file));
+  if (full.length === 0) {
+    throw new ImportError(`${mains[0]?.name}: the file is empty or contains only comments`);
+  }
+  for (const { name } of mains.filter(isEmpty)) {
+    draft.open.add(`${name} contains no settings; check that it is the right file`);
+  }
+  const hasHaCf = full.some((file) => signedFormat(file) === "heartbeat");
+  const byFormat = Map.groupBy(full, (file) => formatOf(file, hasHaCf));
+  const [first, second] = (["cib", "crm", "pcs"] as const).flatMap((it) => byFormat.get(it) ?? []);
+  if (second !== undefined) {
+    throw new ImportError(
+      `${first!.name} and ${second.name} are both Pacemaker configurations; specify only one`,
+    );
+  }
+  const roots = FORMATS.flatMap((format) => {
+    const [read, units] = READERS[format];
+    const its = byFormat.get(format);
+    if (its === undefined) return [];
+    // Pacemaker can also run on top of Heartbeat.
+    if (units !== PACEMAKER || !hasHaCf) { for (const unit of units) draft.oldUnits.add(unit); }
+    return read(its, draft);
+  });
+  return { draft, account: accountOf(roots) };
+}
+
+function withIncluded(files: readonly SourceFile[]): SourceFile[] {
+  const all = new Set(files);
+  for (const { includes } of all) {
+    for (const file of [...includes?.values() ?? []].flat()) all.add(file);
+  }
+  return [...all];
+}
+
+/** The errors that `bascule check` will report, other than those that follow from the gaps. */
+function mistakesIn(text: string, gaps: readonly Gap[]): string[] {
+  const isGap = (key: string, message: string) =>
+    gaps.length > 0 && /^nodes$|\.(links|size|address)$/.test(key) &&
+    /at least|empty|missing/.test(message);
   return parseConfig(text, "").problems
-    .filter(({ severity, key }) => severity === "error" && !named.test(key))
+    .filter(({ severity, key, message }) => severity === "error" && !isGap(key, message))
     .map(({ key, message }) => `${key}: ${message.replace(/ \(line \d+\)/g, "")}`);
 }

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { shellLine } from "../../src/status/shell_line.ts";
+import { errorsOf } from "../import/importing.ts";
+import { testUnless, whyNot } from "../needs.ts";
 import { bascule } from "./program.ts";
 
+const MAIN = new URL("../../main.ts", import.meta.url).pathname;
 const SAMPLES = new URL("../import/samples/", import.meta.url).pathname;
 
 Deno.test("import reads what files include, and never overwrites one", async () => {
@@ -8,12 +12,14 @@ Deno.test("import reads what files include, and never overwrites one", async () 
   try {
     const output = `${folder}/bascule.toml`;
     const run = () => bascule("import", `${SAMPLES}drbd9/drbd.conf`, "--output", output);
-    assert.deepEqual(await run(), [
+    const [status, out, summary] = await run();
+    assert.deepEqual([status, out], [
       0,
       `${output}: written. The comments at the top list the remaining manual steps\n`,
-      "",
     ]);
     const text = await Deno.readTextFile(output);
+    assert.match(summary, /^STILL TO DO\n.*\nNOT CARRIED OVER/s);
+    assert.ok(text.replace(/^# ?/gm, "").includes(summary), "the file begins with the summary");
     assert.match(text, /^# Imported from drbd\.conf, global_common\.conf, web\.res\./);
     assert.match(text, /\[volumes\.web-1\]/);
     const [code, , err] = await run();
@@ -22,15 +28,18 @@ Deno.test("import reads what files include, and never overwrites one", async () 
 
     await Deno.writeTextFile(`${folder}/drbd.conf`, 'include "none/*.res";\n');
     const [, , warning] = await bascule("import", `${folder}/drbd.conf`);
-    assert.match(warning, /includes none\/\*\.res, but no such file exists/);
+    assert.match(warning, /"include none\/\*\.res": no such file exists/);
 
     // What an editor leaves beside a file that it has open.
     await Deno.mkdir(`${folder}/parts`);
     await Deno.symlink("nobody@nowhere", `${folder}/parts/.#a.conf`);
-    await Deno.writeTextFile(`${folder}/parts/a.conf`, "vrrp_instance A {\n}\n");
+    await Deno.writeTextFile(
+      `${folder}/parts/a.conf`,
+      "vrrp_instance A {\r  virtual_ipaddress {\r    192.0.2.3/24\r  }\r}\r",
+    );
     await Deno.writeTextFile(`${folder}/keepalived`, "global_defs {\n}\ninclude parts/*\n");
     const [, parts, none] = await bascule("import", `${folder}/keepalived`);
-    assert.match(none, /^$/);
+    assert.doesNotMatch(none, /NOT CARRIED OVER/);
     assert.match(parts, /^\[groups\.A\]$/m);
     assert.doesNotMatch(parts, /node3/);
   } finally {
@@ -44,4 +53,44 @@ Deno.test("import says which file it cannot read", async () => {
     "",
     "/nonexistent/ha.cf: cannot be read: no such file\n",
   ]);
+});
+
+Deno.test("import takes missing values as options, and protects a password", async () => {
+  const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
+  try {
+    const [old, output] = [`${folder}/old`, `${folder}/bascule.toml`];
+    await Deno.writeTextFile(old, "node 1: a\nprimitive db mysql params test_passwd=sesame\n");
+    const [status, , summary] = await bascule(
+      ...["import", old, "-o", output, "--fence", "/usr/local/sbin/power"],
+      ...["--server", "a=192.0.2.1", "--server", "b=192.0.2.2"],
+    );
+    assert.equal(status, 0, summary);
+    assert.match(summary, /contains a password/);
+    assert.doesNotMatch(summary, /sesame/);
+    assert.equal((await Deno.stat(output)).mode! & 0o777, 0o600);
+    assert.deepEqual(errorsOf(await Deno.readTextFile(output)), []);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+});
+
+testUnless(whyNot(["script"]), "import asks a terminal, and again after a mistake", async () => {
+  const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
+  try {
+    const output = `${folder}/bascule.toml`;
+    const files = ["ha.cf", "haresources", "drbd.conf"].map((name) => `${SAMPLES}2005/${name}`);
+    const run = shellLine(Deno.execPath(), "run", "-A", MAIN, "import", ...files, "-o", output);
+    const typed = shellLine("printf", "%s\n", "witness=x", "witness=192.0.2.9", "21474836992");
+    const { code, stdout } = await new Deno.Command("sh", {
+      args: ["-c", `${typed} | ${shellLine("script", "-qec", run, "/dev/null")}`],
+    }).output();
+    const screen = new TextDecoder().decode(stdout);
+    assert.equal(code, 0, screen);
+    assert.match(screen, /Enter a witness.*x is not an IP address.*Enter a witness.*Size of/s);
+    const text = await Deno.readTextFile(output);
+    assert.match(text, /^size = "20GiB"$/m);
+    assert.deepEqual(errorsOf(text), []);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
 });

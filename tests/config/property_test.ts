@@ -99,10 +99,10 @@ Deno.test("property: deep nesting is refused, not crashed on", () => {
     const text = `x = ${open.repeat(2000)}1${close.repeat(2000)}`;
     const { config, problems } = parseConfig(text, "f");
     assert.equal(config, undefined);
-    assert.ok(problems.some((problem) => problem.message.includes("levels deep")));
+    assert.ok(problems.some((problem) => problem.message.includes("nested too deeply")));
   }
   const header = parseConfig(`[${Array(2000).fill("a").join(".")}]`, "f");
-  assert.ok(header.problems.some((problem) => problem.message.includes("levels deep")));
+  assert.ok(header.problems.some((problem) => problem.message.includes("nested too deeply")));
 });
 
 Deno.test("property: an unknown key is an error in every table", () => {

@@ -1,51 +1,28 @@
 import assert from "node:assert/strict";
-import { parseConfig } from "../../src/config/parse.ts";
-import { formatProblem } from "../../src/config/syntax/problem.ts";
-import { ImportError, type SourceFile, type Surroundings } from "../../src/import/draft.ts";
 import { importConfiguration, includesOf } from "../../src/import/import.ts";
+import type { Answers } from "../../src/import/result/answers.ts";
+import type { Surroundings } from "../../src/import/result/draft.ts";
+import { ImportError, type SourceFile } from "../../src/import/tree/item.ts";
+import { errorsOf, imported, NOWHERE, sample, topOf } from "./importing.ts";
 
-const SAMPLES = new URL("samples/", import.meta.url).pathname;
 const EXPECTED = new URL("expected/", import.meta.url).pathname;
-const NOWHERE: Surroundings = { addressesOf: () => [], sizeOf: () => undefined };
+const WITNESS = { witness: { name: "witness", addresses: ["203.0.113.9"] } };
 
-function sample(folder: string, ...names: string[]): SourceFile[] {
-  return names.map((name) => ({
-    name,
-    text: Deno.readTextFileSync(`${SAMPLES}${folder}/${name}`),
-  }));
-}
-
-/** What `check` says of a configuration, once a person has done what its first lines ask for. */
-function errorsOf(text: string, ...edits: [string | RegExp, string][]): string[] {
-  const done = edits.reduce((before, [from, to]) => {
-    const after = before.replace(from, to);
-    assert.notEqual(after, before, `${from} is in the text`);
-    return after;
-  }, text);
-  const { problems } = parseConfig(done, "bascule.toml");
-  return problems.filter(({ severity }) => severity === "error")
-    .map((each) => formatProblem("bascule.toml", each));
-}
-
-const WITNESS: [RegExp, string] = [
-  /# \[nodes\.witness\]\n# witness = true\n# links = .*/,
-  `[nodes.witness]\nwitness = true\nlinks = ["udp://203.0.113.9:6940"]`,
-];
-const SIZE: [string, string] = [`# size = "…B"`, `size = "20GiB"`];
-
-/** Registers a test: the files give the text in `expected/`, which is good after the edits. */
+/** Registers a test: the files give the text in `expected/`, and the answers make it valid. */
 function imports(
   name: string,
   files: readonly SourceFile[],
   surroundings: Surroundings,
-  edits: [string | RegExp, string][],
+  answers: Answers,
 ): void {
   Deno.test(`import: ${name}`, () => {
-    const text = importConfiguration(files, surroundings);
+    const { text } = importConfiguration(files, surroundings);
     const path = `${EXPECTED}${name}.toml`;
     if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(path, text);
     assert.equal(text, Deno.readTextFileSync(path));
-    assert.deepEqual(errorsOf(text, ...edits), []);
+    const complete = importConfiguration(files, surroundings, answers);
+    assert.deepEqual(complete.gaps, []);
+    assert.deepEqual(errorsOf(complete.text), []);
   });
 }
 
@@ -57,42 +34,29 @@ const SERVEUR_A: Surroundings = {
   ) => ({ "serveur-a": ["130.66.201.1"], "serveur-b": ["130.66.201.2"] }[host] ?? []),
   sizeOf: (device) => device === "/dev/drbd0" ? 20 * 2 ** 30 + 512 : undefined,
 };
-imports("heartbeat-and-drbd-elsewhere", TALK, NOWHERE, [WITNESS, SIZE]);
-imports("heartbeat-and-drbd", TALK, SERVEUR_A, [WITNESS]);
-imports(
-  "drbd-9",
-  sample("drbd9", "drbd.conf", "drbd.d/global_common.conf", "drbd.d/web.res"),
-  NOWHERE,
-  [SIZE, SIZE, ["links = []", `links = ["udp://10.1.1.33:6940"]`]],
-);
-imports("keepalived", sample("keepalived", "a.conf", "b.conf"), NOWHERE, [WITNESS]);
-imports(
-  "pacemaker",
-  sample("pacemaker", "cib.xml", "corosync.conf", "shop.res"),
-  NOWHERE,
-  [],
-);
-
-/** Imports texts, named by their numbers. */
-function importTexts(...texts: string[]): string {
-  return importConfiguration(texts.map((text, index) => ({ name: `${index}`, text })), NOWHERE);
-}
+imports("heartbeat-and-drbd-elsewhere", TALK, NOWHERE, { ...WITNESS, sizes: ["20GiB"] });
+imports("heartbeat-and-drbd", TALK, SERVEUR_A, WITNESS);
+imports("drbd-9", sample("drbd9", "drbd.conf"), NOWHERE, { sizes: ["web-0=1GiB", "web-1=2GiB"] });
+imports("keepalived", sample("keepalived", "a.conf", "b.conf"), NOWHERE, WITNESS);
+imports("pacemaker", sample("pacemaker", "cib.xml", "corosync.conf", "shop.res"), NOWHERE, {
+  witness: { name: "carol", addresses: [] },
+});
 
 Deno.test("import: whose address is whose is a guess only where no file says it", () => {
   const cf = "node a b\nucast eth0 10.0.0.2\nucast eth0 10.0.0.1\n";
   assert.match(
-    importTexts(cf).replaceAll("\n#  ", ""),
+    imported(cf),
     /10\.0\.0\.2 was assigned to a, 10\.0\.0\.1 was assigned to b/,
   );
   const drbd = `resource r { on a { disk /dev/x; address 10.0.0.1:7788; }
     on b { disk /dev/x; address 10.0.0.2:7788; } }`;
-  const told = importTexts(cf, drbd);
+  const told = imported(cf, drbd);
   assert.doesNotMatch(told, /was assigned to/);
   assert.match(told, /\[nodes\.a\]\nlinks = \["udp:\/\/10\.0\.0\.1:6940"\]/);
 });
 
 Deno.test("import: an address without a prefix length is a guess, and is said to be one", () => {
-  const text = importTexts("a 10.0.0.3 httpd\nb IPaddr::10.0.0.4/24/eth0:1\n");
+  const text = imported("a 10.0.0.3 httpd\nb IPaddr::10.0.0.4/24/eth0:1\n");
   assert.match(text, /- the prefix length of 10\.0\.0\.3\/24 is a guess/);
   assert.match(text, /address = "10\.0\.0\.4\/24", interface = "eth0"/);
 });
@@ -103,24 +67,39 @@ Deno.test("import: two mounts on two volumes keep their devices apart", () => {
       on a { address 10.0.0.1:778${minor}; } on b { address 10.0.0.2:778${minor}; } }`;
   const haresources = "a drbddisk::x drbddisk::y Filesystem::/dev/drbd1::/one::ext3 " +
     "Filesystem::/dev/drbd2::/two\n";
-  const text = importTexts(resource("x", 1), resource("y", 2), haresources);
+  const text = imported(resource("x", 1), resource("y", 2), haresources);
   assert.match(text, /\{ kind = "mount", path = "\/one", device = "\/dev\/nbd1", type = "ext3" \}/);
   assert.match(text, /"mount:\/two"/);
 });
 
 Deno.test("import: what is no configuration, or half of one, says where and why", () => {
   const refused: [string, RegExp][] = [
-    ["", /^0: the file format is not recognized; specify ha\.cf/],
-    ["resource r {\n  on a {\n", /^0:2: the section that begins here is not closed/],
-    ["resorce r {\n  device /dev/drbd0;\n}\n", /^0: the file format is not recognized/],
+    ["", /^0: the file is empty/],
+    ["Please move this cluster\nbefore next Tuesday\n", /^0:1: the file format is not recognized/],
+    ["root@node1:~$ cat r.res\nresource r {\n}\n", /^0:1: this is not a DRBD statement/],
+    ["resource r {\n  protocol C\n  disk /dev/x;\n}\n", /^0:2: .* or its semicolon is missing/],
+    ["resource r {\n  on a { disk /dev/x; address node1:7788; }\n}", /^0:2: address must be an IP/],
+    ["vrrp_instance V {\n  advert_int 0,5\n}\n", /^0:2: advert_int must be a duration, .*"0,5"/],
+    ["vrrp_instance V {\n  priority high\n}\n", /^0:2: priority must be a whole number/],
+    ["vrrp_instance V {\n  priority {{ rank }}\n}\n", /^0:2: this is a template/],
+    ["node a b\nkeepalive soon\n", /^0:2: keepalive must be a duration/],
+    ["node a b\nauto_failback maybe\n", /^0:2: auto_failback must be "yes" or "no"/],
+    ["resource r {\n  on a {\n", /^0:2: the section that begins on this line is not closed/],
+    ["resorce r {\n  device /dev/drbd0;\n}\n", /^0:1: the file format is not recognized/],
     ["resource r { }\n}", /^0:2: this } has no matching {/],
     ['resource r {\n  disk "/dev/x;\n}', /^0:2: this quotation mark is never closed/],
-    ["primitive ip IPaddr2 params ip=10.0.0.1\n", /import the output of "cibadmin --query"/],
-    ["<cib><configuration></cib>", /<\/cib> does not match the open element/],
+    ["primitive a Dummy\ngroup g a b\n", /^0:2: b is not defined/],
+    ['primitive a Dummy \\\n  params b="c\n', /^0:2: this quotation mark is never closed/],
+    ['<cib>\n<configuration a="1" a="2"/></cib>', /^0:2: this is not well-formed XML: Duplicate/],
+    [
+      '<!DOCTYPE cib [<!ENTITY a "b">]>\n<cib x="&a;"/>',
+      /^0:2: this is not well-formed XML: Named entity isn't defined/,
+    ],
+    ["<cib>\n<configuration></cib>", /^0:2: this is not well-formed XML: Missing end tag/],
   ];
   for (const [text, why] of refused) {
     assert.throws(
-      () => importTexts(text),
+      () => imported(text),
       (error) => error instanceof ImportError && why.test(error.message),
       text,
     );
@@ -128,32 +107,33 @@ Deno.test("import: what is no configuration, or half of one, says where and why"
 });
 
 Deno.test("import: what the old files have wrong themselves is said at the top", () => {
-  const text = importTexts("a 10.0.0.3/24 httpd\na 10.0.0.3/24 ftpd\n");
+  const text = imported("a 10.0.0.3/24 httpd\na 10.0.0.3/24 ftpd\n");
   assert.match(
-    text.slice(0, text.indexOf("[cluster]")).replaceAll("\n#  ", ""),
+    topOf(text),
     /- groups\.ftpd\.resources\[0\]: virtual IP address 10\.0\.0\.3 is already used by groups\.httpd/,
   );
 });
 
 Deno.test("import: passwords stay in the old files", () => {
-  const text = importTexts("node a b\nstonith_host * baytech 10.0.0.3 login sesame\n");
+  const text = imported("node a b\nstonith_host * baytech 10.0.0.3 login sesame\n");
   assert.match(text, /"stonith_host …"/);
   assert.doesNotMatch(text, /sesame/);
 });
 
 Deno.test("import: a text cannot leave its comment", () => {
-  const text = importTexts(
-    'resource r { net { shared-secret "top"; ping-int "1\n[nodes.evil]"; } }',
-  );
+  const old = `resource r { net { shared-secret "top"; ping-int "1\n[nodes.evil]"; }
+    on a { disk /dev/x; } }`;
+  const { text } = importConfiguration([{ name: "0", text: old }], NOWHERE);
+  assert.match(text, /nodes\.evil/);
   assert.doesNotMatch(text, /^\[nodes\.evil\]/m);
   assert.doesNotMatch(text, /top"/);
 });
 
 Deno.test("import: whatever is in a name, the result can be read", () => {
-  const text = importTexts('a 10.0.0.3/24 Thing::\x7f\x01\\"é\n');
-  const { config, problems } = parseConfig(text, "bascule.toml");
-  assert.equal(config, undefined);
-  assert.deepEqual(problems.filter(({ message }) => /ontrol/.test(message)), []);
+  const files = [{ name: "0", text: 'a 10.0.0.3/24 Thing::\x7f\x01\\"é\n' }];
+  const errors = errorsOf(importConfiguration(files, NOWHERE).text);
+  assert.match(errors.join(), /a cluster needs at least 2 nodes/);
+  assert.doesNotMatch(errors.join(), /ontrol/);
 });
 
 Deno.test("import: included files are named", () => {

@@ -1,7 +1,7 @@
 /** What the manual shows of the importer is what it does. */
 
 import assert from "node:assert/strict";
-import type { SourceFile } from "../../src/import/draft.ts";
+import type { SourceFile } from "../../src/import/tree/item.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { type Block, blocksOf } from "../docs/pages.ts";
 
@@ -31,7 +31,7 @@ Deno.test("manual: the importer makes of the old files what the page shows", () 
       return file;
     });
     const made = importConfiguration(given, { addressesOf: () => [], sizeOf: () => undefined })
-      .split("\n");
+      .text.split("\n");
     let from = 0;
     for (const line of lines.filter((each) => each !== "# …")) {
       const at = made.indexOf(line, from);

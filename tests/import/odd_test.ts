@@ -2,35 +2,14 @@
 
 import assert from "node:assert/strict";
 import { importConfiguration } from "../../src/import/import.ts";
-
-/** The result, with comments that go on on one line. */
-function imported(...texts: string[]): string {
-  const files = texts.map((text, index) => ({ name: `${index}`, text }));
-  return importConfiguration(files, { addressesOf: () => [], sizeOf: () => undefined })
-    .replace(/\n *# +(?=[^-\s])/g, " ");
-}
-
-function cib(resources: string, constraints = "", rest = ""): string {
-  return `<cib><configuration><nodes><node uname="a"/><node uname="b"/></nodes>
-    <resources>${resources}</resources><constraints>${constraints}</constraints>${rest}
-    </configuration></cib>`;
-}
-
-const unit = (id: string, within = "") =>
-  `<primitive id="${id}" class="systemd" type="${id}">${within}</primitive>`;
-const pair = (name: string, value: string) => `<nvpair name="${name}" value="${value}"/>`;
-const ocf = (id: string, type: string, parameters = "") =>
-  `<primitive id="${id}" class="ocf" provider="heartbeat" type="${type}"><instance_attributes>
-    ${parameters}</instance_attributes></primitive>`;
-const DRBD = `resource r0 { device /dev/drbd0; disk /dev/vg/r0; meta-disk internal;
-  on a { address 10.0.0.1:7789; } on b { address 10.0.0.2:7789; } }`;
+import { cib, DRBD, imported, NOWHERE, ocf, pair, topOf, unit } from "./importing.ts";
 
 Deno.test("import: a group of Pacemaker's keeps what is beside its ping", () => {
   const text = imported(
     cib(`<group id="g">${ocf("p", "ping", pair("host_list", "10.0.0.254"))}${unit("web")}</group>`),
   );
   assert.match(text, /ping = \["10\.0\.0\.254"\]/);
-  assert.match(text, /\[groups\.g\][^[]*resources = \[\n {2}"systemd:web",\n\]/);
+  assert.match(text, /\[groups\.g\]\n.*\nping = \[\]\nresources = \[\n {2}"systemd:web",\n\]/);
 });
 
 Deno.test("import: a service with one promoted copy is not to be started on both nodes", () => {
@@ -44,14 +23,15 @@ Deno.test("import: a service with one promoted copy is not to be started on both
     const text = imported(
       cib(clone + unit("x"), `<rsc_colocation id="c" rsc="x" with-rsc="m" score="INFINITY"/>`),
     );
-    assert.match(text, /- m is a promotable clone of pgsql.*never start it on both nodes/);
+    assert.match(text, / m": this is a promotable clone of pgsql.*never start it on both nodes/);
     assert.doesNotMatch(text, /let systemd start it at boot/);
-    assert.match(text, /rsc_colocation c: m is not in any group/);
+    assert.match(text, /"rsc_colocation c": .* left out m: x ran together with m/);
   }
 });
 
 Deno.test("import: a cluster keeps the name that Pacemaker has for it", () => {
-  const properties = `<cluster_property_set>${pair("cluster-name", "shop")}</cluster_property_set>`;
+  const properties = `<crm_config><cluster_property_set>${pair("cluster-name", "shop")}
+    </cluster_property_set></crm_config>`;
   assert.match(imported(cib(unit("x"), "", properties)), /\[cluster\]\nname = "shop"/);
   assert.match(imported(cib(unit("x"))), /must have different names\.\nname = "cluster"/);
 });
@@ -82,8 +62,9 @@ Deno.test("import: what ran beside the Secondary, or only after another group, i
     <rsc_order id="o" first="backup" then="web"/>`;
   const text = imported(cib(drbd + unit("backup") + unit("web"), constraints), DRBD);
   assert.match(text, /\[groups\.backup\][^[]*resources = \[\n {2}"systemd:backup",\n\]/);
-  assert.match(text, /rsc_colocation c: .*colocation with a Secondary is not supported/);
-  assert.match(text, /rsc_order o: add after = .* to the later group/);
+  assert.match(text, /"rsc_colocation c": .*never with a Secondary/);
+  assert.match(text, /"rsc_order o": after sets only the order/);
+  assert.match(text, /\[groups\.web\]\n.*\nafter = \["backup"\]/);
 });
 
 Deno.test("import: what was stopped is named at the top, and lost options at their place", () => {
@@ -98,12 +79,11 @@ Deno.test("import: what was stopped is named at the top, and lost options at the
       <alerts><alert id="x" path="/x"><recipient/></alert></alerts>`,
     ),
   );
-  const [top = ""] = text.split("[cluster]");
-  assert.match(top, /- old was stopped, but bascule would start it: remove it/);
-  assert.doesNotMatch(top, /- new/);
-  for (const lost of [/Stopped-monitor, on-fail=block/, /, op_defaults: /, /, alerts: /]) {
-    assert.match(text, lost);
-  }
+  const top = topOf(text);
+  assert.match(top, /of old: old was stopped, but bascule starts every resource/);
+  assert.doesNotMatch(top, /target-role=Started/);
+  for (const lost of [/"on-fail=block" of old/, /"alerts": /]) assert.match(top, lost);
+  assert.match(text, /start_timeout = "2m", stop_timeout = "2m", monitor_interval = "10s"/);
 });
 
 Deno.test("import: parameters name the volume's device in place of DRBD's", () => {
@@ -121,7 +101,7 @@ Deno.test("import: a stacked resource of DRBD's leaves its data on the volume be
   const text = imported(upper, DRBD, line);
   assert.match(
     text,
-    /- 0:1: a volume has at most two replicas, so only those of r0 .* replica on far is left/,
+    /- 0:1, "resource up": a volume has at most two replicas, so only those of r0 .* replica on far is left/,
   );
   assert.doesNotMatch(text, /\[volumes\.up\]|\[nodes\.far\]/);
   assert.match(text, /resources = \[\n {2}"volume:r0",\n {2}"mount:\/srv",\n\]/);
@@ -138,16 +118,17 @@ Deno.test("import: a device of DRBD's has a name of its own, and volumes have di
 });
 
 Deno.test("import: what a keepalived.conf includes is part of it, and no other node", () => {
-  const root = { name: "k", text: "global_defs {\n  router_id lb1\n}\ninclude conf.d/*\n" };
-  const part = (name: string, text: string) => ({ name, text, includedBy: root });
-  const text = importConfiguration([
-    root,
+  const part = (name: string, text: string) => ({ name, text });
+  const parts = [
     part("s", "! only this\nvrrp_script up {\n  script /bin/up\n}\n"),
     part(
       "i",
       "vrrp_instance V {\n  virtual_ipaddress {\n    10.0.0.5/24\n  }\n  track_script {\n    up\n  }\n}\n",
     ),
-  ], { addressesOf: () => [], sizeOf: () => undefined });
+  ];
+  const main = part("k", "global_defs {\n  router_id lb1\n}\ninclude conf.d/*\n");
+  const root = { ...main, includes: new Map([["conf.d/*", parts]]) };
+  const { text } = importConfiguration([...parts, root], NOWHERE);
   assert.deepEqual([...text.matchAll(/^\[nodes\.(.*)\]/gm)].map(([, name]) => name), [
     "lb1",
     "node2",
@@ -174,7 +155,7 @@ vrrp_instance V {
   assert.match(text, /\[nodes\.lb2\]\nlinks = \["udp:\/\/10\.0\.0\.2:6940"\]/);
   assert.match(text, /prefer = \["lb2", "lb1"\]/);
   assert.match(text, /"ip:10\.0\.0\.5\/24"/);
-  assert.match(text, /- 0:11, "\$UNKNOWN": this is not an IP address/);
+  assert.match(text, /- 0:11, "\$UNKNOWN": the address is malformed/);
 });
 
 Deno.test("import: each script that keepalived told of a change is told, by its own user", () => {
@@ -188,8 +169,8 @@ Deno.test("import: each script that keepalived told of a change is told, by its 
   for (const name of ["A", "B"]) {
     assert.match(text, new RegExp(`start = \\["/bin/${name}", "up"\\]`));
   }
-  assert.match(text, /start = \["\/bin\/g", "GROUP", "G", "MASTER", "100"\]/);
-  assert.match(text, /notify_master ran as ops/);
+  assert.match(text, /start = \["\/bin\/g", "GROUP", "G", "MASTER", "0"\]/);
+  assert.match(text, /"up"\], stop = \["\/bin\/true"\], user = "ops"/);
 });
 
 Deno.test("import: a check that only weighed is said to take the addresses away", () => {
@@ -197,19 +178,19 @@ Deno.test("import: a check that only weighed is said to take the addresses away"
     imported(`vrrp_script c {\n  script /bin/c\n  ${script}\n}
 vrrp_instance V {\n  virtual_ipaddress {\n    10.0.0.5/24\n  }\n  track_script {\n    c ${track}\n  }\n}\n`);
   for (const weighs of [check("weight -4", ""), check("fall 3", "weight 5")]) {
-    assert.match(weighs, /- check c has a weight, so keepalived kept the addresses/);
+    assert.match(weighs, /weight -?\d": weights are not supported, .* keepalived kept them/);
   }
   const strict = check("fall 3", "");
   assert.doesNotMatch(strict, /weight/);
-  assert.match(strict, /restarts = 2 \}/);
+  assert.match(strict, /fall = 3, restarts = 0 \}/);
 });
 
 Deno.test("import: a file with comments only is no obstacle", () => {
   assert.match(
     imported("node a b\n", "# Pacemaker does it\n"),
-    / 1: the file contains no settings/,
+    /- 1 contains no settings/,
   );
-  assert.throws(() => imported("# nothing\n"), /the file format is not recognized/);
+  assert.throws(() => imported("# nothing\n"), /the file is empty or contains only comments/);
 });
 
 Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => {
@@ -256,7 +237,7 @@ Deno.test("import: links pair addresses of one network, in whatever order hosts 
     a: ["10.0.0.1", "192.168.9.1"],
     b: ["192.168.9.2", "10.0.0.2"],
   };
-  const text = importConfiguration([{ name: "ha.cf", text: "node a b\n" }], {
+  const { text } = importConfiguration([{ name: "ha.cf", text: "node a b\n" }], {
     addressesOf: (host) => hosts[host] ?? [],
     sizeOf: () => undefined,
   });
@@ -274,13 +255,13 @@ Deno.test("import: what only one node's keepalived.conf has is named at the top,
   const own = `vrrp_script c {\n  script /bin/c\n}
 vrrp_instance W {\n  track_script {\n    c\n  }\n}\n`;
   const text = imported(side("a", "eth0", ""), side("b", "ens33", "    10.0.0.6/24\n", own));
-  const [top = ""] = text.split("[cluster]");
+  const top = topOf(text);
   assert.match(
     top,
-    /- V differs between .* version of a was imported: only b has 1:\d+, "10\.0\.0\.6\/24"; add it manually/,
+    /- 1:\d+, "10\.0\.0\.6\/24": this differs between the nodes, and 0 was imported/,
   );
-  assert.match(top, /only b has 1:\d+, "interface ens33"; .* omit "interface"/);
-  assert.doesNotMatch(top, /priority/);
+  assert.match(text, /interface = \{ a = "eth0", b = "ens33" \}/);
+  assert.doesNotMatch(top, /"priority/);
   assert.match(text, /name = "c-W".*status = \["\/bin\/c"\]/);
 });
 
@@ -312,14 +293,14 @@ Deno.test("import: Pacemaker's rules and patterns prefer and forbid nodes as pla
   for (const constraint of forbidden) {
     assert.match(
       imported(cib(unit("web"), constraint)),
-      /- web can now also run on b, which l prohibited/,
+      /"rsc_location l": web can now also run on b/,
     );
   }
-  assert.doesNotMatch(
+  assert.match(
     imported(
       cib(unit("web"), `<rsc_location id="cli-ban-x" rsc="web" node="b" score="-INFINITY"/>`),
     ),
-    /can now also run on b/,
+    /left over from a manual move/,
   );
 });
 
@@ -339,10 +320,6 @@ Deno.test("import: a group of Pacemaker's stays by the stickiness of all its mem
 
 Deno.test("import: a text of words in lines is no haresources", () => {
   const refused: [string, RegExp][] = [
-    [
-      "Cluster Name: shop\n\nResources:\n Group: web\n",
-      /output of "pcs config", .* import the output of "cibadmin/,
-    ],
     ["127.0.0.1 localhost\n10.0.0.1 a\n", /the file format is not recognized/],
     ['[cluster]\nname = "web"\nkeepalive = "1s"\n', /the file format is not recognized/],
   ];

@@ -23,7 +23,7 @@ function textAt(path: string): string {
 
 function imported(paths: readonly string[], edit = (text: string) => text): string {
   const files = paths.map((path) => ({ name: basename(path, ".gz"), text: edit(textAt(path)) }));
-  const text = importConfiguration(files, { addressesOf: () => [], sizeOf: () => undefined });
+  const { text } = importConfiguration(files, { addressesOf: () => [], sizeOf: () => undefined });
   const errors = parseConfig(text, "").problems.filter(({ severity }) => severity === "error");
   assert.deepEqual(errors.filter(({ message }) => !OPEN.test(message)), [], paths.join());
   return text;
@@ -51,7 +51,7 @@ function ofHeartbeat(doc: string): void {
 function ofDrbd(path: string): void {
   const text = imported([path]);
   assert.match(text, /^wurzel = \{ disk = "\/dev\/vg_wurzel\/lg_example", .*"192.168.47.1:7780"/m);
-  assert.match(text, /drbd.conf.example:\d+: a volume has at most two replicas/);
+  assert.match(text, /drbd.conf.example:\d+, "resource \S+": a volume has at most two/);
 }
 
 function ofKeepalived(folder: string): void {

@@ -8,7 +8,7 @@
 import type { Claims } from "../values/claims.ts";
 import { fenceMethods } from "./fence.ts";
 import { link, LinkPlan } from "./links.ts";
-import { isHostName } from "../values/names.ts";
+import { isNodeName } from "../values/names.ts";
 import type { Place, Problems } from "../syntax/problem.ts";
 import { bytesPerSecond } from "./resync.ts";
 import { array, boolean, fail, placed, readTable } from "../syntax/schema.ts";
@@ -150,7 +150,7 @@ function checkPair(
 }
 
 function checkNodeName(name: string, at: Place, problems: Problems): boolean {
-  if (isHostName(name)) return true;
+  if (isNodeName(name)) return true;
   problems.error(
     at,
     `${JSON.stringify(name)} is not a valid host name; use letters, digits and hyphens, with ` +

@@ -8,7 +8,8 @@
 
 import { type AST, ParseError, parseTOML } from "toml-eslint-parser";
 import type { Place, Problems } from "./problem.ts";
-import { syntaxFault } from "./toml_syntax.ts";
+import { tooDeepAt } from "./toml_brackets.ts";
+import { placed, syntaxFault } from "./toml_syntax.ts";
 
 /** A value with its place. */
 export type TomlValue = TomlScalar | TomlArray | TomlTable;
@@ -48,6 +49,9 @@ type KeyNode = AST.TOMLBare | AST.TOMLQuoted;
 
 /** Deeper nesting is refused: no configuration needs it, and the tree is walked by recursion. */
 const MAX_DEPTH = 32;
+/** The parser handles this depth, so up to it the error can name the key. */
+const PARSER_DEPTH = 256;
+const TOO_DEEP = `nested too deeply; at most ${MAX_DEPTH} levels are supported`;
 
 /**
  * Reads TOML 1.1, in which an inline table may go over several lines. Returns nothing if the text is not TOML;
@@ -56,6 +60,13 @@ const MAX_DEPTH = 32;
 export function readToml(written: string, problems: Problems): TomlTable | undefined {
   // Some editors still end lines as old machines did.
   const text = written.includes("\n") ? written : written.replaceAll("\r", "\n");
+  // The parser is recursive, so it must not see nesting that would overflow the stack.
+  const deep = tooDeepAt(text, PARSER_DEPTH);
+  if (deep !== undefined) {
+    const { at, message } = placed(text, { index: deep, message: TOO_DEEP });
+    problems.error(at, message);
+    return undefined;
+  }
   let program: AST.TOMLProgram;
   try {
     program = parseTOML(text, { tomlVersion: "1.1" });
@@ -134,7 +145,7 @@ class TreeBuilder {
   }
 
   #tooDeep(at: Place): void {
-    this.#problems.error(at, `nested more than ${MAX_DEPTH} levels deep, which is not supported`);
+    this.#problems.error(at, TOO_DEEP);
   }
 }
 

@@ -30,6 +30,16 @@ export function unclosedBefore(text: string, index: number): Lack | undefined {
   return { index: at, message: `this ${what} has no closing ${CLOSING[code[at]!]}` };
 }
 
+/** The index of the first bracket that is nested more than `limit` levels deep. */
+export function tooDeepAt(text: string, limit: number): number | undefined {
+  let depth = 0;
+  for (const { 0: sign, index } of codeOf(text).matchAll(/[[\]{}]/g)) {
+    depth = Math.max(0, depth + (sign in CLOSING ? 1 : -1));
+    if (depth > limit) return index;
+  }
+  return undefined;
+}
+
 /** The comma that belongs behind the last value before `index`. */
 export function commaBefore(text: string, index: number): Lack {
   return {

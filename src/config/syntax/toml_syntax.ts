@@ -79,7 +79,8 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
   return { at: at(error.column), message: PLAIN_WORDS[error.message] ?? error.message };
 }
 
-function placed(text: string, { index, message }: Lack): SyntaxFault {
+/** Converts an index in the text into a line and a column. */
+export function placed(text: string, { index, message }: Lack): SyntaxFault {
   const lines = text.slice(0, index).split("\n");
   return { at: { line: lines.length, column: lines.at(-1)!.length + 1, key: "" }, message };
 }

@@ -12,6 +12,11 @@ export function isHostName(name: string): boolean {
     name.split(".").every((label) => /^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$/.test(label));
 }
 
+/** Whether a text can name a node. Linux accepts underscores in host names, so some hosts have them. */
+export function isNodeName(name: string): boolean {
+  return isHostName(name.replaceAll("_", "-"));
+}
+
 /** Whether a text can name a cluster, a volume, a group or a process: it also names files. */
 export function isPlainName(name: string): boolean {
   return /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(name);

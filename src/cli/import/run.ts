@@ -1,0 +1,65 @@
+/** Runs an import and writes its result. */
+import { importConfiguration, type Imported } from "../../import/import.ts";
+import type { Answers } from "../../import/result/answers.ts";
+import { ImportError } from "../../import/tree/item.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { reasonOf, writeNewFile } from "../base/new_file.ts";
+import { printError, printLine, writeText } from "../base/output.ts";
+import { readFiles, THIS_MACHINE } from "./old_files.ts";
+import { askForGaps, serverOf } from "./questions.ts";
+
+/** The options of the command. */
+export interface ImportOptions {
+  readonly files: readonly string[];
+  readonly output: string | undefined;
+  readonly servers: readonly string[];
+  readonly witness: string | undefined;
+  readonly fence: string | undefined;
+  readonly survivor: boolean;
+  readonly sizes: readonly string[];
+}
+
+/** Returns exit status 0 if the result was written, even if it is incomplete. */
+export function runImport(options: ImportOptions): number {
+  const { output } = options;
+  const { text, summary, hasPassword } = convert(options);
+  if (output === undefined) writeText(Deno.stdout, text);
+  else writeResult(output, text, hasPassword ? 0o600 : 0o644);
+  if (summary.length > 0) printError(summary.join("\n"));
+  if (output !== undefined) {
+    printLine(`${output}: written. The comments at the top list the remaining manual steps`);
+  }
+  return EXIT.done;
+}
+
+function convert(
+  { files: paths, servers, witness, fence, survivor, sizes }: ImportOptions,
+): Imported {
+  const answers: Answers = {
+    servers: servers.map(serverOf),
+    witness: witness === undefined ? undefined : serverOf(witness),
+    fence,
+    survivor,
+    sizes,
+  };
+  try {
+    const files = readFiles(paths);
+    const run = (given: Answers) => importConfiguration(files, THIS_MACHINE, given);
+    const canAsk = Deno.stdin.isTerminal() && Deno.stderr.isTerminal();
+    return canAsk ? askForGaps(run, answers) : run(answers);
+  } catch (error) {
+    if (error instanceof ImportError) throw new CommandError(error.message, EXIT.usage);
+    throw error;
+  }
+}
+
+function writeResult(path: string, text: string, mode: number): void {
+  try {
+    writeNewFile(path, new TextEncoder().encode(text), mode);
+  } catch (error) {
+    const why = error instanceof Deno.errors.AlreadyExists
+      ? "already exists and was not changed. Specify a different file"
+      : `cannot be written: ${reasonOf(error)}`;
+    throw new CommandError(`${path}: ${why}`);
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Imports Heartbeat's files: the nodes, links and timeouts from `ha.cf`, and the groups from
+ * `haresources`.
+ *
+ * @module
+ */
+
+import type { Draft } from "../result/draft.ts";
+import { addPing, addressOf } from "../result/services.ts";
+import { effective, Item, rootOf, type SourceFile } from "../tree/item.ts";
+import { wordLines } from "../tree/lines.ts";
+import { explain, FENCING, LOGS, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
+import { takeDuration, takeTruth, truthOf } from "../tree/values.ts";
+
+const TIMES = ["keepalive", "deadtime", "warntime", "initdead"] as const;
+
+const REASONS = [
+  notNeeded("use_logd|logfile|debugfile|logfacility|debug|syslogmsgfmt|conn_logd_time", LOGS),
+  notNeeded("udpport", UNICAST),
+  notNeeded(
+    "baud",
+    "serial links run at 115200 bit/s; for a different speed, write serial:/dev/ttyS0,57600",
+  ),
+  notNeeded(
+    "hbgenmethod|compression(_threshold)?|traditional_compression|msgfmt|coredumps|uuidfrom|" +
+      "hopfudge|max_rexmit_delay|memreserve|apiauth",
+    "it applies only to Heartbeat's own protocol or processes",
+  ),
+  notNeeded("autojoin none", "all nodes are listed in the configuration file"),
+  notCarried("autojoin", "nodes cannot join automatically; add each node as [nodes.NAME]"),
+  notNeeded("realtime (on|yes|true)|rtprio", "the agent uses real-time scheduling by default"),
+  notCarried("realtime", "the agent uses real-time scheduling unless you set realtime = false"),
+  notNeeded("respawn \\S+ \\S*/dopd", "the cluster tracks which replicas are in sync"),
+  notCarried("respawn", "the program is no longer started; run it from systemd"),
+  notCarried("stonith(_host)?", FENCING),
+  notCarried("deadping", "a group moves after ping_settle, which is 10 s by default"),
+  notCarried(
+    "bcast|mcast6?|udp",
+    "heartbeats are sent by unicast; check that the links of each node include its own address " +
+      "on this network",
+  ),
+];
+
+/** Parses an `ha.cf`. */
+export function readHaCf(file: SourceFile): Item {
+  const root = rootOf(file);
+  for (const [{ text, place }, ...words] of wordLines(file)) {
+    const item = root.add(new Item(text.toLowerCase(), words.map((word) => word.text), place));
+    if (!/^[\w-]+$/.test(text)) item.refuse("this line is not an ha.cf directive");
+    // The parameters of a power switch include its password.
+    item.isSecret = /^stonith/.test(item.name);
+  }
+  return root;
+}
+
+/** Translates the `ha.cf` of one node, or those of several nodes. */
+export function importHaCf(roots: readonly Item[], draft: Draft): void {
+  const { cluster } = draft;
+  const items = roots.flatMap(({ children }) => children);
+  const setting = (...names: string[]) => agreed(roots, names);
+  for (const key of TIMES) {
+    const item = setting(key);
+    if (item !== undefined) cluster[key] = takeDuration(item);
+  }
+  for (const item of items) readDirective(item, draft);
+  const watchdog = setting("watchdog");
+  if (watchdog !== undefined) cluster.watchdog = watchdog.takeValue();
+  const manager = setting("crm", "pacemaker");
+  const hasPacemaker = manager !== undefined && truthOf(manager.takeValue()) !== false;
+  if (hasPacemaker) draft.open.add(NEEDS_PACEMAKER);
+  const failback = setting("auto_failback", "nice_failback");
+  // Heartbeat's default, "legacy", fails back. nice_failback is older and means the opposite.
+  const failsBack = failback === undefined || /^legacy$/i.test(failback.takeValue()) ||
+    takeTruth(failback) === (failback.name === "auto_failback");
+  cluster.failback = failsBack ? "now" : "never";
+  readPingUsers(items, hasPacemaker, draft);
+  explain(items, REASONS);
+}
+
+/** The step that remains until the Pacemaker configuration has been read. */
+export const NEEDS_PACEMAKER = "ha.cf leaves the resources to Pacemaker and ignores haresources: " +
+  'import the output of "cibadmin --query" as well';
+
+/** The setting of the first file that has one. A different value on another node is reported. */
+function agreed(roots: readonly Item[], names: readonly string[]): Item | undefined {
+  const [first, ...others] = roots.flatMap(({ children }) => effective(children, ...names) ?? []);
+  for (const other of others) {
+    if (other.text === first!.text) other.take(1);
+    else other.lose(`all nodes share one configuration, which follows ${first!.place.file}`);
+  }
+  return first;
+}
+
+function readDirective(item: Item, draft: Draft): void {
+  const { name, args } = item;
+  if (name === "node") {
+    for (const node of item.take(Infinity).args) draft.node(node, item).isMember = true;
+  } else if (name === "ucast") {
+    if (args.length < 2) item.refuse("ucast needs an interface and an address");
+    const ip = addressOf(draft, args[1]!);
+    if (ip !== undefined) draft.addToPool(item.take(2).value, ip);
+    else item.lose("host names are not resolved; add the address to the node's links");
+  } else if (name === "serial") {
+    for (const device of item.take(2).args.slice(0, 2)) {
+      if (!draft.lines.includes(device)) draft.lines.push(device);
+    }
+  } else if (name === "ping" || name === "ping_group") {
+    const targets = item.take(Infinity).args.slice(name === "ping" ? 0 : 1);
+    addPing(draft, item, targets);
+    if (name === "ping_group" && targets.length > 1) {
+      item.differs("each target is counted separately, so the loss of one can move a group");
+    }
+  }
+}
+
+/** Ping targets had an effect only through ipfail or pingd. */
+function readPingUsers(items: readonly Item[], hasPacemaker: boolean, draft: Draft): void {
+  const users = items.filter(({ name, args }) =>
+    name === "respawn" && /(^|\/)(ipfail|pingd)$/.test(args[1] ?? "")
+  );
+  const hasTargets = draft.cluster.ping.size > 0;
+  for (const user of users) {
+    if (hasTargets) user.take(2);
+    else user.lose("there are no ping targets; list them as ping in [cluster]");
+  }
+  if (hasTargets && users.length === 0 && !hasPacemaker) {
+    draft.open.add(
+      "check ping: without ipfail, Heartbeat only logged unreachable ping targets, but bascule " +
+        "moves groups to the node that reaches more of them",
+    );
+  }
+}
+
+/** Accounts for the lines of `authkeys` without showing the keys. */
+export function importAuthkeys(files: readonly SourceFile[]): readonly Item[] {
+  return files.map((file) => {
+    const root = rootOf(file);
+    for (const [{ text, place }, ...words] of wordLines(file)) {
+      const isKnown = /^(auth|\d+)$/.test(text);
+      const item = root.add(new Item(isKnown ? text : "…", words.map(() => "…"), place));
+      item.isSecret = isKnown;
+      if (isKnown) item.dismiss('"bascule config key" creates a new cluster key');
+    }
+    return root;
+  });
+}

@@ -1,0 +1,234 @@
+/**
+ * Imports `keepalived.conf`. Each VRRP instance, or each sync group of instances, becomes a group.
+ * Every node has a different file, so the files of all nodes are needed to compare priorities.
+ *
+ * @module
+ */
+
+import { formatDuration } from "../../config/syntax/units.ts";
+import type { Draft, GroupDraft } from "../result/draft.ts";
+import { addAddress, interfaceOf, isUsualBroadcast, NO_LABEL } from "../result/services.ts";
+import { tomlTable } from "../result/toml.ts";
+import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
+import { explain } from "../tree/reasons.ts";
+import { takeDuration, takeInteger } from "../tree/values.ts";
+import { REASONS } from "./reasons.ts";
+import { addCheck, addNotify } from "./scripts.ts";
+import { mirror, readLinks, type Side, sidesOf } from "./sides.ts";
+
+/** One node's version of an instance or a sync group. */
+interface Version {
+  readonly side: Side;
+  readonly section: Item;
+}
+
+/** All versions of one instance or sync group. The first one is translated. */
+type Versions = readonly [Version, ...Version[]];
+
+const DEFAULT_PRIORITY = 100;
+
+/** Translates the file of one node or of each node, and returns the trees. */
+export function importKeepalived(files: readonly SourceFile[], draft: Draft): readonly Item[] {
+  const sides = sidesOf(files, draft);
+  readLinks(sides, draft);
+  const instances = versionsOf(sides, "vrrp_instance");
+  const groups = versionsOf(sides, "vrrp_sync_group");
+  const byName = new Map(
+    instances.flatMap((all) => all.map(({ section }) => [section.value, all] as const)),
+  );
+  const free = new Set(instances);
+  for (const [version] of groups) {
+    const members = contentsOf(version.section, "group").flatMap((line) =>
+      [line.name, ...line.take(Infinity).args].flatMap((name) => {
+        const found = byName.get(name);
+        if (found !== undefined && free.delete(found)) return [found];
+        line.differs(`${name} is not an instance, or it is already in a sync group`);
+        return [];
+      })
+    );
+    if (members.length > 0) addGroup(members, version, sides.length, draft);
+    else version.section.lose("the sync group has no instances");
+  }
+  for (const instance of free) addGroup([instance], undefined, sides.length, draft);
+  readIntervals(instances, draft);
+  if (instances.some(([{ section }]) => section.all("dont_track_primary").length === 0)) {
+    draft.open.add(
+      "set ping in [cluster] to a router or another host that clients use. keepalived moved the " +
+        "addresses when their interface lost its link, but without ping targets, bascule moves " +
+        "them only if the node loses all its links",
+    );
+  }
+  const explainAll = ({ children }: Item): void => {
+    explain(children, REASONS);
+    children.forEach(explainAll);
+  };
+  for (const { root } of sides) explainAll(root);
+  // A copy of a script is used wherever the first node's version is used.
+  const scripts = versionsOf(sides, "vrrp_script").filter(([{ section }]) => section.used);
+  for (const [first, ...others] of [...instances, ...groups, ...scripts]) {
+    for (const { section } of others) mirror(first.section, section.take(1));
+  }
+  const model = sides.find(({ user }) => user?.used)?.user;
+  for (const { user } of model === undefined ? [] : sides) {
+    if (user?.text === model!.text) user.take(2);
+    else if (!user?.used) user?.lose(`the scripts run as ${model!.value} on all nodes`);
+  }
+  return sides.map(({ root }) => root);
+}
+
+/** Sections correspond if they have the same name, and instances also if they share a router ID. */
+function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
+  const all: [Version, ...Version[]][] = [];
+  const known = new Map<string, [Version, ...Version[]]>();
+  for (const side of sides) {
+    for (const section of side.root.all(kind)) {
+      if (section.args.length === 0 || !section.isSection) {
+        section.refuse(`${kind} needs a name and a section in braces`);
+      }
+      if (kind !== "vrrp_script") section.take(1);
+      const id = section.all("virtual_router_id").at(-1)?.value;
+      const keys = [`name ${section.value}`, ...id === undefined ? [] : [`id ${id}`]];
+      let versions = keys.map((key) => known.get(key))
+        .find((each) => each?.every((version) => version.side !== side));
+      if (versions === undefined) all.push(versions = [{ side, section }]);
+      else versions.push({ side, section });
+      for (const key of keys) known.set(key, versions);
+    }
+  }
+  return all;
+}
+
+/** VRRP fails over after three advertisements were missed. The shortest interval applies to all. */
+function readIntervals(instances: readonly Versions[], { cluster }: Draft): void {
+  const intervals = instances.flat().map(({ section }) => {
+    const item = effective(section.children, "advert_int");
+    return { item, value: item === undefined ? 1000 : takeDuration(item) || 1000 };
+  });
+  if (intervals.length === 0) return;
+  const shortest = intervals.reduce((least, { value }) => Math.min(least, value), Infinity);
+  cluster.keepalive ??= shortest;
+  cluster.deadtime ??= 3 * shortest;
+  for (const { item, value } of intervals) {
+    if (value !== cluster.keepalive) item?.differs("all groups share the keepalive of [cluster]");
+  }
+}
+
+function addGroup(
+  instances: readonly Versions[],
+  sync: Version | undefined,
+  fileCount: number,
+  draft: Draft,
+): void {
+  const firsts = instances.map(([first]) => first);
+  const group = draft.group((sync ?? firsts[0]!).section.value);
+  const priority = readPreference(instances, group, draft);
+  for (const versions of instances) {
+    addAddresses(versions, group, draft);
+    if (versions.length === fileCount) continue;
+    versions[0].section.differs("not every node has this instance, but any node can run its group");
+  }
+  const parts = sync === undefined ? firsts : [...firsts, sync];
+  for (const { side, section } of parts) {
+    addNotify({ draft, group, side }, section, section === sync?.section ? 0 : priority);
+  }
+  // The checks come last, because a notify script may start the service that they check.
+  const checked = new Map<string, Item>();
+  for (const { side, section } of parts) {
+    for (const tracked of contentsOf(section, "track_script")) {
+      if (checked.get(tracked.name)?.text === tracked.text) tracked.take(Infinity);
+      else addCheck({ draft, group, side }, tracked);
+      checked.set(tracked.name, tracked);
+    }
+  }
+  if (group.resources.length === 0) {
+    for (const { section } of parts) section.differs("it has no addresses, so it is not a group");
+  }
+}
+
+/** The settings of one node that determine where an instance runs. */
+function rankOf({ side, section: { children } }: Version) {
+  const [state, priority, nopreempt, preempt, delay] = [
+    "state",
+    "priority",
+    "nopreempt",
+    "preempt",
+    "preempt_delay",
+  ]
+    .map((name) => effective(children, name));
+  if (state !== undefined && !/^(MASTER|BACKUP)$/.test(state.takeValue())) {
+    state.differs("keepalived treats this as BACKUP, and so does the import");
+  }
+  const isMaster = state?.value === "MASTER";
+  preempt?.take();
+  const wait = delay === undefined ? 0 : takeDuration(delay);
+  if (!isMaster) nopreempt?.take();
+  else {
+    // See the notes on nopreempt and preempt_delay in keepalived.conf(5).
+    nopreempt?.differs("keepalived ignores this with state MASTER, so the group fails back");
+    if (wait > 0) {
+      delay!.differs("keepalived ignores this with state MASTER, and so does the import");
+    }
+  }
+  const backup = nopreempt !== undefined ? "never" : wait > 0 ? formatDuration(wait) : "now";
+  return {
+    node: side.node,
+    isMaster,
+    priority: priority === undefined ? DEFAULT_PRIORITY : takeInteger(priority),
+    failback: isMaster ? "now" : backup,
+  };
+}
+
+/** Sets `prefer` and `failback`, and returns the priority of the preferred node. */
+function readPreference(instances: readonly Versions[], group: GroupDraft, draft: Draft): number {
+  const [ranks = [], ...others] = instances.map((versions) =>
+    versions.map(rankOf).sort((a, b) => b.priority - a.priority || +b.isMaster - +a.isMaster)
+  );
+  const [best, second] = [ranks[0]!, ranks[1]];
+  for (const [index, [other]] of others.entries()) {
+    if (other!.node === best.node && other!.failback === best.failback) continue;
+    instances[index + 1]![0].section.differs(
+      "the priority and the preemption of the first instance in the sync group apply to all",
+    );
+  }
+  const known = ranks.map(({ node }) => node);
+  const unknown = draft.nodes.filter((node) => !known.includes(node) && !node.witness);
+  const isFirst = second !== undefined || best.isMaster || best.priority > DEFAULT_PRIORITY;
+  group.prefer = isFirst ? [...known, ...unknown] : [...unknown, ...known];
+  // A node never preempts another one with the same priority.
+  group.failback = second?.priority === best.priority ? "never" : best.failback;
+  if (second === undefined) {
+    draft.open.add(
+      `prefer and failback of group ${group.name} are a guess, because only the priority of ` +
+        `${best.node.name} is known; import the keepalived.conf of every node`,
+    );
+  }
+  return best.priority;
+}
+
+function addAddresses(versions: Versions, group: GroupDraft, draft: Draft): void {
+  const cards = versions.flatMap(({ side, section }) => {
+    const item = effective(section.children, "interface");
+    return item === undefined
+      ? []
+      : [[side.node.name, interfaceOf(item.takeValue(), item)] as const];
+  });
+  const isSame = cards.every(([, card]) => card === cards[0]![1]);
+  const common = isSame ? cards[0]?.[1] : tomlTable(cards);
+  const [{ section }] = versions;
+  for (const source of contentsOf(section, "virtual_ipaddress", "virtual_ipaddress_excluded")) {
+    const [ip = "", ...rest] = source.take().name.split("/");
+    // keepalived adds an address without a prefix length as a single host.
+    const prefix = rest.length > 0 ? rest.join("/") : ip.includes(":") ? "128" : "32";
+    let device = common;
+    for (const [index, word] of source.args.entries()) {
+      const value = source.args[index + 1];
+      if (value === undefined) continue;
+      if (word === "dev") device = interfaceOf(value, source);
+      else if (word === "label") source.differs(NO_LABEL);
+      else if (word === "brd" ? !isUsualBroadcast(value, ip, prefix) : word !== "scope") continue;
+      else if (word === "scope" && value !== "global") continue;
+      source.takeAt(index, index + 1);
+    }
+    addAddress({ draft, group, source }, { ip, prefix, device });
+  }
+}

@@ -1,0 +1,70 @@
+/** The outcomes of the keepalived settings that are not translated. */
+
+import { AUTHENTICATED, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
+
+/** For statements at any depth. The first match applies. */
+export const REASONS = [
+  notNeeded("authentication|auth_type|auth_pass", AUTHENTICATED),
+  notNeeded(
+    "virtual_router_id|version|vrrp_version|(vrrp_)?skip_check_adv_addr|vrrp_check_unicast_src|" +
+      "check_unicast_src|native_ipv6|vrrp_iptables|vrrp_ipsets|lvs_id|debug|" +
+      "(vrrp_)?(lower_prio_no_advert|higher_prio_send_advert)|vrrp_(garp|gna)_interval 0(\\.0+)?",
+    "it applies only to VRRP or to keepalived itself",
+  ),
+  notNeeded("vrrp_mcast_group[46]", UNICAST),
+  notNeeded(
+    "max_auto_priority|vrrp_priority|vrrp_rt_priority|vrrp_no_swap",
+    "the agent uses real-time scheduling by default",
+  ),
+  notNeeded("accept", "the active node always accepts packets for its virtual IP addresses"),
+  notNeeded("dont_track_primary", "a group does not move when its interface loses its link"),
+  notNeeded("dynamic_interfaces", "an interface needs to exist only when the group starts"),
+  notCarried(
+    "enable_script_security",
+    "bascule does not check who can modify the scripts; make them writable only by root",
+  ),
+  notCarried(
+    "vrrp_strict|strict_mode|no_accept",
+    "bascule adds no firewall rules, so the node accepts all packets for its virtual IP addresses",
+  ),
+  notCarried(
+    "notification_email(_from)?|smtp_\\w+|no_email_faults",
+    "no mail is sent; to be notified of failovers, add a mail channel to [notify]",
+  ),
+  notCarried(
+    "(vrrp_)?(garp|gna)_\\w+|garp_group",
+    "bascule announces an address a fixed number of times after it starts, and not periodically",
+  ),
+  notCarried(
+    "track_interface",
+    "the group does not move when one of these interfaces loses its link; list ping targets " +
+      "behind them as ping in [cluster]",
+  ),
+  notCarried(
+    "(vrrp_)?track_(process|file|bfd)|bfd_instance",
+    "this is not tracked; make the service a resource of the group, which monitors it",
+  ),
+  notCarried(
+    "notify_(fault|stop|deleted|master_rx_lower_pri)|(vrrp_)?notify_fifo(_script)?",
+    "the script is not run, because bascule has no such transition; to be notified of failures, " +
+      "add a channel to [notify]",
+  ),
+  notCarried(
+    "virtual_routes|virtual_rules",
+    "the routes and rules are not added; write a resource of kind command that adds them",
+  ),
+  notCarried(
+    "static_(ipaddress|routes|rules)",
+    "keepalived set these on every node; add them to the nodes' network configuration",
+  ),
+  notCarried(
+    "use_vmac|use_ipvlan|vmac_\\w+",
+    "there is no virtual MAC address, so clients see a different MAC address after a failover",
+  ),
+  notCarried(
+    "virtual_server(_group)?|real_server|lvs_\\w+",
+    "bascule is not a load balancer; run keepalived, HAProxy or nginx as a resource for that. " +
+      "If you keep keepalived, first remove its vrrp_instance sections, or it will also manage " +
+      "the virtual IP addresses",
+  ),
+];

@@ -1,0 +1,142 @@
+/** Translates one Pacemaker primitive or bundle into a resource. */
+
+import { addScript } from "../heartbeat/haresources.ts";
+import type { Draft, GroupDraft } from "../result/draft.ts";
+import {
+  addAddress,
+  addMount,
+  addVolumes,
+  interfaceOf,
+  isMountable,
+  isUsualBroadcast,
+  type Target,
+  withNewDevices,
+} from "../result/services.ts";
+import { type Settings, tomlTable, tomlText } from "../result/toml.ts";
+import { isSecretName } from "../tree/account.ts";
+import { takeInteger } from "../tree/values.ts";
+import { type Pairs, takeAttribute } from "./cib.ts";
+import { type Timing, timingOf } from "./operations.ts";
+import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
+
+/** Whether it becomes a volume. */
+export function isVolume({ agent: { type } }: Primitive): boolean {
+  return type === "drbd" || type === "drbddisk";
+}
+
+/** Adds the resource to the group. Returns whether it gets a health check that it did not have. */
+export function addPrimitive(
+  primitive: Primitive,
+  group: GroupDraft,
+  defaults: Pairs,
+  draft: Draft,
+): boolean {
+  const { element: source, agent: { kind, provider, type }, parameters, sources } = primitive;
+  if (isVolume(primitive)) {
+    for (const op of sources.flatMap(operationsOf)) {
+      dismissOperation(op, "the agent starts and monitors volumes without a resource agent");
+    }
+    const name = parameters.get("drbd_resource") ?? parameters.get("1");
+    addVolumes({ draft, group, source }, name?.takeValue() ?? "all");
+    return false;
+  }
+  const timing = timingOf(primitive, defaults);
+  const target = { draft, group, source, settings: timing.settings };
+  const count = group.resources.length;
+  const isStandard = kind === "ocf" && provider === "heartbeat";
+  if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
+  else if (isStandard && type === "Filesystem" && addFilesystem(target, parameters)) {
+    // The built-in kind replaces the resource agent.
+  } else if (kind === "ocf") addAgent(target, primitive, timing);
+  else if (kind === "bundle") addContainer(target);
+  else if (kind === "heartbeat") {
+    const args = [...parameters].filter(([name]) => /^\d+$/.test(name))
+      .sort(([a], [b]) => Number(a) - Number(b)).map(([, pair]) => pair.takeValue());
+    addScript(target, type, args);
+  } else if (kind === "lsb") {
+    addService(target, "lsb", "script", type.startsWith("/") ? type : `/etc/init.d/${type}`);
+  } else if (kind === "systemd" || kind === "service") addService(target, "systemd", "unit", type);
+  else source.lose(`resources of class ${kind} are not supported, so it is missing from its group`);
+  return !timing.isMonitored && group.resources.length > count;
+}
+
+function addVirtualIp(target: Target, parameters: Pairs): void {
+  const take = (...names: string[]) =>
+    names.map((name) => parameters.get(name)).find((pair) => pair?.value)?.takeValue();
+  const [ip = "", own] = (take("ip", "ipv6addr") ?? "").split("/");
+  const prefix = own ?? take("cidr_netmask", "netmask") ?? "";
+  const [nic, broadcast] = [parameters.get("nic"), parameters.get("broadcast")];
+  if (broadcast && isUsualBroadcast(broadcast.value, ip, prefix)) broadcast.take(1);
+  const device = nic?.takeValue() ? interfaceOf(nic.value, nic) : undefined;
+  addAddress(target, { ip, prefix, device });
+}
+
+/** Returns false if the file system needs its resource agent. */
+function addFilesystem(target: Target, parameters: Pairs): boolean {
+  const [device = "", path = "", type, options] = ["device", "directory", "fstype", "options"]
+    .map((name) => parameters.get(name)?.takeValue());
+  const mount = { device, path, type, options };
+  if (!isMountable(mount)) return false;
+  const check = parameters.get("run_fsck");
+  const fsck = new Map([["auto", "auto"], ["force", "always"], ["no", "never"]]).get(check?.value!);
+  if (fsck !== undefined) check!.take(1);
+  const own: Settings = fsck === undefined || fsck === "auto" ? [] : [["fsck", tomlText(fsck)]];
+  addMount({ ...target, settings: [...own, ...target.settings ?? []] }, mount);
+  return true;
+}
+
+function addAgent(target: Target, primitive: Primitive, { level }: Timing): void {
+  const { draft, group, source, settings = [] } = target;
+  const { id, agent: { provider, type }, parameters } = primitive;
+  if (provider === "pacemaker" && type !== "Dummy") {
+    return source.lose(`${type} works only with Pacemaker, so it is missing from its group`);
+  }
+  const written = [...parameters].map(([name, pair]) => {
+    if (/^\*{6}$|^lrm:\/\/$/.test(pair.takeValue())) {
+      pair.differs("the output hides this password, so enter it in the result");
+    }
+    if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
+    return [name, tomlText(withNewDevices(draft, pair.value))] as const;
+  });
+  group.resources.push({
+    toml: tomlTable([
+      ["kind", tomlText("ocf")],
+      ["agent", tomlText(`${provider}:${type}`)],
+      ["name", tomlText(draft.freeName("resource", id))],
+      ...written.length === 0 ? [] : [["parameters", tomlTable(written)] as const],
+      ...level && takeInteger(level) > 0 ? [["check_level", level.value] as const] : [],
+      ...settings,
+    ]),
+  });
+}
+
+/** A bundle with one replica and no resource inside is a container. */
+function addContainer({ group, source, settings = [] }: Target): void {
+  const [engine] = source.all("podman", "docker");
+  const replicas = engine?.attribute("replicas");
+  if (!engine || source.all("primitive").length > 0 || replicas && takeInteger(replicas) > 1) {
+    return source.lose(
+      "a bundle with several replicas or with a resource inside is not supported; create one " +
+        'container on each node and add it to a group as "container:NAME"',
+    );
+  }
+  const image = takeAttribute(engine, "image") ?? "IMAGE";
+  engine.take(1).differs(
+    `bascule does not create containers; run "${engine.name} create --name ${source.value} ` +
+      `${image}" on each node, with the options of the bundle`,
+  );
+  for (const part of source.all("network", "storage")) {
+    part.lose("specify the network, ports and storage when you create the container");
+  }
+  const own: Settings = [["name", tomlText(source.value)], ["engine", tomlText(engine.name)]];
+  group.resources.push({ toml: tomlTable([["kind", tomlText("container")], ...own, ...settings]) });
+}
+
+function addService({ group, settings = [] }: Target, kind: string, key: string, name: string) {
+  const short = name.replace("/etc/init.d/", "");
+  group.resources.push({
+    toml: settings.length === 0 && !short.includes("/")
+      ? tomlText(`${kind}:${short}`)
+      : tomlTable([["kind", tomlText(kind)], [key, tomlText(name)], ...settings]),
+  });
+}

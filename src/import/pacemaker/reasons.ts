@@ -1,0 +1,145 @@
+/** The outcomes of the parts of a CIB that are not translated. */
+
+import type { Item } from "../tree/item.ts";
+import { explain, FENCING, notCarried, notNeeded, type Reason } from "../tree/reasons.ts";
+
+const NO = "(false|no|off|0)";
+const YES = "(true|yes|on|1)";
+
+const BOOKKEEPING = "it records Pacemaker's own version or state";
+const DEFAULT = "bascule behaves in the same way";
+const UNMANAGED = 'bascule manages every resource; "bascule maintenance on" suspends that for ' +
+  "the whole cluster";
+const UTILIZATION = "groups are placed by prefer and by constraints, not by capacity";
+
+const PROPERTIES = [
+  notNeeded(
+    "dc-version|cluster-infrastructure|last-lrm-refresh|expected-quorum-votes|have-watchdog",
+    BOOKKEEPING,
+  ),
+  notNeeded(
+    "cluster-recheck-interval|pe-(error|warn|input)-series-max|dc-deadtime|cluster-delay|" +
+      "batch-limit|(crmd-)?transition-(delay|idle-timeout)|election-timeout|short-resource-names",
+    "it tunes Pacemaker's own scheduler",
+  ),
+  notNeeded(
+    `(stonith|fencing)-enabled ${NO}|(stonith|fencing)-watchdog-timeout 0s?`,
+    'bascule does not fence either, unless you set quorum = "fencing"',
+  ),
+  notCarried(
+    "(stonith|fencing)-watchdog-timeout",
+    "a failover does not wait for a node to reset itself; see watchdog in [cluster]",
+  ),
+  notCarried("(stonith|fencing)-[\\w-]+|[\\w-]+-fencing(-delay)?|fence-reaction", FENCING),
+  notNeeded(
+    "no-quorum-policy (stop|demote)",
+    "a node without quorum suspends I/O and removes its virtual IP addresses",
+  ),
+  notCarried(
+    "no-quorum-policy",
+    "a node without quorum always suspends I/O and removes its virtual IP addresses, so two " +
+      'nodes need a witness, or the quorum mode "fencing" or "survivor"',
+  ),
+  notNeeded(
+    `(maintenance-mode|stop-all-resources|remove-after-stop) ${NO}|placement-strategy default|` +
+      `(symmetric-cluster|is-managed-default|stop-orphan-(resources|actions)) ${YES}`,
+    DEFAULT,
+  ),
+  notCarried("maintenance-mode|is-managed-default|stop-all-resources", UNMANAGED),
+  notCarried(
+    "symmetric-cluster",
+    "every data node can run every group, even without a location constraint that allows it",
+  ),
+  notCarried("placement-strategy", UTILIZATION),
+  notCarried(
+    "start-failure-is-fatal|default-resource-failure-stickiness",
+    "a group fails over when a resource fails to start or has used up its restarts",
+  ),
+];
+
+const META = [
+  notNeeded(
+    `is-managed ${YES}|(maintenance|allow-migrate|globally-unique) ${NO}|priority 0|` +
+      `(ordered|col+ocated) ${YES}|multiple-active stop_start`,
+    DEFAULT,
+  ),
+  notNeeded("description", "it is only a comment"),
+  notCarried("is-managed|maintenance", UNMANAGED),
+  notCarried("allow-migrate", "there is no live migration; the resource is stopped and started"),
+  notCarried("ordered|col+ocated", "the resources of a group start in order on one node"),
+];
+
+const OPERATIONS = [
+  notCarried(
+    "on-fail",
+    "a failed resource is restarted, and then its group fails over. After a failed stop, the " +
+      'node needs "bascule cleanup", or it is reset if on_stop_failure = "self-fence"',
+  ),
+  notNeeded("start-delay 0s?|requires (nothing|quorum)|prereq nothing", DEFAULT),
+  notCarried("start-delay", "the first health check is not delayed"),
+  notNeeded("record-pending", BOOKKEEPING),
+];
+
+const PARAMETERS = [
+  notCarried(
+    "iflabel",
+    'the address gets no label, so "ip address" lists it but ifconfig does not',
+  ),
+  notCarried(
+    "arp-[\\w-]+",
+    "bascule announces an address a fixed number of times after it starts, and not periodically",
+  ),
+  notNeeded(
+    `force-unmount (${YES}|safe)`,
+    "processes that use the file system are terminated when the group stops",
+  ),
+  notNeeded("drbdconf", "DRBD's files are imported, and they are not read afterwards"),
+];
+
+const NODES = [
+  notNeeded(`(standby|maintenance) ${NO}|type (normal|member)`, DEFAULT),
+  notCarried("standby", 'the node starts as a normal node; run "bascule standby NODE" afterwards'),
+  notCarried("maintenance", UNMANAGED),
+];
+
+const ELEMENTS = [
+  notNeeded("description", "it is only a comment"),
+  notNeeded("resource-discovery", "it only limits where Pacemaker probes for the resource"),
+  notCarried("utilization", UTILIZATION),
+  notCarried("fencing[-_]topology", FENCING),
+  notCarried(
+    "alerts?",
+    "the alert is not run; add a channel to [notify], or set alert in [cluster]",
+  ),
+  notCarried(
+    "acls|role|user|acl_target|acl_group",
+    "there are no roles; the file mode of the agent's socket controls access",
+  ),
+  notCarried("rsc_ticket", "tickets are not supported, so the resources run without one"),
+  notCarried("tags?", "tags are not supported, and neither are constraints that refer to them"),
+];
+
+/** The attributes of the `cib` element. */
+const HEADER = [
+  notNeeded(
+    "crm-feature-set|validate-with|(admin-)?epoch|num-(updates|peers)|cib-last-written|" +
+      "update-(origin|client|user)|have-quorum|dc-uuid|execution-date|generated|ignore-dtd|" +
+      "cib-feature-revision|ccm-transition|crm-debug-origin|no-quorum-panic|remote-tls-port 0",
+    BOOKKEEPING,
+  ),
+];
+
+function reasonsFor({ name, parent }: Item): readonly Reason[] {
+  if (name === "cluster_property_set") return PROPERTIES;
+  if (name === "cib") return HEADER;
+  if (name === "node" || parent?.name === "node") return [...NODES, ...ELEMENTS];
+  if (name === "op" || parent?.name === "op_defaults") return [...OPERATIONS, ...ELEMENTS];
+  if (name === "meta_attributes") return META;
+  return name === "instance_attributes" ? [...PARAMETERS, ...META] : ELEMENTS;
+}
+
+/** Gives a reason to every known item of the tree that is still unclaimed. */
+export function explainCib(parent: Item): void {
+  explain(parent.children, reasonsFor(parent));
+  parent.children.forEach(explainCib);
+}

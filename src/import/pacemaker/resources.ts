@@ -1,0 +1,226 @@
+/** Reads the tree of resources: primitives, groups, clones, bundles and templates. */
+
+import type { Draft } from "../result/draft.ts";
+import { addPing } from "../result/services.ts";
+import { type Item, OVERRIDDEN } from "../tree/item.ts";
+import { FENCING, hyphenated } from "../tree/reasons.ts";
+import { takeInteger, truthOf } from "../tree/values.ts";
+import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
+
+/** A primitive or a bundle that becomes a resource. */
+export interface Primitive {
+  readonly id: string;
+  readonly element: Item;
+  /** The element and then its template, if it has one. */
+  readonly sources: readonly Item[];
+  readonly agent: { readonly kind: string; readonly provider: string; readonly type: string };
+  readonly parameters: Pairs;
+  /** Its own meta attributes, and those that it inherits. */
+  readonly meta: Pairs;
+  /** The top-level resource that contains it. */
+  readonly top: Item;
+}
+
+/** What an ID in a constraint refers to. */
+export interface Reference {
+  /** The primitives in their start order. The list is empty if none becomes a resource. */
+  readonly primitives: readonly Primitive[];
+  /** Why a constraint on it is not needed, if that is so. */
+  readonly unneeded?: string;
+}
+
+/** The result of reading all resources. */
+export class Resources {
+  readonly primitives: Primitive[] = [];
+  readonly references = new Map<string, Reference>();
+  /** The primitives of each Pacemaker group. */
+  readonly sequences: (readonly Primitive[])[] = [];
+  /** The node attributes that ping resources set. */
+  readonly pingAttributes = new Set(["pingd"]);
+  readonly #templates: ReadonlyMap<string, Item>;
+
+  constructor(elements: readonly Item[], defaults: Pairs, readonly draft: Draft) {
+    const templates = elements.filter(({ name }) => name === "template");
+    this.#templates = new Map(templates.map((template) => [template.value, template]));
+    for (const template of templates) template.dismissAll("no imported resource uses the template");
+    for (const pair of defaults.values()) dismissIfOverridden(pair);
+    for (const element of elements) this.#read(element, element, defaults);
+  }
+
+  #read(element: Item, top: Item, inherited: Pairs): readonly Primitive[] {
+    if (!isResource(element)) return [];
+    const id = element.value;
+    if (this.references.has(id)) element.refuse(`two resources have the ID ${JSON.stringify(id)}`);
+    const reference = element.name === "primitive" || element.name === "bundle"
+      ? this.#readPrimitive(element.take(1), top, inherited)
+      : this.#readContainer(element.take(1), top, inherited);
+    this.references.set(id, reference);
+    return reference.primitives;
+  }
+
+  #readContainer(element: Item, top: Item, inherited: Pairs): Reference {
+    const own = metaOf(element, new Map(pairsOf(element, "instance_attributes")));
+    const members = element.children.filter(isResource);
+    if (element.name !== "group") {
+      const leaves = leavesOf(element);
+      const types = leaves.map((leaf) => this.#agentOf(leaf).type);
+      if (leaves.every((leaf) => this.#agentOf(leaf).kind === "stonith")) {
+        element.lose(FENCING);
+        return this.#skip(element, "it applies to a fencing device");
+      }
+      if (!types.every((type) => type === "drbd" || isPing(type))) {
+        element.lose(whyNoClone(element, own, types.join(", ")));
+        // A group of cloned resources can contain the ping resource.
+        for (const leaf of leaves.filter((_, index) => isPing(types[index]!))) {
+          this.#readPrimitive(leaf, top, inherited);
+        }
+        return this.#skip(element);
+      }
+      readCloneOptions(own);
+    }
+    const meta = new Map([...inherited, ...own]);
+    const primitives = members.flatMap((member) => this.#read(member, top, meta));
+    if (element.name === "group") this.sequences.push(primitives);
+    const unneeded = this.references.get(members[0]?.value ?? "")?.unneeded;
+    return { primitives, ...primitives.length === 0 && unneeded && { unneeded } };
+  }
+
+  /** Lets constraints refer to the contents of an element that is not carried over. */
+  #skip(element: Item, unneeded?: string): Reference {
+    const reference = { primitives: [], ...unneeded && { unneeded } };
+    for (const member of element.children.filter(isResource)) {
+      this.references.set(member.value, this.#skip(member, unneeded));
+    }
+    return reference;
+  }
+
+  #sourcesOf(element: Item): readonly Item[] {
+    const name = takeAttribute(element, "template");
+    if (name === undefined) return [element];
+    const template = this.#templates.get(name) ?? element.refuse(`there is no template ${name}`);
+    return [element, template.take(1)];
+  }
+
+  #agentOf(element: Item): Primitive["agent"] {
+    const sources = this.#sourcesOf(element);
+    const [kind = "", provider = "", type = ""] = ["class", "provider", "type"].map((name) =>
+      sources.map((source) => takeAttribute(source, name)).find(Boolean)
+    );
+    if (element.name === "bundle") return { kind: "bundle", provider, type };
+    if (kind === "" || type === "") element.refuse(`${element.value} has no class or no type`);
+    return { kind, provider, type };
+  }
+
+  #readPrimitive(element: Item, top: Item, inherited: Pairs): Reference {
+    const sources = this.#sourcesOf(element);
+    const agent = this.#agentOf(element);
+    if (agent.kind === "stonith") {
+      element.lose(FENCING);
+      return { primitives: [], unneeded: "it applies to a fencing device" };
+    }
+    const parameters = new Map<string, Item>();
+    const meta = new Map(inherited);
+    for (const source of sources.toReversed()) {
+      const own = new Map(pairsOf(source, "instance_attributes"));
+      for (const [name, pair] of metaOf(source, own)) meta.set(name, pair);
+      for (const [name, pair] of own) {
+        parameters.get(name)?.dismiss(OVERRIDDEN);
+        parameters.set(name, pair);
+      }
+    }
+    if (agent.kind === "ocf" && isPing(agent.type)) {
+      this.#readPing(sources, parameters, meta);
+      return { primitives: [], unneeded: "every node pings the targets at all times" };
+    }
+    if (agent.kind === "bundle") this.#skip(element);
+    const primitive = { id: element.value, element, sources, agent, parameters, meta, top };
+    this.primitives.push(primitive);
+    return { primitives: [primitive] };
+  }
+
+  #readPing(sources: readonly Item[], parameters: Pairs, meta: Pairs): void {
+    const hosts = parameters.get("host_list");
+    if (hosts !== undefined) addPing(this.draft, hosts, hosts.takeValue().match(/[^\s,]+/g) ?? []);
+    this.pingAttributes.add(parameters.get("name")?.takeValue() ?? "pingd");
+    parameters.get("multiplier")?.dismiss("nodes are compared by the number of targets they reach");
+    const timing = "ping_interval (1 s) and ping_settle (10 s) in [cluster] set the timing";
+    for (const name of ["dampen", "attempts", "timeout"]) parameters.get(name)?.lose(timing);
+    for (const op of sources.flatMap(operationsOf)) dismissOperation(op, timing);
+    const role = meta.get("target-role");
+    if (/^stopped$/i.test(role?.takeValue() ?? "")) role!.differs("the targets are pinged anyway");
+  }
+}
+
+/** The `op` elements of a primitive or a template. */
+export function operationsOf(source: Item): Item[] {
+  return enter(source, "operations").flatMap((operations) => operations.all("op"));
+}
+
+/** Marks an operation and its usual attributes as not needed. */
+export function dismissOperation(op: Item, why: string): void {
+  op.dismiss(why);
+  for (const name of ["name", "interval", "timeout", "role"]) op.attribute(name)?.take(1);
+  if (op.attribute("on-fail")?.value === "restart") takeAttribute(op, "on-fail");
+}
+
+/** The meta attributes that are inherited, and that old versions kept among the parameters. */
+const INHERITED = /^(target-role|resource-stickiness|migration-threshold|failure-timeout)$/;
+const OLD_META = /^(is-managed|(clone|master)-(node-)?max|globally-unique|allow-migrate)$/;
+
+function dismissIfOverridden(pair: Item): void {
+  if (INHERITED.test(hyphenated(pair.name))) pair.dismiss("no imported resource inherits it");
+}
+
+/** The meta attributes of an element, including those that it removes from `parameters`. */
+function metaOf(element: Item, parameters: Map<string, Item>): Pairs {
+  const meta = new Map(pairsOf(element, "meta_attributes"));
+  for (const [written, pair] of parameters) {
+    const name = hyphenated(written);
+    const hasAgent = element.name === "primitive" || element.name === "template";
+    if (hasAgent && !INHERITED.test(name) && !OLD_META.test(name)) continue;
+    parameters.delete(written);
+    if (meta.has(name)) pair.dismiss(OVERRIDDEN);
+    else meta.set(name, pair);
+  }
+  meta.forEach(dismissIfOverridden);
+  return meta;
+}
+
+function isResource({ name, form }: Item): boolean {
+  return form === "statement" && /^(primitive|group|clone|master(_slave)?|bundle)$/.test(name);
+}
+
+function leavesOf(element: Item): Item[] {
+  return element.name === "primitive"
+    ? [element]
+    : element.children.filter(isResource).flatMap(leavesOf);
+}
+
+function isPing(type: string): boolean {
+  return type === "ping" || type === "pingd";
+}
+
+/** The options of a clone of DRBD or of ping, both of which are built in. */
+function readCloneOptions(meta: Pairs): void {
+  for (const [name, pair] of meta) {
+    if (/^(master|promoted)-max$/.test(name) && takeInteger(pair) > 1) {
+      pair.lose("two Primaries are not possible, so cluster file systems do not work");
+    } else if (
+      /^(promotable|notify|interleave|ordered|(clone|master|promoted)-(node-)?max)$/.test(name)
+    ) {
+      pair.take(1);
+    }
+  }
+}
+
+function whyNoClone(element: Item, meta: Pairs, types: string): string {
+  return element.name.startsWith("master") || truthOf(meta.get("promotable")?.value)
+    ? `this is a promotable clone of ${types}, but bascule promotes only volumes. Put its data on ` +
+      "a volume and run a single instance in the group that has its virtual IP address; never " +
+      "start it on both nodes"
+    : /Filesystem|IPaddr|controld|o2cb|lvmlockd|clvm/.test(types)
+    ? `this clone of ${types} needs all nodes to be active at once, which bascule does not ` +
+      "support. Do not start it at boot; use a single instance in a group instead"
+    : `clones are not supported, so nothing starts or monitors ${types}. It ran on every node, ` +
+      "so let systemd start it at boot";
+}

@@ -1,0 +1,136 @@
+/** Applies the values that the old files lack and that the user gave as options or as answers. */
+
+import { parseSize } from "../../config/syntax/units.ts";
+import { parseIp, whyNoHost } from "../../config/values/address.ts";
+import { isNodeName } from "../../config/values/names.ts";
+import { ImportError } from "../tree/item.ts";
+import type { Draft, NodeDraft } from "./draft.ts";
+
+/** A node as the user describes it. */
+export interface Machine {
+  readonly name: string;
+  readonly addresses: readonly string[];
+  /** The placeholder that it replaces, if the user was asked about one. */
+  readonly replaces?: string;
+}
+
+/** The user's additions to the old files. */
+export interface Answers {
+  readonly servers?: readonly Machine[];
+  readonly witness?: Machine | undefined;
+  readonly fence?: string | undefined;
+  readonly survivor?: boolean;
+  /** Each is `VOLUME=SIZE`, or only a size if there is one volume. */
+  readonly sizes?: readonly string[];
+}
+
+/** File systems use whole blocks of this size, so the rest of a device holds no data. */
+const BLOCK = 4096;
+
+/** The size of the volume that replaces a device of this many bytes. */
+export function volumeSize(bytes: number): number {
+  return bytes - bytes % BLOCK;
+}
+
+/** Determines which placeholder each new name replaces: the one with its address, or the next. */
+export function realNamesOf(draft: Draft, { servers = [], witness }: Answers): Map<string, string> {
+  const names = new Map<string, string>();
+  const free = (isWitness: boolean) =>
+    draft.nodes.filter((node) =>
+      (node.isPlaceholder || node.isLabel && !servers.some((it) => it.name === node.name)) &&
+      node.witness === isWitness && !names.has(node.name)
+    );
+  const replace = (node: NodeDraft | undefined, { name }: Machine) =>
+    node !== undefined && names.set(node.name, name);
+  const unmatched = servers.filter((server) => {
+    const { name, addresses, replaces } = server;
+    const owners = addresses.map((address) => draft.nodeAt(address));
+    const node = free(false).find((each) => each.name === replaces) ??
+      free(false).find((each) => owners.includes(each)) ??
+      free(false).find((each) => each.name === name);
+    return !replace(node, server) && draft.findNode(name)?.isPlaceholder !== false;
+  });
+  // A label may be the right name, so it is replaced only if there are too few placeholders.
+  const placeholders = free(false).filter((node) => node.isPlaceholder);
+  const rest = unmatched.length > placeholders.length ? free(false) : placeholders;
+  for (const [index, server] of unmatched.entries()) replace(rest[index], server);
+  if (witness !== undefined) replace(free(true)[0], witness);
+  return names;
+}
+
+/**
+ * Applies the answers to a draft whose placeholders already have their real names.
+ *
+ * @throws {ImportError} if an answer is invalid
+ */
+export function applyAnswers(draft: Draft, answers: Answers): void {
+  const { servers = [], witness, fence, survivor = false, sizes = [] } = answers;
+  for (const server of servers) {
+    const data = draft.nodes.filter((node) => !node.witness).map(({ name }) => name);
+    if (data.length >= 2 && draft.findNode(server.name) === undefined) {
+      throw new ImportError(
+        `--server: the old cluster has no node ${server.name}; its nodes are ${data.join(", ")}`,
+      );
+    }
+    addMachine(draft, server, "--server");
+  }
+  if (witness !== undefined) {
+    if (draft.findNode(witness.name)?.witness === false) {
+      throw new ImportError(`--witness-node: ${witness.name} is a data node; use a third machine`);
+    }
+    addMachine(draft, witness, "--witness-node").witness = true;
+  }
+  if (fence !== undefined || survivor) {
+    if (draft.nodes.length > 2 || witness !== undefined || fence !== undefined && survivor) {
+      throw new ImportError(
+        "--fence and --survivor exclude each other, and they apply only to a two-node cluster " +
+          "without a witness",
+      );
+    }
+    if (fence?.startsWith("/") === false) {
+      throw new ImportError(`--fence: ${fence} is not an absolute path`);
+    }
+    draft.cluster.quorum = survivor ? "survivor" : "fencing";
+    if (fence !== undefined) draft.cluster.fence = fence;
+  }
+  for (const size of sizes) applySize(draft, size);
+}
+
+function addMachine(draft: Draft, { name, addresses }: Machine, option: string): NodeDraft {
+  if (!isNodeName(name) || parseIp(name) !== undefined) {
+    throw new ImportError(`${option}: ${JSON.stringify(name)} is not a valid host name`);
+  }
+  const node = draft.node(name);
+  if (option === "--server") node.isMember = true;
+  const links = addresses.map((address) => {
+    const ip = parseIp(address);
+    const owner = ip && draft.nodeAt(ip.text);
+    const problem = ip === undefined
+      ? "is not an IP address"
+      : whyNoHost(ip) ?? (owner && owner !== node ? `belongs to ${owner.name}` : undefined);
+    if (problem !== undefined) throw new ImportError(`${option}: ${address} ${problem}`);
+    return ip!.text;
+  });
+  if (links.length === 0) return node;
+  for (const address of node.links) node.addresses.add(address);
+  node.links = [...new Set(links)];
+  return node;
+}
+
+function applySize({ volumes }: Draft, answer: string): void {
+  const [text = "", name] = answer.split("=").reverse();
+  const volume = volumes.find((each) =>
+    name === undefined ? volumes.length === 1 : each.name === name
+  );
+  if (volume === undefined) {
+    const names = volumes.map((each) => each.name).join(", ");
+    throw new ImportError(
+      `--size: ${names ? `specify VOLUME=SIZE for one of ${names}` : "there is no volume"}`,
+    );
+  }
+  // blockdev prints a number of bytes without a unit.
+  const read = parseSize(/^\d{7,}$/.test(text) ? `${text}B` : text);
+  if ("error" in read) throw new ImportError(`--size: ${read.error}`);
+  if (read.value < BLOCK) throw new ImportError(`--size: ${text} is too small for a volume`);
+  volume.size = volumeSize(read.value);
+}

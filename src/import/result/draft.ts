@@ -1,0 +1,215 @@
+/**
+ * The intermediate form of an imported configuration. The readers of the old formats fill it in,
+ * `finish.ts` completes it, and `write.ts` writes it as TOML.
+ *
+ * @module
+ */
+
+import { isPlainName } from "../../config/values/names.ts";
+import type { Item } from "../tree/item.ts";
+
+/** Facts that are not in the files, but that this machine may know. */
+export interface Surroundings {
+  /** The IP addresses of a host, as listed in `/etc/hosts`. */
+  addressesOf(host: string): readonly string[];
+  /** The size of a block device in bytes, or undefined if this machine does not have it. */
+  sizeOf(device: string): number | undefined;
+}
+
+/** `[cluster]`, with durations in milliseconds. */
+export interface ClusterDraft {
+  name?: string;
+  keepalive?: number;
+  deadtime?: number;
+  warntime?: number;
+  initdead?: number;
+  /** The `failback` of the groups that have none of their own. */
+  failback?: string;
+  watchdog?: string;
+  quorum: "majority" | "fencing" | "survivor";
+  /** The program that powers off the node named in its argument. */
+  fence?: string;
+  readonly ping: Set<string>;
+}
+
+/** One node. */
+export interface NodeDraft {
+  readonly name: string;
+  witness: boolean;
+  /** Whether the importer made up the name. */
+  isPlaceholder: boolean;
+  /** Which node a placeholder stands for, such as "the node of a.conf". */
+  origin?: string;
+  /** Whether the name is only a label, such as a router ID, which may not be the host name. */
+  isLabel?: boolean;
+  /** Whether the old cluster manager lists it, as opposed to DRBD alone. */
+  isMember: boolean;
+  /** Its ID in corosync and Pacemaker. */
+  id?: string;
+  /** Its addresses for heartbeats, one for each network. */
+  links: string[];
+  /** Its other known addresses, which can become links. */
+  readonly addresses: Set<string>;
+  /** The devices of serial cables to the other node. */
+  readonly lines: string[];
+}
+
+/** One replica of a volume. */
+export interface ReplicaDraft {
+  readonly node: NodeDraft;
+  readonly disk: string;
+  /** `HOST:PORT`, in order of preference. */
+  readonly addresses: string[];
+}
+
+/** One volume of a DRBD resource. */
+export interface VolumeDraft {
+  readonly name: string;
+  /** The name of the DRBD resource. */
+  readonly resource: string;
+  /** Such as `/dev/drbd0`. */
+  readonly oldDevice: string;
+  /** Such as `/dev/nbd0`. */
+  readonly device: string;
+  size: number | undefined;
+  readonly replicas: readonly ReplicaDraft[];
+  /** Further keys and their values in TOML. */
+  readonly settings: ReadonlyMap<string, string>;
+}
+
+/** A resource in TOML, with a hint that is written above it. */
+export interface ResourceDraft {
+  readonly toml: string;
+  readonly hint?: string;
+}
+
+/** One group. */
+export class GroupDraft {
+  prefer: readonly NodeDraft[] = [];
+  failback: string | undefined;
+  /** Further keys and their values in TOML. */
+  readonly settings = new Map<string, string>();
+  readonly after = new Set<GroupDraft>();
+  readonly neverWith = new Set<GroupDraft>();
+  readonly resources: ResourceDraft[] = [];
+  readonly volumes = new Set<VolumeDraft>();
+  lastVolume: VolumeDraft | undefined;
+
+  constructor(readonly name: string) {}
+
+  /** Whether a node has replicas of all volumes of the group and is not a witness. */
+  canRunOn(node: NodeDraft): boolean {
+    return !node.witness &&
+      [...this.volumes].every(({ replicas }) => replicas.some((each) => each.node === node));
+  }
+}
+
+/** Far more than a cluster can have. The limit bounds the work for each node. */
+const MAX_NODES = 64;
+
+/** The configuration so far. */
+export class Draft {
+  readonly cluster: ClusterDraft = { quorum: "majority", ping: new Set() };
+  readonly nodes: NodeDraft[] = [];
+  readonly volumes: VolumeDraft[] = [];
+  readonly groups: GroupDraft[] = [];
+  /** Values that are missing or were guessed, for the top of the file. */
+  readonly open = new Set<string>();
+  /** The systemd units of the old cluster software. */
+  readonly oldUnits = new Set<string>();
+  /** By network: addresses of nodes, where the file does not specify which node has which. */
+  readonly pools = new Map<string, Set<string>>();
+  /** The devices of serial cables between the nodes. */
+  readonly lines: string[] = [];
+  /** The volumes by every path of their DRBD device, and by the name of their DRBD resource. */
+  readonly devices = new Map<string, VolumeDraft>();
+  readonly resources = new Map<string, readonly VolumeDraft[]>();
+  /** Whether a password was copied into the result. */
+  hasPassword = false;
+
+  readonly #counts = new Map<string, number>();
+
+  /** `realNames` maps the names of placeholders to the host names that the user gave. */
+  constructor(
+    readonly surroundings: Surroundings,
+    readonly realNames: ReadonlyMap<string, string> = new Map(),
+  ) {}
+
+  /** The node with this name. Case does not matter, and a short name matches a qualified one. */
+  findNode(name: string): NodeDraft | undefined {
+    const wanted = name.toLowerCase();
+    const isShortFor = (short: string, full: string) => full.startsWith(`${short}.`);
+    return this.nodes.find((node) => node.name.toLowerCase() === wanted) ??
+      this.nodes.find((node) => {
+        const own = node.name.toLowerCase();
+        return isShortFor(own, wanted) || isShortFor(wanted, own);
+      });
+  }
+
+  /** The node with this name, which is added if it is new. */
+  node(name: string, source?: Item): NodeDraft {
+    const known = this.findNode(name);
+    if (known !== undefined) return known;
+    if (this.nodes.length >= MAX_NODES) source?.refuse("there are too many nodes for one cluster");
+    const flags = { witness: false, isPlaceholder: false, isMember: false };
+    this.nodes.push({ name, ...flags, links: [], addresses: new Set(), lines: [] });
+    return this.nodes.at(-1)!;
+  }
+
+  /** The node that is known to have this address. */
+  nodeAt(address: string): NodeDraft | undefined {
+    return this.nodes.find(({ name, links, addresses }) =>
+      links.includes(address) || addresses.has(address) ||
+      this.surroundings.addressesOf(name).includes(address)
+    );
+  }
+
+  /** Adds a node whose host name is not in the files. */
+  placeholder(source: Item, stem: "node" | "witness" = "node"): NodeDraft {
+    const numbered = (number: number) => stem === "node" || number > 1 ? stem + number : stem;
+    let number = stem === "node" ? this.nodes.length + 1 : 1;
+    while (this.findNode(numbered(number)) !== undefined) number++;
+    const real = this.realNames.get(numbered(number));
+    const node = this.node(real ?? numbered(number), source);
+    node.isPlaceholder = real === undefined;
+    node.origin = source.parent === undefined
+      ? `the node of ${source.place.file}`
+      : `the node in ${source.place.file}:${source.place.line}`;
+    return node;
+  }
+
+  /** Adds an address to those of a network whose owners are not specified. */
+  addToPool(network: string, address: string): void {
+    this.pools.set(network, (this.pools.get(network) ?? new Set<string>()).add(address));
+  }
+
+  /** The volumes of a DRBD resource, or all volumes for `all`. */
+  volumesOf(resource: string): readonly VolumeDraft[] {
+    return this.resources.get(resource) ?? (resource === "all" ? this.volumes : []);
+  }
+
+  /** Adds a group. It is left out of the result if it stays empty. */
+  group(wanted: string): GroupDraft {
+    this.groups.push(new GroupDraft(this.freeName("group", wanted)));
+    return this.groups.at(-1)!;
+  }
+
+  /** A valid name, similar to the wanted one, that nothing else of this kind has. */
+  freeName(kind: "group" | "volume" | "resource", wanted: string): string {
+    const plain = plainName(wanted) || kind;
+    let name = plain;
+    while (this.#counts.has(`${kind} ${name}`)) {
+      const count = (this.#counts.get(`${kind} ${plain}`) ?? 1) + 1;
+      this.#counts.set(`${kind} ${plain}`, count);
+      name = `${plain.slice(0, 56)}-${count}`;
+    }
+    this.#counts.set(`${kind} ${name}`, 1);
+    return name;
+  }
+}
+
+/** The name without the characters that the name of a volume or group cannot have. */
+export function plainName(name: string): string {
+  if (isPlainName(name)) return name;
+  return name.replace(/[^A-Za-z0-9._-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "").slice(0, 64);
+}

@@ -1,0 +1,192 @@
+/** Adds the resources that several old formats have in common: addresses, mounts and volumes. */
+
+import { parseIp } from "../../config/values/address.ts";
+import { shown } from "../tree/account.ts";
+import type { Item } from "../tree/item.ts";
+import type { Draft, GroupDraft, VolumeDraft } from "./draft.ts";
+import { optionalText, type Settings, tomlTable, tomlText } from "./toml.ts";
+
+/** Where a resource goes, and the item that it comes from. */
+export interface Target {
+  readonly draft: Draft;
+  readonly group: GroupDraft;
+  readonly source: Item;
+  /** Timeouts and other keys that every kind of resource accepts. */
+  readonly settings?: Settings;
+}
+
+/** The reason for the label of an address. */
+export const NO_LABEL = 'the address gets no label, so "ip address" lists it but ifconfig does not';
+
+/** Adds the volumes of a DRBD resource that are not in the group yet. */
+export function addVolumes({ draft, group, source }: Target, resource: string): void {
+  const volumes = draft.volumesOf(resource);
+  if (volumes.length === 0) {
+    source.lose(
+      `DRBD resource ${resource} is not defined, so the group has no replicated data; import ` +
+        "the DRBD configuration as well",
+    );
+  }
+  for (const volume of volumes) {
+    if (group.volumes.has(volume)) continue;
+    group.volumes.add(volume);
+    group.lastVolume = volume;
+    group.resources.push({ toml: tomlText(`volume:${volume.name}`) });
+  }
+}
+
+/** The text with the devices of the volumes in place of DRBD's devices. */
+export function withNewDevices(draft: Draft, text: string): string {
+  return text.replace(/\/dev\/drbd[\w./-]*/g, (path) => draft.devices.get(path)?.device ?? path);
+}
+
+/** A virtual IP address as the old file gives it. */
+export interface Address {
+  readonly ip: string;
+  /** A length or a netmask. It is empty if the old software took it from the interface. */
+  readonly prefix: string;
+  /** The interface, in TOML. */
+  readonly device?: string | undefined;
+}
+
+/** Adds a virtual IP address. A missing prefix length is guessed, and the guess is reported. */
+export function addAddress(target: Target, { ip, prefix, device }: Address): void {
+  const { draft, group, source, settings = [] } = target;
+  const family = parseIp(ip)?.family;
+  const [host, usual] = family === 6 ? [128, 64] : [32, 24];
+  const given = prefix === "" ? usual : prefixLength(prefix);
+  if (family === undefined || !(given >= 1 && given <= host)) {
+    return source.lose("the address is malformed, so it is missing from the group");
+  }
+  // Without an interface, the prefix must identify the network on which the address belongs.
+  const isGuess = prefix === "" || given === host && device === undefined;
+  const whole = `${ip}/${isGuess ? usual : given}`;
+  if (isGuess) {
+    draft.open.add(
+      `the prefix length of ${whole} is a guess; compare it with the output of "ip address"` +
+        (prefix === "" ? "" : `, or keep /${host} and specify the interface`),
+    );
+  }
+  const more: Settings = [...device ? [["interface", device] as const] : [], ...settings];
+  group.resources.push({
+    toml: more.length === 0
+      ? tomlText(`ip:${whole}`)
+      : tomlTable([["kind", tomlText("ip")], ["address", tomlText(whole)], ...more]),
+  });
+}
+
+/** The interface in TOML. An alias such as `eth0:1` is an address label, which is reported. */
+export function interfaceOf(name: string, source: Item): string {
+  if (name.includes(":")) source.differs(NO_LABEL);
+  return tomlText(name.split(":")[0]!);
+}
+
+/** The length of a prefix that is given as a number or as a netmask, or NaN. */
+export function prefixLength(text: string): number {
+  if (/^\d{1,3}$/.test(text)) return Number(text);
+  const bits = parseIp(text)?.bytes.map((byte) => byte.toString(2).padStart(8, "0")).join("") ?? "";
+  return /^1+0*$/.test(bits) ? bits.lastIndexOf("1") + 1 : NaN;
+}
+
+/** Whether a broadcast address is the one that follows from the address and its prefix. */
+export function isUsualBroadcast(broadcast: string, ip: string, prefix: string): boolean {
+  const length = prefix === "" ? 24 : prefixLength(prefix);
+  const usual = parseIp(ip)?.bytes.map((byte, index) =>
+    byte | 0xff >> Math.max(0, Math.min(8, length - 8 * index))
+  );
+  return broadcast === "+" || broadcast === usual?.join(".");
+}
+
+/** The parameters of a `Filesystem` resource. */
+export interface Mount {
+  readonly device: string;
+  readonly path: string;
+  readonly type?: string | undefined;
+  readonly options?: string | undefined;
+}
+
+/** Whether the built-in kind can mount it. A network file system keeps its resource agent. */
+export function isMountable({ device }: Mount): boolean {
+  return devicePath(device).startsWith("/") && !device.startsWith("//");
+}
+
+/** Adds a mount. A mount of the closest preceding volume needs no device. */
+export function addMount(target: Target, { device, path, type, options }: Mount): void {
+  const { draft, group, source, settings = [] } = target;
+  const words = options?.replace(/^-o\s*/, "").split(",").filter((word) => word !== "defaults");
+  if (type === "bind" || words?.includes("bind") || words?.includes("rbind")) {
+    const others = words?.filter((word) => word !== "bind").join(",");
+    const own = [
+      ...optionalText("path", path),
+      ...optionalText("bind", device),
+      ...optionalText("options", others),
+    ];
+    group.resources.push({ toml: tomlTable([["kind", tomlText("mount")], ...own, ...settings]) });
+    return;
+  }
+  const volume = draft.devices.get(device);
+  const isLast = volume !== undefined && volume === group.lastVolume;
+  warnOfDevice(target, device, volume);
+  if (/^(gfs2?|ocfs2)$/.test(type ?? "")) {
+    source.differs(`${type} needs a lock manager, which bascule does not provide`);
+  }
+  const given = words?.join(",");
+  // These types are detected from the device.
+  const isDetected = /^(|auto|ext[234]|xfs|btrfs)$/.test(type ?? "");
+  if (isLast && isDetected && !given && settings.length === 0) {
+    group.resources.push({ toml: tomlText(`mount:${path}`) });
+    return;
+  }
+  group.resources.push({
+    toml: tomlTable([
+      ["kind", tomlText("mount")],
+      ["path", tomlText(path)],
+      ...optionalText("device", isLast ? undefined : volume?.device ?? devicePath(device)),
+      ...optionalText("type", type === "auto" ? undefined : type),
+      ...optionalText("options", given),
+      ...settings,
+    ]),
+  });
+}
+
+function warnOfDevice(
+  { draft, group, source }: Target,
+  device: string,
+  volume?: VolumeDraft,
+): void {
+  if (volume !== undefined && !group.volumes.has(volume)) {
+    draft.open.add(
+      `${shown(source)} mounts volume ${volume.name}, but group ${group.name} does not start ` +
+        `that volume first; put "volume:${volume.name}" before the mount`,
+    );
+  } else if (volume === undefined && device.startsWith("/dev/drbd")) {
+    draft.open.add(
+      `no imported DRBD resource has the device ${device}; import the DRBD configuration as well`,
+    );
+  } else if (volume === undefined) {
+    draft.open.add(
+      `check that ${device} is stored on a volume of group ${group.name}. Otherwise it is not ` +
+        "replicated, and if it is shared storage, only fencing keeps two nodes from mounting it",
+    );
+  }
+}
+
+/** `LABEL=srv`, `-L srv`, `UUID=…` and `-U …` as the links that udev creates. */
+function devicePath(device: string): string {
+  const [, by = "", value = ""] = /^(LABEL=|UUID=|-L|-U) ?"?([^"]+)"?$/.exec(device) ?? [];
+  return by === "" ? device : `/dev/disk/by-${/L/.test(by) ? "label" : "uuid"}/${value}`;
+}
+
+/** Adds the ping targets that are addresses or that `/etc/hosts` lists, and reports the others. */
+export function addPing(draft: Draft, source: Item, targets: readonly string[]): void {
+  for (const target of targets) {
+    const ip = addressOf(draft, target);
+    if (ip !== undefined) draft.cluster.ping.add(ip);
+    else source.differs(`host names are not resolved; add the address of ${target} to ping`);
+  }
+}
+
+/** An address in its usual notation, or the address that `/etc/hosts` lists for a name. */
+export function addressOf(draft: Draft, host: string): string | undefined {
+  return parseIp(host)?.text ?? draft.surroundings.addressesOf(host)[0];
+}

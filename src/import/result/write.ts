@@ -1,0 +1,185 @@
+/** Writes a draft as the text of a `bascule.toml`, with the lists of outcomes as comments. */
+
+import { formatSize } from "../../config/syntax/units.ts";
+import type { Account, Entry } from "../tree/account.ts";
+import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
+import { tomlArray, tomlDuration, tomlKey, tomlTable, tomlText } from "./toml.ts";
+
+const WIDTH = 100;
+const LINK_PORT = 6940;
+
+/** The lists that the user must read. They go to the top of the file and to standard error. */
+export function writeSummary({ open }: Draft, { lost }: Account): string[] {
+  return [
+    ...open.size === 0 ? [] : ["STILL TO DO", ...[...open].flatMap((text) => wrap(text, "- "))],
+    ...open.size > 0 && lost.length > 0 ? [""] : [],
+    ...lost.length === 0 ? [] : ["NOT CARRIED OVER, OR ONLY IN PART", ...listOf(lost)],
+  ];
+}
+
+/** The whole file. */
+export function writeConfiguration(
+  draft: Draft,
+  account: Account,
+  files: readonly string[],
+): string {
+  const { nodes, volumes, groups, cluster, oldUnits } = draft;
+  // DRBD is stopped last, because the others use it.
+  const units = [...oldUnits].sort((a, b) => Number(a === "drbd") - Number(b === "drbd"));
+  const summary = writeSummary(draft, account);
+  const lines = [
+    ...comment(`Imported from ${files.join(", ")}.`),
+    ...comment('Check this file with "bascule check -c FILE".'),
+    ...comment(
+      'Create the cluster key with "bascule config key". Copy the key and this file to every node.',
+    ),
+    ...comment(
+      "Before you start bascule on any node, stop and disable the old cluster software on " +
+        `every node: systemctl disable --now ${units.join(" ")}`,
+    ),
+    "#",
+    ...commented(summary.length > 0 ? summary : ["Nothing is missing, and nothing was lost."]),
+    ...clusterLines(draft),
+    ...nodes.flatMap((node) => nodeLines(node, cluster.fence)),
+    ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
+    ...volumes.flatMap(volumeLines),
+    ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
+    ...account.unneeded.length === 0
+      ? []
+      : ["", ...commented(["NOT NEEDED", ...listOf(account.unneeded)])],
+  ];
+  return lines.join("\n") + "\n";
+}
+
+/** One entry for each reason, which lists all items that have this reason. */
+function listOf(entries: readonly Entry[]): string[] {
+  return [...Map.groupBy(entries, ({ why }) => why)].flatMap(([why, same]) =>
+    wrap(`${[...new Set(same.map(({ shown }) => shown))].join("; ")}: ${why}`, "- ")
+  );
+}
+
+/** Wraps a text so that it fits in a comment. Later lines are indented as far as `first`. */
+function wrap(text: string, first = ""): string[] {
+  const lines: string[] = [];
+  // A control character would end the comment or control the terminal.
+  for (const word of text.replace(/\p{Cc}+/gu, " ").split(" ")) {
+    const line = lines.at(-1);
+    if (line === undefined) lines.push(first + word);
+    else if (line.length + word.length + 3 > WIDTH) lines.push(" ".repeat(first.length) + word);
+    else lines[lines.length - 1] += ` ${word}`;
+  }
+  return lines;
+}
+
+function commented(lines: readonly string[]): string[] {
+  return lines.map((line) => `# ${line}`.trimEnd());
+}
+
+function comment(text: string, indent = ""): string[] {
+  return wrap(text, indent).map((line) => `${indent}# ${line.slice(indent.length)}`);
+}
+
+function clusterLines({ cluster }: Draft): string[] {
+  const { name, keepalive = 200, deadtime = 1000, warntime, initdead, ping, watchdog } = cluster;
+  const duration = (key: string, value: number | undefined) =>
+    value === undefined ? [] : [`${key} = ${tomlDuration(value)}`];
+  return [
+    "",
+    "[cluster]",
+    ...name === undefined ? comment("Clusters on the same network must have different names.") : [],
+    `name = ${tomlText(name ?? "cluster")}`,
+    `key_file = "/etc/bascule/key"`,
+    ...deadtime > 5000
+      ? comment(
+        "Shorter timeouts are safe and make failover faster. Typical values are 200ms and 1s.",
+      )
+      : [],
+    ...duration("keepalive", keepalive),
+    ...duration("deadtime", deadtime),
+    ...duration("warntime", warntime),
+    ...duration("initdead", initdead),
+    ...ping.size === 0 ? [] : [`ping = ${tomlArray([...ping])}`],
+    ...watchdog === undefined ? [] : [`watchdog = ${tomlText(watchdog)}`],
+    `quorum = ${tomlText(cluster.quorum)}`,
+  ];
+}
+
+function nodeLines({ name, witness, links, lines }: NodeDraft, fence?: string): string[] {
+  const all = [
+    ...links.map((host) => `udp://${host.includes(":") ? `[${host}]` : host}:${LINK_PORT}`),
+    // A serial line alone would hide that the addresses are missing.
+    ...links.length === 0 ? [] : lines.map((device) => `serial:${device}`),
+  ];
+  return [
+    "",
+    `[nodes.${tomlKey(name)}]`,
+    ...witness ? ["witness = true"] : [],
+    ...links.length > 0 ? [] : lines.flatMap((device) => comment(`Add "serial:${device}" last.`)),
+    `links = ${tomlArray(all)}`,
+    ...fence === undefined ? [] : [`fence = { command = ${tomlArray([fence, name])} }`],
+  ];
+}
+
+function witnessLines(model: NodeDraft | undefined): string[] {
+  const examples = Array.from({ length: model?.links.length || 1 }, () => "udp://ADDRESS:6940");
+  return [
+    "",
+    ...comment(
+      "The witness is a third machine that votes but stores no data. Use its host name " +
+        "as the node name.",
+    ),
+    "# [nodes.witness]",
+    "# witness = true",
+    `# links = ${tomlArray(examples)}`,
+  ];
+}
+
+function volumeLines(volume: VolumeDraft): string[] {
+  const { name, resource, oldDevice, device, size, replicas, settings } = volume;
+  return [
+    "",
+    ...comment(
+      `This volume replaces ${oldDevice} of DRBD resource ${resource}. To keep its data, first ` +
+        `unmount it and run "drbdadm down ${resource}" on all nodes, and do not start DRBD on ` +
+        "it again. Then, on the node with the newest data, " +
+        `run "bascule volume create ${name} --keep-data".` +
+        (replicas.length < 2 ? "" : ` On the other node, run "bascule volume create ${name} ` +
+          '--force". The data on that node will be OVERWRITTEN by the first resync.') +
+        " The metadata is stored in a separate file, because the data fills the whole disk.",
+    ),
+    `[volumes.${tomlKey(name)}]`,
+    size === undefined ? `# size = "…B"` : `size = ${tomlText(formatSize(size))}`,
+    `device = ${tomlText(device)}`,
+    ...[...settings].map(([key, value]) => `${key} = ${value}`),
+    `[volumes.${tomlKey(name)}.replicas]`,
+    ...replicas.map(({ node, disk, addresses }) =>
+      `${tomlKey(node.name)} = ` + tomlTable([
+        ["disk", tomlText(disk)],
+        ["meta_disk", tomlText(`/var/lib/bascule/${name}.meta`)],
+        ["address", addresses.length === 1 ? tomlText(addresses[0]!) : tomlArray(addresses)],
+      ])
+    ),
+  ];
+}
+
+function isWritten({ resources }: GroupDraft): boolean {
+  return resources.length > 0;
+}
+
+function groupLines(group: GroupDraft, { cluster }: Draft): string[] {
+  const { name, prefer, failback = cluster.failback, settings, resources } = group;
+  const list = (key: string, items: readonly { readonly name: string }[]) =>
+    items.length === 0 ? [] : [`${key} = ${tomlArray(items.map((each) => each.name))}`];
+  return [
+    "",
+    `[groups.${tomlKey(name)}]`,
+    ...list("prefer", prefer),
+    ...failback === undefined ? [] : [`failback = ${tomlText(failback)}`],
+    ...list("after", [...group.after].filter(isWritten)),
+    ...list("never_with", [...group.neverWith].filter(isWritten)),
+    ...[...settings].map(([key, value]) => `${key} = ${value}`),
+    "resources = [",
+    ...resources.flatMap(({ toml, hint }) => [...hint ? comment(hint, "  ") : [], `  ${toml},`]),
+    "]",
+  ];
+}

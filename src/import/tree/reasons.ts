@@ -1,0 +1,54 @@
+/** Tables that give the outcome of the known settings that are not translated. */
+
+import type { Item } from "./item.ts";
+
+/** The outcome of the items whose text begins with a pattern. */
+export interface Reason {
+  readonly pattern: RegExp;
+  readonly isNeeded: boolean;
+  readonly why: string;
+}
+
+function reason(pattern: string, isNeeded: boolean, why: string): Reason {
+  return { pattern: new RegExp(`^(?:${pattern})(?: |$)`, "i"), isNeeded, why };
+}
+
+/** Settings whose absence changes neither safety nor behaviour. */
+export function notNeeded(pattern: string, why: string): Reason {
+  return reason(pattern, false, why);
+}
+
+/** Settings whose absence changes something. `why` gives the consequence or the alternative. */
+export function notCarried(pattern: string, why: string): Reason {
+  return reason(pattern, true, why);
+}
+
+/** Applies the first matching reason to each item that is still unclaimed. */
+export function explain(items: readonly Item[], reasons: readonly Reason[]): void {
+  for (const item of items) {
+    if (item.isClaimed) continue;
+    const { text } = item;
+    // Old Pacemaker versions have underscores where newer ones have hyphens.
+    const spelled = item.form === "statement" ? text : text.replace(/^\S+/, hyphenated);
+    const found = reasons.find(({ pattern }) => pattern.test(spelled));
+    if (found?.isNeeded) item.lose(found.why);
+    else if (found !== undefined) item.dismiss(found.why);
+  }
+}
+
+/** The name with hyphens in place of underscores. */
+export function hyphenated(name: string): string {
+  return name.replaceAll("_", "-");
+}
+
+/** The reason for logging settings. */
+export const LOGS = 'the agent logs to journald, and "bascule events" shows the event log';
+/** The reason for settings of message authentication. */
+export const AUTHENTICATED = "every heartbeat is authenticated with the cluster key";
+/** The reason for fencing settings and devices. */
+export const FENCING =
+  "no node is powered off. That is safe with a witness, unless the nodes share a disk. For " +
+  'fencing (STONITH), use two nodes with quorum = "fencing" and a fence command for each';
+/** The reason for the ports and multicast settings of heartbeats. */
+export const UNICAST = "heartbeats are sent by unicast to UDP port 6940, which the firewall must " +
+  "allow";
