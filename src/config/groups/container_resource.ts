@@ -65,7 +65,7 @@ export function warnOfEngine({ value, at }: Field<readonly string[]>, problems: 
   problems.warning(
     at,
     `${loose[1]} run starts a container outside the group's cgroup, so the container can ` +
-      'outlive the lease and run on two nodes at once; write "container:NAME", or run the ' +
-      'command in a shell and pass --cgroup-parent "$BASCULE_CGROUP"',
+      'outlive the lease and run on two nodes at once; write "container:NAME" instead, after ' +
+      `creating the container on each node with "${loose[1]} create --name NAME IMAGE"`,
   );
 }
