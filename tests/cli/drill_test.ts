@@ -141,3 +141,17 @@ Deno.test("a move that falls between two looks at the status is not reported as 
   const watch = new AgentWatch("web", { from: "a", to: "b" }, () => Promise.resolve(status));
   assert.ok(await watch.stop() > 0);
 });
+
+Deno.test("a drill takes groups with colocation constraints along, and waits for them", () => {
+  const ties = { placed: ["web", "app"], partners: ["web", "app"], rivals: [] };
+  const against = "is not the node of group app (together_with)";
+  const candidates = [GROUP.candidates[0], { ...GROUP.candidates[1], against }];
+  const web = { ...GROUP, ties, candidates };
+  const withApp = (change: object) => ({
+    ...SOUND,
+    groups: [web, { ...web, name: "app", resources: [], ...change }],
+  });
+  assert.deepEqual(objections(withApp({}), web), []);
+  assert.match(objections(withApp({ state: "failed" }), web).join(), /^app is failed/);
+  assert.deepEqual(unsettled(withApp({ state: "starting" }), "web", "a"), ["app is starting"]);
+});

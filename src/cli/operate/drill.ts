@@ -71,6 +71,12 @@ export async function runDrill(
   printLine(
     "During each move, the group is unavailable while it stops on one node and starts on the next.",
   );
+  const others = before.ties?.placed.filter((name) => name !== options.group) ?? [];
+  if (others.length > 0) {
+    printLine(
+      `Because of colocation constraints, these groups may move too: ${others.join(", ")}.`,
+    );
+  }
   if (probe === undefined) {
     printLine(
       "Client downtime will not be measured. To measure it, add --probe tcp://ADDRESS:PORT.",

@@ -5,6 +5,8 @@
  * @module
  */
 
+import { isConstraint } from "../../status/health/forecast.ts";
+import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
 
 /** Where a drill takes a group, in order; the last one is where it was. */
@@ -46,11 +48,20 @@ export function objections(document: StatusDocument, group: GroupStatus): string
         "the agent on each of these nodes",
     );
   }
-  found.push(...groupObjections(group));
-  for (const volume of volumesOf(document, group)) {
-    found.push(...volumeObjections(volume, document.node));
+  for (const each of [group, ...companionsOf(document, group)]) {
+    found.push(...groupObjections(each));
+    for (const volume of volumesOf(document, each)) {
+      found.push(...volumeObjections(volume, document.node));
+    }
   }
   return found;
+}
+
+/** The other groups that may move with a group, or make room for it, because of colocation constraints. */
+export function companionsOf({ groups }: StatusDocument, group: GroupStatus): GroupStatus[] {
+  return groups.filter((each) =>
+    each.name !== group.name && group.ties?.placed.includes(each.name) && !isStoppedByOperator(each)
+  );
 }
 
 function groupObjections(
@@ -67,7 +78,8 @@ function groupObjections(
   if (others.length === 0) found.push(`no other node is a candidate for ${name}`);
   const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
   for (const { node, against, reaches, of } of others) {
-    if (against !== null && !failed.includes(node)) {
+    // A move takes the other groups along, and is refused if one of them cannot follow.
+    if (against !== null && !isConstraint(against) && !failed.includes(node)) {
       found.push(`${node} cannot run ${name}: it ${against}`);
     }
     if ((reaches ?? of) < reached) found.push(`${node} reaches fewer ping targets than ${owner}`);
@@ -104,10 +116,14 @@ export function unsettled(document: StatusDocument, name: string, node: string):
   if (group.owner !== node || group.state !== "running") {
     return [`${name} is ${group.state}${group.owner === null ? "" : ` on ${group.owner}`}`];
   }
+  const companions = companionsOf(document, group);
   // Resources are told by the node where they are.
   const here = document.node === node ? group.resources : [];
   return [
     ...here.filter(({ state }) => state !== "running").map(({ id, state }) => `${id} is ${state}`),
-    ...volumesOf(document, group).flatMap((volume) => volumeObjections(volume, document.node)),
+    ...companions.filter(({ state }) => state !== "running")
+      .map(({ name, state }) => `${name} is ${state}`),
+    ...[group, ...companions].flatMap((each) => volumesOf(document, each))
+      .flatMap((volume) => volumeObjections(volume, document.node)),
   ];
 }

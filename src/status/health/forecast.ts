@@ -10,8 +10,10 @@ import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import type { Survey } from "./survey.ts";
 import type { Readiness, SingleFailure } from "./types.ts";
 
-/** The objections that depend on where other groups run, and therefore change with a failure. */
-const CONSTRAINT = /\((together|never)_with\)$/;
+/** Whether an objection only depends on where other groups run, and so changes when they move. */
+export function isConstraint(against: string | null): boolean {
+  return /\((together|never)_with\)$/.test(against ?? "");
+}
 
 /** Returns the forecast for one group. */
 export function readinessOf(survey: Survey, group: GroupStatus): Readiness {
@@ -106,7 +108,7 @@ class Aftermath {
   }
 
   #objection(group: GroupStatus, { node, against }: CandidateStatus): string | null {
-    if (against !== null && !CONSTRAINT.test(against)) return against;
+    if (against !== null && !isConstraint(against)) return against;
     if (!this.#node(node)) return "is unreachable";
     const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
     if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;

@@ -9,7 +9,7 @@ import type { GroupStatus, StatusDocument } from "../types.ts";
 import { CODES } from "./codes.ts";
 import { configProblems } from "./config_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
-import { readinessOf } from "./forecast.ts";
+import { isConstraint, readinessOf } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
@@ -71,7 +71,7 @@ function blocked(survey: Survey, group: GroupStatus, { ready, reason }: Readines
   const { name, owner, candidates = [] } = group;
   if (ready || owner === null) return [];
   const others = candidates.filter(({ node }) => node !== owner);
-  const isConfigured = others.every(({ against }) => /_with\)$/.test(against ?? ""));
+  const isConfigured = others.every(({ against }) => isConstraint(against));
   // A node that is late or shutting down either recovers or becomes a problem of its own shortly.
   const planned = survey.document.starting ||
     survey.online.some(({ name }) => !survey.isSteady(name));
