@@ -39,6 +39,7 @@ import { runCommand } from "./run.ts";
 import { shutdownCommand } from "./operate/shutdown.ts";
 import { simulateCommand } from "./simulate/simulate.ts";
 import { statusCommand } from "./inspect/status.ts";
+import { updateCommand } from "./update/update.ts";
 import { versionCommand } from "./inspect/version.ts";
 import {
   volumeAcceptCommand,
@@ -70,6 +71,7 @@ export const commands: readonly Command[] = [
   stopCommand,
   startCommand,
   drillCommand,
+  updateCommand,
   shutdownCommand,
   cleanupCommand,
   fenceCommand,

@@ -16,7 +16,7 @@ const blocksIn = (wanted: string) =>
 const PROGRAM = object({ globals: globalOptions, command: or(...commands) });
 
 function mistakeIn(line: string): string | undefined {
-  const words = line.replace(/ --help/, "").trim().split(/\s+/);
+  const words = line.replace(/ --help/, "").match(/(?:"[^"]*"|\S)+/g)!;
   // The runner around the parser has these.
   if (/^(completions|help|--help|--version)$/.test(words[0]!)) return undefined;
   const read = parseSync(PROGRAM, words);
@@ -26,7 +26,7 @@ function mistakeIn(line: string): string | undefined {
 Deno.test("the program takes every command line in the manual's blocks", () => {
   assert.match(mistakeIn("status --nonsense") ?? "", /nonsense/);
   const call =
-    /(?:^|\| |^ssh \S+ )(?:bascule |npx -y deno@2 task (?:run |(?=simulate|demo)))([^#>|&\n]+)/gm;
+    /(?:^|\| |^ssh \S+ )(?:bascule |npx -y deno@2 task (?:run |(?=simulate|demo)))((?:"[^"\n]*"|[^#>|&\n])+)/gm;
   const lines = blocksIn("sh").flatMap(({ page, text }) =>
     [...text.replaceAll("\\\n", " ").matchAll(call)].map(([, line]) => ({
       page,
@@ -49,8 +49,9 @@ Deno.test("the program takes every command line in the manual's prose", () => {
       .map(([, line]) => ({ page, line: line!.replace(/[[\]]/g, "") }))
   );
   assert.ok(lines.length >= 150, `${lines.length} lines`);
-  // Prose may name a command without its last argument.
-  assert.deepEqual(lines.filter(({ line }) => mistakeIn(line) && mistakeIn(`${line} web`)), []);
+  // Prose may leave out what a command requires.
+  const isWrong = ({ line }) => ["", " web", " --run true"].every((rest) => mistakeIn(line + rest));
+  assert.deepEqual(lines.filter(isWrong), []);
 });
 
 Deno.test("a shell can read the manual's blocks, and the tasks that it names exist", async () => {

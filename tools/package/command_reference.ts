@@ -35,8 +35,11 @@ export const EXIT_CODES: readonly Item[] = [
     "or the operation did not complete in time.",
   ],
   [String(EXIT.usage), "The command line, the configuration file or the key file is invalid."],
-  [String(EXIT.degraded), "Only for `bascule health`: the cluster is DEGRADED."],
-  [String(EXIT.down), "Only for `bascule health`: the cluster is DOWN."],
+  [
+    String(EXIT.degraded),
+    'For "bascule health", the cluster is DEGRADED. For "bascule update", the local node is rebooting.',
+  ],
+  [String(EXIT.down), 'For "bascule health", the cluster is DOWN.'],
 ];
 
 /** The parser library provides these commands, so `commands` does not list them. */

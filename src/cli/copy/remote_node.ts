@@ -19,7 +19,7 @@ export class RemoteNode {
   readonly #replies: AsyncGenerator<Reply, undefined>;
   readonly #said: Promise<string>;
 
-  private constructor(readonly name: string, host: string, options: SshOptions) {
+  private constructor(readonly name: string, readonly host: string, options: SshOptions) {
     this.#child = startOn(host, ["bascule", "config", "receive"], options);
     this.#orders = this.#child.stdin.getWriter();
     this.#replies = messagesIn<Reply>(this.#child.stdout);

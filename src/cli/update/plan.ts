@@ -1,0 +1,47 @@
+/**
+ * The decisions of a rolling update: which node is next, and whether it is safe to go on. They are
+ * pure functions of the status document.
+ *
+ * @module
+ */
+import { reportedHealth } from "../../status/health/health.ts";
+import type { Problem } from "../../status/health/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+
+/** The part that a node has in the cluster. Nodes are updated in this order. */
+export const ROLES = ["witness", "passive node", "active node"] as const;
+
+/** A node that has not been updated yet. */
+export interface Remaining {
+  readonly node: string;
+  readonly role: (typeof ROLES)[number];
+}
+
+/** Problems that end without an administrator, however long that takes. */
+const PASSING = ["resync-running", "group-in-transition"];
+
+/** The nodes that are not `done`, in the order in which they are to be updated. */
+export function remainingNodes(status: StatusDocument, done: readonly string[]): Remaining[] {
+  return status.nodes.filter(({ name }) => !done.includes(name))
+    .map(({ name: node, role }): Remaining => {
+      const isActive = status.groups.some(({ owner }) => owner === node);
+      return { node, role: ROLES[role === "witness" ? 0 : isActive ? 2 : 1] };
+    })
+    .sort((a, b) => ROLES.indexOf(a.role) - ROLES.indexOf(b.role));
+}
+
+/**
+ * The problems that forbid the next step. `excused` is the node that is being updated. It may be in
+ * standby mode or down, because the other nodes are serving without it.
+ */
+export function obstacles(status: StatusDocument, excused: string | null): Problem[] {
+  return reportedHealth(status).problems.filter(({ code, severity, subject, stops }) => {
+    if (severity === "info" || code === "group-stopped") return false;
+    return stops !== undefined || subject.kind !== "node" || subject.name !== excused;
+  });
+}
+
+/** Whether it is worth waiting for all of these problems without a time limit. */
+export function arePassing(problems: readonly Problem[]): boolean {
+  return problems.every(({ code }) => PASSING.includes(code));
+}

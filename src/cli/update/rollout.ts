@@ -1,0 +1,178 @@
+/**
+ * Carries a rolling update through the cluster, one node at a time. Every step is recorded before it
+ * begins and can be repeated, so an update that was interrupted anywhere continues where it stopped.
+ *
+ * @module
+ */
+import type { Problem } from "../../status/health/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { CommandError } from "../base/exit.ts";
+import { arePassing, obstacles, remainingNodes } from "./plan.ts";
+import type { Current, Progress } from "./progress_file.ts";
+
+/** What an update acts on. */
+export interface RolloutPorts {
+  /** The status on the local node; null while its agent does not answer. */
+  status(): Promise<StatusDocument | null>;
+  /** Resolves when the groups have left the node. */
+  standby(node: string, on: boolean): Promise<void>;
+  /** Runs the administrator's command on a node, and resolves to its exit code. */
+  run(node: string): Promise<number>;
+  /** Identifies the current boot of a node; null while it is unreachable. */
+  bootId(node: string): Promise<string | null>;
+  /** Asks a node to reboot. */
+  reboot(node: string): Promise<void>;
+  save(progress: Progress): void;
+  say(line: string): void;
+  /** Waits a moment between two looks. */
+  pause(): Promise<void>;
+  /** Milliseconds of a monotonic clock. */
+  now(): number;
+}
+
+/** The administrator's choices. */
+export interface RolloutSettings {
+  /** The node on which the update runs. */
+  readonly self: string;
+  readonly reboot: boolean;
+  /** Milliseconds for a reboot, and for the cluster to become healthy. */
+  readonly timeout: number;
+}
+
+/** One run of `bascule update`. */
+export class Rollout {
+  readonly #ports: RolloutPorts;
+  readonly #settings: RolloutSettings;
+  #progress: Progress;
+
+  constructor(ports: RolloutPorts, settings: RolloutSettings, progress: Progress) {
+    this.#ports = ports;
+    this.#settings = settings;
+    this.#progress = progress;
+  }
+
+  /**
+   * Resolves to `rebooting` if the local node is about to reboot.
+   *
+   * @throws {CommandError} at the first doubt; the node that was being updated stays in standby mode
+   */
+  async run(): Promise<"complete" | "rebooting"> {
+    for (;;) {
+      const { current, done } = this.#progress;
+      if (current !== null) {
+        if (!await this.#perform(current)) return "rebooting";
+        continue;
+      }
+      const [next] = remainingNodes(await this.#awaitHealth(null), done);
+      if (next === undefined) return "complete";
+      this.#ports.say(`Updating ${next.node} (${next.role}).`);
+      this.#record({ node: next.node, step: next.role === "witness" ? "run" : "standby" });
+    }
+  }
+
+  /** Performs one step. Resolves to false if this process is about to be ended by a reboot. */
+  async #perform({ node, step, bootId }: Current): Promise<boolean> {
+    const ports = this.#ports;
+    if (step === "standby") {
+      await this.#awaitHealth(node);
+      ports.say(`${node}: entering standby mode.`);
+      await ports.standby(node, true);
+      this.#record({ node, step: "run" });
+    } else if (step === "run") {
+      await this.#runCommand(node);
+    } else if (step === "reboot") {
+      if (!await this.#reboot(node, bootId)) return false;
+      this.#record({ node, step: "rejoin" });
+    } else {
+      await this.#rejoin(node);
+      this.#progress = { ...this.#progress, done: [...this.#progress.done, node] };
+      this.#record(null);
+      ports.say(`${node}: updated.`);
+    }
+    return true;
+  }
+
+  async #runCommand(node: string): Promise<void> {
+    await this.#awaitIdle(node);
+    this.#ports.say(`${node}: running the command.`);
+    const code = await this.#ports.run(node);
+    if (code !== 0) throw new CommandError(`the command exited with code ${code} on ${node}`);
+    if (!this.#settings.reboot) return this.#record({ node, step: "rejoin" });
+    const bootId = await this.#ports.bootId(node);
+    if (bootId === null) throw new CommandError(`${node} is not reachable with ssh any more`);
+    this.#record({ node, step: "reboot", bootId });
+  }
+
+  async #reboot(node: string, before: string | undefined): Promise<boolean> {
+    const ports = this.#ports;
+    if (await ports.bootId(node) === before) {
+      await this.#awaitIdle(node);
+      ports.say(`${node}: rebooting.`);
+      await ports.reboot(node);
+      if (node === this.#settings.self) return false;
+    }
+    await this.#until(`${node} has not rebooted`, async () => {
+      const now = await ports.bootId(node);
+      return now !== null && now !== before;
+    });
+    return true;
+  }
+
+  async #rejoin(node: string): Promise<void> {
+    let state: string | undefined;
+    await this.#until(`the agent on ${node} has not rejoined the cluster`, async () => {
+      const status = await this.#ports.status();
+      const own = status?.nodes.find(({ name }) => name === node);
+      state = status?.quorum.have && !own?.stopping ? own?.state : undefined;
+      return state === "online" || state === "standby";
+    });
+    if (state === "standby") await this.#ports.standby(node, false);
+  }
+
+  /** An administrator may have ended standby mode while the update was stopped. */
+  async #awaitIdle(node: string): Promise<void> {
+    const { groups } = await this.#awaitHealth(node);
+    if (!groups.some(({ owner }) => owner === node)) return;
+    this.#ports.say(`${node}: entering standby mode.`);
+    await this.#ports.standby(node, true);
+    const { groups: after } = await this.#awaitHealth(node);
+    const left = after.find(({ owner }) => owner === node);
+    if (left !== undefined) throw new CommandError(`group ${left.name} is still on ${node}`);
+  }
+
+  /** Waits until the cluster is fully redundant, apart from the node `excused`. */
+  async #awaitHealth(excused: string | null): Promise<StatusDocument> {
+    const ports = this.#ports;
+    let [said, since] = ["", ports.now()];
+    for (;; await ports.pause()) {
+      const status = await ports.status();
+      const problems = status === null ? null : obstacles(status, excused);
+      if (problems?.length === 0) return status!;
+      const text = summaryOf(problems, this.#settings.self);
+      if (text !== said) ports.say(`Waiting: ${said = text}`);
+      if (problems !== null && arePassing(problems)) since = ports.now();
+      if (ports.now() - since < this.#settings.timeout) continue;
+      throw new CommandError(
+        `the cluster has not become healthy in time: ${text.replace(/\.$/, "")}`,
+      );
+    }
+  }
+
+  async #until(failure: string, probe: () => Promise<boolean>): Promise<void> {
+    const { timeout } = this.#settings;
+    for (const since = this.#ports.now(); !await probe(); await this.#ports.pause()) {
+      if (this.#ports.now() - since < timeout) continue;
+      throw new CommandError(`${failure} within ${timeout / 1000} s`);
+    }
+  }
+
+  #record(current: Current | null): void {
+    this.#progress = { ...this.#progress, current };
+    this.#ports.save(this.#progress);
+  }
+}
+
+function summaryOf(problems: readonly Problem[] | null, self: string): string {
+  return problems?.map(({ summary }) => summary).join(" ") ??
+    `The agent on ${self} does not answer.`;
+}
