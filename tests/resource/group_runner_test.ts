@@ -108,19 +108,20 @@ withDirectory("a start that hangs is killed and reported; the stop cleans up", a
 withDirectory("what a start lacked is watched for, and its coming told once", async (dir) => {
   const [path, device] = [`${dir}/srv`, `${dir}/disk`];
   const mount: ResourceConfig = { kind: "mount", id: `mount:${path}`, ...TIMES, path, device };
-  const { runner, told } = stage([mount]);
+  // A bind mount, because any user can create its source, but not a block device.
+  const { runner, told } = stage([{ ...mount, options: "bind" }]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
   assert.match(
     told.at(-1)!,
-    /directory .* does not exist.* can run the group again as soon as this is fixed$/,
+    /mount point .* does not exist.* can run the group again as soon as this is fixed$/,
   );
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   await Deno.mkdir(path);
   await new Promise((resolve) => setTimeout(resolve, 1_200));
-  assert.ok(!told.includes("mended"), "the device is not there yet");
-  await Deno.writeTextFile(device, "");
+  assert.ok(!told.includes("mended"), "the source is not there yet");
+  await Deno.mkdir(device);
   await eventually("the word that all is there", () => told.at(-1) === "mended");
   runner.close();
 });
