@@ -25,7 +25,11 @@ serve() {
   'ignores SIGTERM') trap '' TERM ;;
   'double fork') (setsid sleep 300 &) ;;
   esac
-  if [ "$fault" = 'endless output' ]; then timeout 300 yes "$(printf %01000d 0)" & else sleep 300 & fi
+  case $fault in
+  'endless output') timeout 300 yes "$(printf %01000d 0)" & ;;
+  'writes a log') "$dir/writer" & ;;
+  *) sleep 300 & ;;
+  esac
   # In a container $$ is 1.
   read -r pid _ </proc/self/stat && echo "$pid" >"$dir/pid"
   wait

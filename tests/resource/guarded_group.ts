@@ -14,7 +14,9 @@ let launcher: Promise<Uint8Array> | undefined;
 
 /** Puts the program of guards into a test's directory. */
 export async function installLauncher(dir: string): Promise<void> {
-  Deno.writeFileSync(`${dir}/launcher`, await (launcher ??= compileLauncher()), { mode: 0o755 });
+  const built = Deno.env.get("BASCULE_LAUNCHER");
+  launcher ??= built === undefined ? compileLauncher() : Deno.readFile(built);
+  Deno.writeFileSync(`${dir}/launcher`, await launcher, { mode: 0o755 });
 }
 
 /** Pids of the guards that were started from a test's directory. */
@@ -102,6 +104,11 @@ if (import.meta.main) {
   setInterval(renew, 50);
   Deno.addSignalListener("SIGUSR2", () => {
     throw new Error("an error that nobody catches");
+  });
+  Deno.addSignalListener("SIGTERM", async () => {
+    await group.stop();
+    Deno.writeTextFileSync(`${dir}/said`, group.said.join("\n"));
+    Deno.exit();
   });
   Deno.writeTextFileSync(`${dir}/agent`, `${Deno.pid}\n`);
 }

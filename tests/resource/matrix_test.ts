@@ -33,11 +33,13 @@ systemdTest(
   `${rows.length} of ${ROWS.length} faults of a service end under each kind as the table says`,
   ["matrix_cells.ts", JSON.stringify(asked)],
   600,
-  (said) =>
-    assert.deepEqual(
-      said.trim().split("\n"),
-      rows.map(([fault, ...cells]) => `${fault}: ${cells.filter((it) => it !== "–").join(", ")}`),
-    ),
+  {
+    judge: (said) =>
+      assert.deepEqual(
+        said.trim().split("\n"),
+        rows.map(([fault, ...cells]) => `${fault}: ${cells.filter((it) => it !== "–").join(", ")}`),
+      ),
+  },
 );
 
 Deno.test("the manual has that table", () => {

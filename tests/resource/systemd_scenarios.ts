@@ -121,13 +121,14 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
 
   async "what systemd restarts again and again has failed, though it is up now and then"() {
     const { kind } = unit("web.service", [
-      "ExecStart=/bin/sleep 0.3",
+      `ExecStart=/bin/sh -c '${UNTIL_TOLD}; sleep 0.3'`,
       "Restart=always",
       "RestartSec=0.1",
       "[Unit]",
       "StartLimitIntervalSec=0",
     ], { startTimeout: 1_000 });
     await kind.start(never());
+    await Deno.writeTextFile("/run/end", "");
     assert.match(await untilDown(kind), /^systemd keeps restarting it: web\.service is a/);
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },

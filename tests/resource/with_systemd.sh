@@ -3,6 +3,10 @@
 # machine is seen or changed by its units. Exit code 77: systemd cannot be had here.
 #
 # Usage: with_systemd.sh COMMAND…   (as root)
+#
+# BASCULE_ROOT: the root folder whose systemd runs, by default /. It is seen through an overlay.
+# BASCULE_SHARED: further files and folders of this machine to make visible, separated by colons.
+# The command finds the pid that systemd has outside its namespace in BASCULE_SYSTEMD.
 set -eu
 
 case ${BASCULE_STAGE-} in
@@ -34,7 +38,7 @@ outside)
   trap end EXIT
   trap 'exit 143' INT TERM
   unset BASCULE_STAGE
-  for _ in $(seq 100); do
+  for _ in $(seq 300); do
     system=$(cat "/proc/$parent/task/$parent/children" 2>/dev/null || :)
     system=${system% }
     state=$([ -z "$system" ] || nsenter -t "$system" -m -p systemctl is-system-running 2>&1 || :)
@@ -46,17 +50,32 @@ outside)
     exit 77
   fi >&2
   code=0
-  nsenter -t "$system" -m -p -n "$@" || code=$?
+  BASCULE_SYSTEMD=$system nsenter -t "$system" -m -p -n -C "$@" || code=$?
   exit "$code"
   ;;
 
 inside)
   mount --make-rprivate /
-  mount -t proc proc /proc
-  for hidden in /run /usr/lib/systemd/system /usr/lib/systemd/system-generators /etc/systemd/system; do
-    mount -t tmpfs tmpfs "$hidden"
+  mkdir /mnt/upper /mnt/work /mnt/root
+  mount -t overlay -o "lowerdir=${BASCULE_ROOT:-/},upperdir=/mnt/upper,workdir=/mnt/work" overlay /mnt/root
+  cd /mnt/root
+  for hidden in dev run usr/lib/systemd/system usr/lib/systemd/system-generators etc/systemd/system; do
+    mkdir -p "$hidden" && mount -t tmpfs -o mode=755 tmpfs "$hidden"
   done
-  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  cp -a /dev/null /dev/zero /dev/random /dev/urandom dev/
+  : >dev/console
+  mkdir -p proc sys mnt
+  mount -t proc proc proc
+  mount --bind -o ro proc/sys proc/sys
+  mount -t sysfs -o ro sysfs sys
+  mount -t cgroup2 cgroup2 sys/fs/cgroup
+  IFS=:
+  for shared in ${BASCULE_SHARED-}; do
+    if [ -d "$shared" ]; then mkdir -p ".$shared"; else mkdir -p ".${shared%/*}" && : >>".$shared"; fi
+    mount --rbind "$shared" ".$shared"
+  done
+  unset IFS
+  pivot_root . mnt && umount -l /mnt && cd /
   for target in sysinit basic multi-user shutdown; do
     printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" \
       >"/usr/lib/systemd/system/$target.target"
@@ -65,6 +84,20 @@ inside)
   printf '[Journal]\nStorage=volatile\n' >/run/systemd/journald.conf.d/test.conf
   printf '[Unit]\nDefaultDependencies=no\n[Service]\nType=notify\nExecStart=%s\n' \
     /lib/systemd/systemd-journald >/usr/lib/systemd/system/systemd-journald.service
+  # Logins as on a server. logind runs only in the tests that start it.
+  cd /usr/lib/systemd/system
+  printf '[Unit]\nDefaultDependencies=no\n[Socket]\nListenStream=/run/dbus/system_bus_socket\n' >dbus.socket
+  printf '[Unit]\nDefaultDependencies=no\nRequires=dbus.socket\n[Service]\nExecStart=%s\n' \
+    '/usr/bin/dbus-daemon --system --address=systemd: --nofork --nopidfile --systemd-activation' >dbus.service
+  printf '[Unit]\nWants=dbus.service\nAfter=dbus.service\n[Service]\nType=notify\nExecStart=%s\n' \
+    /lib/systemd/systemd-logind >systemd-logind.service
+  printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' |
+    tee user@.service >user-runtime-dir@.service
+  printf '%s\n' 'auth sufficient pam_rootok.so' 'account required pam_permit.so' \
+    'session required pam_permit.so' 'session optional pam_systemd.so' |
+    tee /etc/pam.d/su-l >/etc/pam.d/runuser-l
+  : >/etc/pam.d/other
+  cd /
   unset BASCULE_STAGE group
   export container=test
   exec /lib/systemd/systemd --system --unit=basic.target --log-target=console --show-status=no

@@ -104,6 +104,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/volume_test.ts": 6,
   "tests/e2e/watchdog_test.ts": 26,
   "tests/lab/cluster_test.ts": 120,
+  "tests/lease/failover_test.ts": 60,
+  "tests/lease/scenarios_test.ts": 70,
   "tests/notify/cluster_test.ts": 8,
   "tests/os/namespace_test.ts": 6,
   "tests/resource/bind_mount_test.ts": 7,

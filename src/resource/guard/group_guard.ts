@@ -320,7 +320,7 @@ export class GroupGuard implements Reach {
     } catch (error) {
       const text =
         `Cannot create a cgroup for ${group} (${(error as Error).message}), so its guard ` +
-        "cannot find a daemon that overwrites its environment";
+        "finds processes only by their environment and their parents, and freezes them with SIGSTOP";
       if (!this.#saidLimit) this.#note("info", "guard-limited", text);
       this.#saidLimit = true;
     }

@@ -1,0 +1,16 @@
+/** The guard beside the systemd of this machine and of Debian 13. */
+import { systemdTest, SYSTEMS } from "../resource/with_systemd.ts";
+
+const SCENARIOS = [
+  "a frozen unit stays frozen through a reload and a restart, and systemd answers",
+  "the guard ends units while systemd does not answer, and none comes back",
+  "a slow daemon-reload is no failure while the main process lives",
+  "the cluster restarts a unit in place of systemd, and only while it runs the unit",
+  "at a shutdown the units stop in reverse order",
+  "daemons that are started through su end with the lease",
+  "the addresses of scripts are removed and restored with the lease",
+];
+
+for (const system of SYSTEMS) {
+  for (const name of SCENARIOS) systemdTest(name, ["../lease/scenarios.ts", name], 90, { system });
+}
