@@ -125,3 +125,13 @@ Deno.test("import: durations can be in ISO 8601, and comments in XML can look li
   assert.match(monitor("PT1H30M"), /monitor_interval = "90m"/);
   assert.throws(() => monitor("P1M"), /0:5: interval must be a duration/);
 });
+
+Deno.test("import: crm prints some elements as XML, and pcs lists some twice", () => {
+  const text = crm(`\x1b[33mWARNING\x1b[0m: odd\nxml <primitive id="x" class="systemd" \\
+    type="x"> \\\n<odd/></primitive>\n${units("y")}group g y x`);
+  assert.deepEqual(orderOf(text), ["y", "x"]);
+  assert.match(topOf(text), /0:6, "odd" of x/);
+  const device = " Resource: power (class=stonith type=fence_apc)\n";
+  const twice = `Cluster Name: a\nResources:\n Clone: c\n ${device}Stonith Devices:\n${device}`;
+  assert.match(topOf(imported(twice)), /"primitive power": no node is powered off/);
+});

@@ -11,6 +11,7 @@ import {
   splitPair,
   wordsOf,
 } from "./cib.ts";
+import { readXml } from "./xml.ts";
 
 /** The words of one statement that have not been parsed yet. */
 class Words {
@@ -85,6 +86,15 @@ export function readCrm(file: SourceFile): Item {
   ].map(section) as [Item, Item, Item, Item];
   const members = new Map<Item, readonly string[]>();
   for (const words of statementsOf(file)) {
+    if (!(words instanceof Words)) {
+      const isConstraint = /^rsc_(location|colocation|order|ticket)$/.test(words.name);
+      const isResource = /^(primitive|template|group|clone|master|bundle)$/.test(words.name);
+      const others = new Map([["node", nodes], ["cluster_property_set", config]]);
+      (isConstraint ? constraints : isResource ? resources : others.get(words.name) ?? root).add(
+        words,
+      );
+      continue;
+    }
     const { place } = words;
     words.shiftIf(/^crm$/);
     words.shiftIf(/^configure$/);
@@ -113,7 +123,7 @@ export function readCrm(file: SourceFile): Item {
         place,
       );
       readSet(words, element);
-    } else if (/^[\w-]+$/.test(keyword)) {
+    } else if (/^[\w-]+:?$/.test(keyword)) {
       const unknown = addUnknown(root, [keyword, ...words.until(END)], place);
       if (keyword === "commit") unknown.dismiss("it is a command of the crm shell");
     } else refuse(place, 'this line is not a statement of "crm configure show"');
@@ -124,21 +134,31 @@ export function readCrm(file: SourceFile): Item {
   return root;
 }
 
-function statementsOf({ name: file, text }: SourceFile): Words[] {
-  const statements: { text: string; place: Place }[][] = [];
+/** The shell prints an element as XML if its own syntax cannot express the element. */
+function statementsOf({ name: file, text }: SourceFile): (Words | Item)[] {
+  const statements: { line: string; place: Place }[][] = [];
   let isContinued = false;
   for (const [index, raw] of text.split("\n").entries()) {
-    const line = raw.trim();
-    if (line.startsWith("#") && !isContinued) continue;
+    // The shell colours its warnings even if the output is a file.
+    const line = raw.replace(/\p{Cc}\[[\d;]*m/gu, "").trim();
+    if (!isContinued && /^(#|$)/.test(line)) continue;
     if (!isContinued) statements.push([]);
     isContinued = line.endsWith("\\");
-    const place = { file, line: index + 1 };
-    if (/["']/.test(line.replace(/"(?:[^"\\]|\\.)*"|'[^']*'/g, ""))) {
-      refuse(place, "this quotation mark is never closed");
-    }
-    for (const text of wordsOf(line.replace(/\\$/, ""))) statements.at(-1)!.push({ text, place });
+    statements.at(-1)!.push({ line: line.replace(/\\$/, ""), place: { file, line: index + 1 } });
   }
-  return statements.filter((words) => words.length > 0).map((words) => new Words(words));
+  return statements.flatMap((lines): (Words | Item)[] => {
+    if (lines[0]!.line.startsWith("xml ")) {
+      const xml = lines.map(({ line }) => line).join("\n").slice("xml ".length);
+      return readXml({ name: file, text: xml }, lines[0]!.place.line).children;
+    }
+    const words = lines.flatMap(({ line, place }) => {
+      if (/["']/.test(line.replace(/"(?:[^"\\]|\\.)*"|'[^']*'/g, ""))) {
+        refuse(place, "this quotation mark is never closed");
+      }
+      return wordsOf(line).map((text) => ({ text, place }));
+    });
+    return words.length === 0 ? [] : [new Words(words)];
+  });
 }
 
 /** The shell lists the members of groups and clones by name, whereas the CIB nests them. */

@@ -34,7 +34,7 @@ function addConstraint(line: Line, name: string, parent: Item, id = idOf(line)):
     else if (bare === "non-symmetrical") addAttribute(element, "symmetrical", "false");
     else if (key === undefined) {
       addAttribute(element, /^[A-Z][a-z]/.test(bare!) ? "kind" : "score", bare);
-    } else if (key !== "id") addAttribute(element, key, value);
+    } else if (key !== "id" && value !== "") addAttribute(element, key, value);
   }
   readDetails(line.lines, element);
   return element;

@@ -115,6 +115,7 @@ const ELEMENTS = [
     "acls|role|user|acl_target|acl_group",
     "there are no roles; the file mode of the agent's socket controls access",
   ),
+  notCarried("bundle", 'create a container on each node and add it to a group as "container:NAME"'),
   notCarried("rsc_ticket", "tickets are not supported, so the resources run without one"),
   notCarried("tags?", "tags are not supported, and neither are constraints that refer to them"),
 ];

@@ -50,7 +50,10 @@ export class Resources {
   #read(element: Item, top: Item, inherited: Pairs): readonly Primitive[] {
     if (!isResource(element)) return [];
     const id = element.value;
-    if (this.references.has(id)) element.refuse(`two resources have the ID ${JSON.stringify(id)}`);
+    // pcs lists a cloned fencing device twice.
+    if (this.references.has(id) && this.references.get(id)!.unneeded === undefined) {
+      element.refuse(`two resources have the ID ${JSON.stringify(id)}`);
+    }
     const reference = element.name === "primitive" || element.name === "bundle"
       ? this.#readPrimitive(element.take(1), top, inherited)
       : this.#readContainer(element.take(1), top, inherited);

@@ -12,11 +12,15 @@ import {
 } from "../tree/item.ts";
 import { addAttribute, addElement, addPair } from "./cib.ts";
 
-/** The parser neither loads a DTD nor expands the entities that one defines. */
-export function readXml(file: SourceFile): Item {
+/**
+ * The parser neither loads a DTD nor expands the entities that one defines.
+ *
+ * @param firstLine the line on which the text begins, if it is a part of a file
+ */
+export function readXml(file: SourceFile, firstLine = 1): Item {
   // The offsets must refer to the text that is parsed. An XML declaration has to come first.
   const text = file.text.replace(/^(\s*)<\?xml[^>\n]*\?>/, "$1");
-  let [offset, line] = [0, 1];
+  let [offset, line] = [0, firstLine];
   // The offsets only increase, so each line break is counted once.
   const placeOf = (start: number): Place => {
     for (; offset < start; offset++) if (text[offset] === "\n") line++;
@@ -50,7 +54,10 @@ export function readXml(file: SourceFile): Item {
   } catch (error) {
     if (!(error instanceof XmlError)) throw error;
     const problem = error.message.split("\n")[0]!.replace(/ \(line \d+, column \d+\)$/, "");
-    refuse({ file: file.name, line: error.line }, `this is not well-formed XML: ${problem}`);
+    refuse(
+      { file: file.name, line: firstLine + error.line - 1 },
+      `this is not well-formed XML: ${problem}`,
+    );
   }
   return root;
 }

@@ -166,7 +166,7 @@ function warnOfDevice(
   } else if (volume === undefined) {
     draft.open.add(
       `check that ${device} is stored on a volume of group ${group.name}. Otherwise it is not ` +
-        "replicated, and if it is shared storage, only fencing keeps two nodes from mounting it",
+        "replicated. If it is shared storage, configure fencing and set requires_fence = true",
     );
   }
 }

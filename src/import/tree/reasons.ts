@@ -48,7 +48,8 @@ export const AUTHENTICATED = "every heartbeat is authenticated with the cluster 
 /** The reason for fencing settings and devices. */
 export const FENCING =
   "no node is powered off. That is safe with a witness, unless the nodes share a disk. For " +
-  'fencing (STONITH), use two nodes with quorum = "fencing" and a fence command for each';
+  "fencing (STONITH), give each data node a fence, which can use the same fence agent. Then set " +
+  'requires_fence on the group, or quorum = "fencing" in a two-node cluster';
 /** The reason for the ports and multicast settings of heartbeats. */
 export const UNICAST = "heartbeats are sent by unicast to UDP port 6940, which the firewall must " +
   "allow";
