@@ -45,18 +45,21 @@ function colour(name, opacity = "") {
  * @returns {import("uplot").Axis[]}
  */
 function axes(unit) {
-  const common = { stroke: colour("quiet"), font: "11px system-ui", ticks: { show: false } };
+  // The style sheet enlarges the page on a large screen, but it does not reach into a canvas.
+  const zoom = parseFloat(getComputedStyle(document.documentElement).fontSize) / 16;
+  const font = `${Math.round(11 * zoom)}px system-ui`;
+  const common = { stroke: colour("quiet"), font, ticks: { show: false } };
   return [{
     ...common,
-    size: 22,
-    space: 56,
+    size: 22 * zoom,
+    space: 56 * zoom,
     grid: { show: false },
     incrs: [60, 120, 300, 600, 900, 1200, 1800, 3600],
     values: (_, ticks) => ticks.map((tick) => tick === 0 ? "now" : `−${-tick / 60} min`),
   }, {
     ...common,
-    size: 68,
-    space: 26,
+    size: 68 * zoom,
+    space: 22 * zoom,
     scale: unit,
     grid: { stroke: colour("line"), width: 1 },
     ...(unit !== "milliseconds" && { incrs: BYTE_STEPS }),

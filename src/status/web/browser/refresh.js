@@ -4,7 +4,7 @@
 /** @typedef {string | Branch} Tree */
 
 /** The time between requests, and the silence after which the page is out of date. */
-const INTERVAL = 1000;
+const INTERVAL = 2000;
 const PATIENCE = 5000;
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -129,6 +129,6 @@ setInterval(() => {
 }, INTERVAL);
 document.addEventListener("visibilitychange", () => {
   // Browsers slow the timers of a hidden tab, so its silence does not show that the agent is down.
-  if (stale.hidden) answeredAt = Math.max(answeredAt, performance.now() - PATIENCE + 2 * INTERVAL);
+  if (stale.hidden) answeredAt = Math.max(answeredAt, performance.now() - PATIENCE + INTERVAL);
   void refresh();
 });
