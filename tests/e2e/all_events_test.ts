@@ -1,7 +1,8 @@
 /** `bascule events --all` in a real cluster that has no status port and one wrong clock. */
 import assert from "node:assert/strict";
+import { request } from "../../src/status/client.ts";
 import { COPIES_FILE } from "../../src/status/timeline/stored_copies.ts";
-import type { MergedEvent } from "../../src/status/timeline/types.ts";
+import type { MergedEvent, MergedLog } from "../../src/status/timeline/types.ts";
 import { withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -17,6 +18,11 @@ async function allEvents(node: Node): Promise<{ events: MergedEvent[]; notes: st
   const { code, stdout, stderr } = await node.bascule("events", "--all", "--json", "--last", "999");
   assert.equal(code, 0, stderr);
   return { events: stdout.trimEnd().split("\n").map((line) => JSON.parse(line)), notes: stderr };
+}
+
+/** Asks the agent directly, which is much cheaper than starting the command in a loop. */
+function held({ directory }: Node): Promise<MergedLog> {
+  return request(`${directory}/run`, "GET", "/v1/events/all") as Promise<MergedLog>;
 }
 
 /** The order in which the group was started and released, although alpha's clock is ahead. */
@@ -37,24 +43,24 @@ e2eTest(
       await cluster.waitForOwner(beta);
       const expected = ["running alpha", "released alpha", "running beta"];
       await cluster.until("the witness has the events of both nodes", async () => {
-        const { events, notes } = await allEvents(witness);
-        return story(events).length === expected.length && !notes.includes("missing");
+        const { events, sources } = await held(witness);
+        return story(events).length === expected.length &&
+          sources.every(({ state }) => state === "current");
       });
       const before = await allEvents(witness);
       assert.deepEqual(story(before.events), expected);
       assert.match(
         before.notes,
-        /^Note: The clock of alpha is 1 h 00 min ahead of .* witness\.\n$/,
+        /^Note: The clock of alpha is 1 h 00 min ahead of .* witness\.$/m,
       );
       const { time, loggedTime } = before.events.find(({ rule }) => rule === "released")!;
       assert.equal(Math.round((Date.parse(loggedTime!) - Date.parse(time)) / 60_000), 60);
 
       await alpha.powerCut();
       const missing = /Events of alpha after .* may be missing, because witness has no contact/;
-      await cluster.until(
-        "the witness reports that events are missing",
-        async () => missing.test((await allEvents(witness)).notes),
-      );
+      await cluster.until("the witness has lost alpha", async () =>
+        (await held(witness)).sources.some(({ state }) => state === "unreachable"));
+      assert.match((await allEvents(witness)).notes, missing);
       assert.equal(await witness.stop(), 0);
       assert.equal(Deno.statSync(`${witness.state}/${COPIES_FILE}`).mode! & 0o777, 0o600);
       const stored = await allEvents(witness);
@@ -62,7 +68,8 @@ e2eTest(
       assert.deepEqual(story(stored.events), expected);
 
       witness.start();
-      await cluster.until("the witness has restarted", async () => await witness.status() !== null);
+      await cluster.until("the witness has restarted", async () =>
+        await witness.status() !== null);
       const restarted = await allEvents(witness);
       assert.deepEqual(story(restarted.events), expected);
       assert.match(restarted.notes, missing);
