@@ -153,6 +153,24 @@ Deno.test("a witness reports what only another node can see, under the same id",
   }
 });
 
+Deno.test("a replica that is still being opened is not a failed disk", () => {
+  const peers = ["node1", "node2"].map((node) => ({ node, disk: "Diskless", outOfSyncBytes: 0 }));
+  const opening = volume({ role: "Unknown", peers, upToDate: ["node2"] });
+  assert.equal(ids(opening), "DEGRADED replica-out-of-sync:data:node1");
+  const failed = volume({ ...peer({ disk: "Diskless" }), upToDate: ["node1"] });
+  assert.equal(ids(failed), "DEGRADED disk-failed:data:node2");
+});
+
+Deno.test("a late node keeps a link problem, but does not cause one by losing all links", () => {
+  const late = (...states: boolean[]) =>
+    node({
+      node1: { links: [LINK, LINK] },
+      node2: { state: "late", links: states.map((up) => ({ ...LINK, up })) },
+    });
+  assert.equal(ids(late(true, false)), "DEGRADED link-down:1");
+  assert.equal(ids(late(false, false)), "OK");
+});
+
 Deno.test("the findings in a heartbeat are limited in number and length", () => {
   const many = Array.from(
     { length: 100 },

@@ -15,17 +15,25 @@ export function isConstraint(against: string | null): boolean {
   return /\((together|never)_with\)$/.test(against ?? "");
 }
 
-/** Returns the forecast for one group. */
-export function readinessOf(survey: Survey, group: GroupStatus): Readiness {
-  const { name, owner } = group;
-  if (owner === null || !survey.isServing(group)) {
-    return { group: name, ready: false, reason: "the group is not running", stoppedBy: [] };
-  }
-  const stoppedBy = failuresOf(survey, group)
-    .filter((failure) => !new Aftermath(survey, failure).serves(group));
-  const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
-  const reason = ready ? null : new Aftermath(survey, { kind: "node", node: owner }).reason(group);
-  return { group: name, ready, reason, stoppedBy };
+/** Returns the forecast for each group. */
+export function forecastOf(survey: Survey): Readiness[] {
+  // The groups share the votes that were counted for each failure.
+  const aftermaths = new Map<string, Aftermath>();
+  const after = (failure: SingleFailure) => {
+    const key = `${failure.kind} ${failure.node} ${failure.name}`;
+    if (!aftermaths.has(key)) aftermaths.set(key, new Aftermath(survey, failure));
+    return aftermaths.get(key)!;
+  };
+  return survey.document.groups.map((group) => {
+    const { name, owner } = group;
+    if (owner === null || !survey.isServing(group)) {
+      return { group: name, ready: false, reason: "the group is not running", stoppedBy: [] };
+    }
+    const stoppedBy = failuresOf(survey, group).filter((failure) => !after(failure).serves(group));
+    const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
+    const reason = ready ? null : after({ kind: "node", node: owner }).reason(group);
+    return { group: name, ready, reason, stoppedBy };
+  });
 }
 
 /** Returns every part that works now and could affect the group. */
@@ -48,6 +56,7 @@ class Aftermath {
   readonly #survey: Survey;
   readonly #failure: SingleFailure;
   readonly #alive: readonly NodeStatus[];
+  readonly #quorums = new Map<string, boolean>();
 
   constructor(survey: Survey, failure: SingleFailure) {
     this.#survey = survey;
@@ -139,6 +148,11 @@ class Aftermath {
   }
 
   #hasQuorum(name: string): boolean {
+    if (!this.#quorums.has(name)) this.#quorums.set(name, this.#countVotes(name));
+    return this.#quorums.get(name)!;
+  }
+
+  #countVotes(name: string): boolean {
     const { mode, expected, have, joint, solo } = this.#survey.document.quorum;
     // One node of a pair continues alone, after fencing its peer if the mode requires that.
     if (mode !== "majority") return solo === undefined ? have && joint !== false : solo === name;

@@ -9,7 +9,7 @@ import type { GroupStatus, StatusDocument } from "../types.ts";
 import { CODES } from "./codes.ts";
 import { configProblems } from "./config_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
-import { isConstraint, readinessOf } from "./forecast.ts";
+import { forecastOf, isConstraint } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
@@ -38,7 +38,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ),
     ...document.volumes.flatMap((volume) => volumeProblems(survey, volume)),
   ];
-  const failover = document.groups.map((group) => readinessOf(survey, group));
+  const failover = forecastOf(survey);
   if (verdictOf(found) === "OK") {
     found.push(...document.groups.flatMap((group, at) => blocked(survey, group, failover[at]!)));
   }

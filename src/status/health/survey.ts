@@ -18,6 +18,8 @@ export class Survey {
   readonly online: readonly NodeStatus[];
   readonly offline: readonly NodeStatus[];
   readonly #reports: readonly Report[];
+  /** The receiver, sender and link of all heartbeats that do not arrive. */
+  readonly #missed: ReadonlySet<string>;
 
   constructor(document: StatusDocument) {
     this.document = document;
@@ -26,6 +28,11 @@ export class Survey {
     this.offline = document.nodes.filter((node) => !isOnline(node));
     this.#reports = this.online.flatMap(({ name: node, findings = [] }) =>
       (node === document.node ? findingsOf(document) : findings).map((each) => ({ ...each, node }))
+    );
+    this.#missed = new Set(
+      this.reports("link-down").flatMap(({ node, name, detail }) =>
+        detail.split(" ").map((sender) => `${node} ${sender} ${name}`)
+      ),
     );
   }
 
@@ -48,19 +55,19 @@ export class Survey {
 
   /** Whether either node reports that it does not receive the other's heartbeats over a link. */
   isLinkDown(index: number, one: string, other: string): boolean {
+    const isDown = (at: number) => this.#misses(one, other, at) || this.#misses(other, one, at);
+    if (!isDown(index)) return false;
     const ends = this.online.filter(({ name }) => name === one || name === other);
     if (ends.length < 2 || ends.some(({ stopping }) => stopping)) return false;
-    const isDown = (at: number) => this.#misses(one, other, at) || this.#misses(other, one, at);
     // A late node that has lost all its links is about to be reported as unreachable.
     const shared = Math.min(...ends.map(({ links }) => links.length));
     const isDying = ends.some(({ state }) => state === "late") &&
       Array.from({ length: shared }, (_, at) => at).every(isDown);
-    return isDown(index) && !isDying;
+    return !isDying;
   }
 
   #misses(receiver: string, sender: string, link: number): boolean {
-    return this.reports("link-down", String(link))
-      .some(({ node, detail }) => node === receiver && detail.split(" ").includes(sender));
+    return this.#missed.size > 0 && this.#missed.has(`${receiver} ${sender} ${link}`);
   }
 
   /** Whether another node reports that it still receives the heartbeats of an offline node. */

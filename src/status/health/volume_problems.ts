@@ -39,11 +39,14 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
   ];
 }
 
-/** An older agent sends no findings, but the state of its disk is known. */
-function failedDisks(survey: Survey, { name, peers, upToDate }: VolumeStatus): Report[] {
+/**
+ * An older agent sends no findings, but its peer learns the state of its disk over the replication
+ * link. A node without an open replica cannot tell a failed disk from one that is being opened.
+ */
+function failedDisks(survey: Survey, { name, role, peers, upToDate }: VolumeStatus): Report[] {
   const reports = survey.reports("disk-failed", name);
   const silent = peers.filter(({ node, disk }) =>
-    disk === "Diskless" && upToDate.length > 0 && !upToDate.includes(node) &&
+    role !== "Unknown" && disk === "Diskless" && upToDate.length > 0 && !upToDate.includes(node) &&
     survey.online.some((each) => each.name === node && each.findings === undefined) &&
     !reports.some((each) => each.node === node)
   );
