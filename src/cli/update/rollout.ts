@@ -22,7 +22,9 @@ export interface RolloutPorts {
   bootId(node: string): Promise<string | null>;
   /** Asks a node to reboot. */
   reboot(node: string): Promise<void>;
+  /** Stores the progress durably. */
   save(progress: Progress): void;
+  /** Shows a line to the administrator. */
   say(line: string): void;
   /** Waits a moment between two looks. */
   pause(): Promise<void>;
