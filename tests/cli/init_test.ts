@@ -30,6 +30,19 @@ Deno.test("answers become a configuration, in each quorum mode", () => {
   assert.equal(volumes[0]!.replicas[1]!.host, "2001:db8::2");
   const alone = { witnessNode: undefined };
   assert.equal(configWith({ ...alone, survivor: true }).cluster.quorum, "survivor");
+  const fenceAgents = [
+    "a.example.org=dummy",
+    "b=ipmilan,ip=192.0.2.7,password=@/etc/x",
+    "b=apc,plug=a=b",
+  ];
+  assert.deepEqual(
+    configWith({ ...alone, fenceAgents }).nodes[1]!.fence
+      .map(({ agent, parameters, parameterFiles }) => [agent, parameters, parameterFiles]),
+    [
+      ["/usr/sbin/fence_ipmilan", { ip: "192.0.2.7" }, { password: "/etc/x" }],
+      ["/usr/sbin/fence_apc", { plug: "a=b" }, {}],
+    ],
+  );
   assert.deepEqual(configWith({ ...alone, fence: "/off" }).nodes[1]!.fence[0]!.command, [
     "/off",
     "b",

@@ -31,10 +31,10 @@ guideTest(
     }),
 );
 
-// Breaks when the fence script does not power off the right node through its BMC.
+// Breaks when the fence agent does not power off the right node through its BMC.
 guideTest(
   "the guide for two nodes with fencing works, without its mount",
-  ["ipmitool", "ipmi_sim", "ping"],
+  ["/usr/sbin/fence_ipmilan", "ipmitool", "ipmi_sim", "ping"],
   () =>
     withMachines(
       ["node1", "node2", "client"],

@@ -41,6 +41,7 @@ export async function follow(
     // The simulated BMCs. They do not list their cipher suites, and ipmitool would wait 10 s for that.
     ["203.0.113.", `${site.prefix}.0.20`],
     ["-I lanplus", "-I lanplus -C 3"],
+    ["lanplus = true", "lanplus = true, cipher = 3"],
   ];
   const changed = [...more, ...site.changes, ...networks]
     .reduce((all, [from, to]) => all.replaceAll(from, to), text);

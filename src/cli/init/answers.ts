@@ -17,6 +17,8 @@ export interface Answers {
   readonly servers: readonly string[];
   readonly witnessNode?: string | undefined;
   readonly fence?: string | undefined;
+  /** Each `NODE=AGENT,PARAMETER=VALUE,PARAMETER=@FILE`, in the order in which they are tried. */
+  readonly fenceAgents?: readonly string[];
   readonly survivor?: boolean;
   readonly port?: number | undefined;
   /** One for both servers, or one for each. */
@@ -42,7 +44,7 @@ export function configurationOf(answers: Answers): string {
 
 /** What is wrong with the answers so far. */
 export function mistakesIn(answers: Answers): OfOption[] {
-  const unread = machineMistakes(answers);
+  const unread = [...machineMistakes(answers), ...fenceMistakes(answers)];
   if (unread.length > 0) return unread;
   const lines = linesOf(answers);
   const { problems } = parseConfig(configurationOf(answers), answers.file);
@@ -59,15 +61,16 @@ export function mistakesIn(answers: Answers): OfOption[] {
 export function gapsIn(answers: Answers): string[] {
   const { servers, witnessNode, fence, survivor, disks, size, mount } = answers;
   const isPair = servers.length === 2 && witnessNode === undefined;
-  const rules = Number(fence !== undefined) + Number(survivor === true);
+  const hasAgents = (answers.fenceAgents ?? []).length > 0;
+  const rules = Number(fence !== undefined) + Number(hasAgents) + Number(survivor === true);
   return [
     (servers.length < 2 || servers.length > 3) &&
     "--server: specify two or three servers, for example --server node1=192.0.2.1,198.51.100.1",
     isPair && rules !== 1 &&
     "a two-node cluster cannot distinguish a failed node from a network partition. Specify one of " +
-      "--witness-node NAME=ADDRESS (the safest), --fence PROGRAM or --survivor",
+      "--witness-node NAME=ADDRESS (the safest), --fence-agent, --fence PROGRAM or --survivor",
     !isPair && rules > 0 &&
-    "--fence and --survivor apply only to a two-node cluster without a witness",
+    "--fence-agent, --fence and --survivor apply only to a two-node cluster without a witness",
     disks.length > 2 &&
     "--disk: a volume has two replicas. Specify one path for both servers, or one for each",
     disks.length > 0 && size === undefined &&
@@ -123,8 +126,43 @@ function machineMistakes(answers: Answers): OfOption[] {
   });
 }
 
+function fenceAgentOf(text: string) {
+  const [[node = "", agent = ""] = [], ...parameters] = text.split(",")
+    .map((part) => part.split(/=(.*)/s, 2));
+  return { node, agent, parameters };
+}
+
+function fenceMistakes({ servers, fenceAgents = [] }: Answers): OfOption[] {
+  const names = servers.map((text) => machineOf(text).name);
+  const agents = fenceAgents.map(fenceAgentOf);
+  const isMalformed = agents.some(({ node, agent, parameters }) =>
+    !names.includes(node) || agent === "" || parameters.some((pair) => pair.length < 2)
+  );
+  const lacking = names.find((name) => !agents.some(({ node }) => node === name));
+  // The text is not quoted, because it may contain a password.
+  const mistake = isMalformed
+    ? "use the form SERVER=AGENT,PARAMETER=VALUE, such as node1=ipmilan,ip=203.0.113.1"
+    : agents.length > 0 && lacking !== undefined && `${lacking} needs a fence agent too`;
+  return mistake === false ? [] : [[mistake, "--fence-agent"]];
+}
+
+/** A node's fence agents, as an array of tables. */
+function fenceLines(name: string, fenceAgents: readonly string[]): string[] {
+  return fenceAgents.map(fenceAgentOf).filter(({ node }) => node === name).flatMap((each) => [
+    `[[nodes.${tomlKey(name)}.fence]]`,
+    `agent = ${tomlString(each.agent)}`,
+    ...each.parameters.map(([key = "", value = ""]) =>
+      value.startsWith("@/")
+        ? `parameter_files.${tomlKey(key)} = ${tomlString(value.slice(1))}`
+        : `parameters.${tomlKey(key)} = ${tomlString(value)}`
+    ),
+  ]);
+}
+
 function linesOf(answers: Answers): OfOption[] {
-  const { cluster = DEFAULT_NAME, port = DEFAULT_PORT, fence, survivor } = answers;
+  const { cluster = DEFAULT_NAME, port = DEFAULT_PORT, fence, fenceAgents = [], survivor } =
+    answers;
+  const fences = fence !== undefined || fenceAgents.length > 0;
   const paths = Object.entries(answers.paths)
     .map(([key, path]): OfOption => [`${key} = ${tomlString(path)}`, `--${key}-dir`]);
   const nodes = machinesOf(answers).flatMap(({ name, hosts, option }) => [
@@ -133,6 +171,7 @@ function linesOf(answers: Answers): OfOption[] {
     ...(fence === undefined
       ? []
       : from("--fence", `fence = { command = ${tomlArray([fence, name])} }`)),
+    ...(fence === undefined ? from("--fence-agent", ...fenceLines(name, fenceAgents)) : []),
   ]);
   return [
     ["# This file must be the same on every node."],
@@ -142,7 +181,7 @@ function linesOf(answers: Answers): OfOption[] {
     ['keepalive = "200ms"'],
     ["# A node that sends no heartbeat for this long is considered down, and its groups fail over."],
     ['deadtime = "1s"'],
-    [`quorum = "${fence !== undefined ? "fencing" : survivor ? "survivor" : "majority"}"`],
+    [`quorum = "${fences ? "fencing" : survivor ? "survivor" : "majority"}"`],
     ...(paths.length === 0 ? [] : [...from("", "", "[paths]"), ...paths]),
     ...nodes,
     ...volumeLines(answers),

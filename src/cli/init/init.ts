@@ -57,6 +57,13 @@ const answerOptions = object({
       message`The host name and addresses of the witness, a node that only votes.`,
     ),
   ),
+  fenceAgents: multiple(
+    text(
+      "--fence-agent",
+      "NODE=AGENT,NAME=VALUE",
+      message`For a two-node cluster: the fence agent that powers off a node, and its parameters. A value of the form @/PATH is read from that file. Specify it at least once for each node.`,
+    ),
+  ),
   fence: optional(
     text(
       "--fence",

@@ -53,12 +53,18 @@ const QUESTIONS: readonly Question[] = [{
   meaning: oneMoreServer,
 }, {
   text:
-    "\nA two-node cluster cannot distinguish a failed node from a network partition. Enter the path of\n" +
-    'a fencing program that powers off the node named in its argument. Or enter "survivor" to accept\n' +
-    "split brain: in a partition, both nodes run the services, and the writes of one node are lost.\n" +
-    "Path of the fencing program, or survivor",
+    "\nA two-node cluster cannot distinguish a failed node from a network partition. Enter a fence agent\n" +
+    "for each node, separated by a space, in the form node1=ipmilan,ip=203.0.113.1,password=@/etc/FILE.\n" +
+    'Or enter the path of a program that powers off the node named in its argument. Or enter "survivor"\n' +
+    "to accept split brain: in a partition, both nodes run the services, and the writes of one are lost.\n" +
+    "Fence agents, path of the fencing program, or survivor",
   isOpen: isPair,
-  meaning: (typed) => typed === "survivor" ? { survivor: true } : { fence: typed },
+  meaning: (typed) =>
+    typed === "survivor"
+      ? { survivor: true }
+      : /^[^/]+=/.test(typed)
+      ? { fenceAgents: typed.split(/\s+/) }
+      : { fence: typed },
 }, {
   text: "\nDevice or file for a replicated volume (nothing is written to it yet)",
   optional: true,
