@@ -111,12 +111,22 @@ function nodeStatuses(
     unfit: node.unfit,
     voteTime: node.voteTime,
     ...announced(core, name),
+    ...(state !== "offline" && isOpening(core, name, node.replicas) && { opening: true }),
     links: links.map(({ index, up }) => ({
       address: config.nodes.find((node) => node.name === name)?.links[index]?.address ?? "",
       up: name === seen.node ? own.bound(index) : up,
       ...(own.isNarrow(name, index) && { narrow: true }),
     })),
   }));
+}
+
+/** The limit of `initdead` keeps a disk that hangs from looking like a start forever. */
+function isOpening(state: ClusterState, node: string, reported: object): boolean {
+  const since = state.membership.peers.get(node)?.aliveSince ?? state.startedAt;
+  return state.now - since < state.timing.initdead &&
+    state.config.volumes.some(({ name, replicas }) =>
+      !Object.hasOwn(reported, name) && replicas.some((replica) => replica.node === node)
+    );
 }
 
 /** What a node reported about itself in its last heartbeat. */

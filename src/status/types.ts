@@ -180,6 +180,8 @@ export interface NodeStatus {
   readonly voteTime?: number;
   /** The node has announced that its agent is shutting down. This remains while it is offline. */
   readonly stopping?: true;
+  /** Its agent has just started and has not yet opened all of its replicas. */
+  readonly opening?: true;
   /** The conditions that only that node can see. Absent for the reporting node and older agents. */
   readonly findings?: readonly Finding[];
 }

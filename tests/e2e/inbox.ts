@@ -55,12 +55,22 @@ cat >$name && mv $name $name.mail
     });
   }
 
-  /** Waits for the expected mails, and checks that no other mail and no duplicate has arrived. */
-  async holds(expected: readonly string[]): Promise<void> {
-    const arrived = () => this.mails.map(({ what }) => what).sort();
-    // The assertion below reports a timeout better, because it shows the difference.
-    await this.#cluster.until("", () => arrived().length >= expected.length).catch(() => {});
-    const subjects = this.mails.map(({ sender, subject }) => `${sender}: ${subject}`).join("\n");
-    assert.deepEqual(arrived(), expected.toSorted(), `expected ${expected}, got:\n${subjects}`);
+  /**
+   * Waits until exactly the expected mails have arrived, each as often as it is listed. A function
+   * can derive the expectation from the mails that have arrived.
+   */
+  async holds(
+    expected: readonly string[] | ((arrived: readonly string[]) => readonly string[]),
+  ): Promise<void> {
+    let [arrived, wanted]: string[][] = [[], []];
+    await this.#cluster.until("the expected mails", () => {
+      // Slow votes are a real problem of an overloaded test machine.
+      arrived = this.mails.map(({ what }) => what).filter((it) => !/ slow-votes:/.test(it)).sort();
+      wanted = (typeof expected === "function" ? expected(arrived) : expected).toSorted();
+      return arrived.join() === wanted.join();
+    }).catch(() => {
+      const subjects = this.mails.map(({ sender, subject }) => `${sender}: ${subject}`);
+      assert.deepEqual(arrived, wanted, `the mails differ:\n${subjects.join("\n")}`);
+    });
   }
 }

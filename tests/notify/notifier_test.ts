@@ -142,6 +142,7 @@ Deno.test("an outage is resolved only when the group serves again", () => {
   const bench = new Bench();
   const stages = [
     problem("failed", { ...WEB, ...CRITICAL }),
+    problem("failed", { ...WEB, ...CRITICAL, planned: true }),
     problem("stopping", { ...WEB, planned: true }),
     problem("starting", { ...WEB, planned: true }),
   ];

@@ -275,3 +275,17 @@ Deno.test("a witness knows of replicas what the record says", () => {
     /node2 is out of sync/,
   );
 });
+
+Deno.test("a replica that a starting agent has not opened yet is not an alarm", () => {
+  const alarms = (opening: object, change: Change) =>
+    healthOf({ ...WELL, ...change, ...node({ node2: opening }) }).problems.filter(isAlarm).length;
+  const symptoms = [
+    group({ state: "stopped", owner: null }),
+    volume(peer({ why: "refused" })),
+    volume({ upToDate: ["node1"] }),
+  ];
+  for (const change of symptoms) {
+    assert.deepEqual([alarms({}, change), alarms({ opening: true }, change)], [1, 0]);
+  }
+  assert.equal(alarms({ opening: true }, volume({ failure: "I/O error" })), 1);
+});

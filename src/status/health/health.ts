@@ -21,6 +21,8 @@ import { volumeProblems } from "./volume_problems.ts";
 export { isAlarm } from "./problem.ts";
 
 const SEVERITIES = ["critical", "warning", "info"];
+/** The problems that a replica causes merely by not being open yet. */
+const WHILE_OPENING = ["group-down", "failover-blocked", "replication-down", "replica-out-of-sync"];
 const ORDER = Object.keys(CODES);
 
 /** Computes the health from the rest of the document. Every `since` is null. */
@@ -42,7 +44,10 @@ export function healthOf(document: StatusDocument): ClusterHealth {
   if (verdictOf(found) === "OK") {
     found.push(...document.groups.flatMap((group, at) => blocked(survey, group, failover[at]!)));
   }
-  const problems = found.sort((a, b) =>
+  const isOpening = survey.online.some(({ opening }) => opening);
+  const problems = found.map((each): Problem =>
+    isOpening && WHILE_OPENING.includes(each.code) ? { ...each, planned: true } : each
+  ).sort((a, b) =>
     SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
     ORDER.indexOf(a.code) - ORDER.indexOf(b.code)
   );

@@ -24,17 +24,20 @@ export class Sightings {
   readonly #all = new Map<string, Sighting>();
   /** The ids in the previous list, including those that are no alarm. */
   #listed: ReadonlySet<string> = new Set();
+  #planned: readonly string[] = [];
 
   /** Takes the present list. A problem is forgotten when it has been absent for `delay`. */
   update(problems: readonly Problem[], now: number, delay: number): void {
     const alarms = new Map(problems.filter(isAlarm).map((each) => [each.id, each]));
     const fresh = problems.filter(({ id }) => !this.#listed.has(id));
     this.#listed = new Set(problems.map(({ id }) => id));
+    this.#planned = problems.filter(({ planned }) => planned).map(({ id }) => topicOf(id));
     for (const [id, sighting] of this.#all) {
       if (alarms.has(id)) continue;
       const continues = sighting.present || sighting.successors.length > 0;
       sighting.successors = [
-        ...sighting.successors.filter((each) => this.#listed.has(each)),
+        ...sighting.successors.filter((each) => each !== id && this.#listed.has(each)),
+        ...(this.#planned.includes(sighting.topic) ? [id] : []),
         ...fresh.filter((each) => continues && replaces(each, sighting.problem)).map(({ id }) =>
           id
         ),
@@ -47,7 +50,7 @@ export class Sightings {
       const before = this.#all.get(id);
       const passed = before?.present ? now - before.seenAt : 0;
       this.#all.set(id, {
-        topic: before?.topic ?? digestOf(`problem ${id}`),
+        topic: before?.topic ?? topicOf(id),
         problem,
         present: true,
         seenAt: now,
@@ -60,7 +63,8 @@ export class Sightings {
 
   /** The topics of the problems that must not be declared resolved. */
   get topics(): string[] {
-    return [...this.#all.values()].map(({ topic }) => topic);
+    // A reported problem is marked as planned while an agent restarts, but it still exists.
+    return [...new Set([...[...this.#all.values()].map(({ topic }) => topic), ...this.#planned])];
   }
 
   /** Returns the problems that are present and have had their severity for at least `delay`. */
@@ -69,6 +73,10 @@ export class Sightings {
       present && (problem.severity === "critical" ? critical : lasted) >= delay
     );
   }
+}
+
+function topicOf(id: string): string {
+  return digestOf(`problem ${id}`);
 }
 
 /** For example, a group that had failed is now starting, or an outdated replica is now resyncing. */

@@ -4,6 +4,7 @@ import type { ClusterHealth } from "../../../src/status/health/types.ts";
 import { shellLine } from "../../../src/status/shell_line.ts";
 import { sh } from "../../shell.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
+import { Inbox } from "../inbox.ts";
 import { e2eTest, type Outcome, run } from "../network.ts";
 import type { Node } from "../node.ts";
 import { withOwnFiles } from "../own_files.ts";
@@ -28,6 +29,7 @@ export function testSituations(file: number): void {
 }
 
 async function play(cluster: Cluster, situation: Situation): Promise<void> {
+  const inbox = new Inbox(cluster, "5s");
   await install(cluster, situation);
   if (situation.start) await situation.start(cluster);
   else {
@@ -39,13 +41,14 @@ async function play(cluster: Cluster, situation: Situation): Promise<void> {
     return documents.every((document) => document !== null && !document.starting);
   });
 
-  await situation.cause(cluster);
+  await situation.cause(cluster, inbox);
   const reports = Object.entries(situation.reports);
   for (const [names, report] of reports) {
     await untilReported(cluster, names.split(" ").map((name) => named(cluster, name)), report);
   }
   const observer = named(cluster, reports[0]![0].split(" ")[0]!);
   await checkCommands(cluster, observer, situation, reports[0]![1]);
+  await inbox.holds(situation.notifies);
 
   const commands = await repair({
     run: (node, command) => runOn(cluster, named(cluster, node), command),
@@ -60,6 +63,15 @@ async function play(cluster: Cluster, situation: Situation): Promise<void> {
     assert.ok(commands.includes(expected), `${expected} is not among:\n${commands.join("\n")}`);
   }
   await situation.check?.(cluster);
+  await inbox.holds((arrived) => allNotifications(situation, arrived));
+}
+
+/** Returns the notifications that must have arrived after the repair. */
+function allNotifications({ notifies, reveals = [] }: Situation, arrived: readonly string[]) {
+  const revealed = reveals.map((id) => `problem ${id}`).filter((what) => arrived.includes(what));
+  const alarms = [...notifies, ...revealed].filter((what) => !what.startsWith("resolved"));
+  const problems = new Set(alarms.filter((what) => what.startsWith("problem")));
+  return [...alarms, ...[...problems].map((what) => what.replace("problem", "resolved"))];
 }
 
 /** Gives each node its own configuration file and key, and the commands `bascule` and `scp`. */

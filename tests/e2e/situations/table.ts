@@ -4,6 +4,7 @@ import { createKeyFile } from "../../../src/config/secrets/key_file.ts";
 import type { Step, Verdict } from "../../../src/status/health/types.ts";
 import { sh } from "../../shell.ts";
 import type { Cluster, ClusterOptions } from "../cluster.ts";
+import type { Inbox } from "../inbox.ts";
 import { must } from "../network.ts";
 import type { Node } from "../node.ts";
 
@@ -21,9 +22,13 @@ export interface Situation {
   configure?(cluster: Cluster): unknown;
   /** Replaces the usual start, after which every node reports OK. */
   start?(cluster: Cluster): Promise<void>;
-  cause(cluster: Cluster): Promise<unknown>;
+  cause(cluster: Cluster, inbox: Inbox): Promise<unknown>;
   /** The reports, by the names of the nodes. The repair script reads the status of the first node. */
   readonly reports: Readonly<Record<string, Report>>;
+  /** All notifications before the repair. The repair adds exactly one `resolved` for each problem. */
+  readonly notifies: readonly string[];
+  /** The problems that exist between two steps of the repair, and are reported if the steps are slow. */
+  readonly reveals?: readonly string[];
   readonly planned?: true;
   /** The nodes whose data the remedies of the first problem offer to destroy. */
   readonly destroys?: readonly string[];
@@ -100,13 +105,16 @@ async function blockReplication({ network }: Cluster, verb: "add" | "del"): Prom
   }
 }
 
-async function splitBrain(cluster: Cluster): Promise<void> {
+const PARTITION = ["failover", "problem node-unreachable:alpha", "problem node-unreachable:beta"];
+
+async function splitBrain(cluster: Cluster, inbox: Inbox): Promise<void> {
   const { alpha, beta, network } = cluster;
   await network.plug("alpha", false);
   await cluster.waitForOwner(beta);
   await cluster.waitForOwner(alpha);
   await write(alpha, 0xaa);
   await write(beta, 0xbb);
+  await inbox.holds(PARTITION);
   await network.plug("alpha", true);
 }
 
@@ -114,6 +122,12 @@ const SPLIT_BRAIN = {
   cluster: { pair: "survivor" },
   cause: splitBrain,
   reports: { "beta alpha": ["DEGRADED", "split-brain:data"] },
+  notifies: [
+    ...PARTITION,
+    "resolved node-unreachable:alpha",
+    "resolved node-unreachable:beta",
+    "problem split-brain:data",
+  ],
   destroys: ["alpha", "beta"],
 } as const;
 
@@ -127,16 +141,19 @@ export const SITUATIONS: readonly Situation[] = [{
   name: "the witness is down",
   cause: ({ witness }) => witness.powerCut(),
   reports: { "alpha beta": ["DEGRADED", "node-unreachable:witness"] },
+  notifies: ["problem node-unreachable:witness"],
   work: plugIn("witness"),
 }, {
   name: "the passive node is down",
   cause: ({ beta }) => beta.powerCut(),
   reports: { "alpha witness": ["DEGRADED", "node-unreachable:beta"] },
+  notifies: ["problem node-unreachable:beta"],
   work: plugIn("beta"),
 }, {
   name: "one link is down",
   cause: ({ network }) => network.plug("beta", false, [0]),
   reports: { [ALL]: ["DEGRADED", "link-down:0"] },
+  notifies: ["problem link-down:0"],
   work: when("beta", /cable/, ({ network }) => network.plug("beta", true)),
 }, {
   name: "the active node is isolated",
@@ -145,6 +162,8 @@ export const SITUATIONS: readonly Situation[] = [{
     "beta witness": ["DEGRADED", "node-unreachable:alpha"],
     "alpha": ["DOWN", "no-quorum:e2e"],
   },
+  // The test's sendmail works even on the isolated node.
+  notifies: ["failover", "problem node-unreachable:alpha", "problem no-quorum:e2e"],
   work: plugIn("alpha"),
 }, {
   name: "the service fails on both nodes",
@@ -155,6 +174,7 @@ export const SITUATIONS: readonly Situation[] = [{
   },
   cause: ({ network }) => sh(network.directory, "touch broken"),
   reports: { [ALL]: ["DOWN", "group-failed:web"] },
+  notifies: ["problem group-failed:web"],
   async work({ network }, { text }) {
     if (text.startsWith("Fix the cause")) await sh(network.directory, "rm -f broken");
     return text.startsWith("Fix the cause");
@@ -175,6 +195,7 @@ export const SITUATIONS: readonly Situation[] = [{
     }
   },
   reports: { "witness alpha beta": ["DEGRADED", "disk-failed:data:alpha"] },
+  notifies: ["problem disk-failed:data:alpha"],
   work: when("alpha", /^Replace the disk/, ({ alpha }) => Deno.remove(alpha.disk)),
   runs: ["alpha: bascule move web beta", "alpha: bascule volume create data"],
   check: holds(0xaa),
@@ -185,6 +206,8 @@ export const SITUATIONS: readonly Situation[] = [{
     await Deno.remove(alpha.disk);
   },
   reports: { "witness alpha beta": ["DEGRADED", "disk-file-lost:data:alpha"] },
+  notifies: ["problem disk-file-lost:data:alpha"],
+  reveals: ["disk-failed:data:alpha"],
   check: holds(0xaa),
 }, {
   name: "one node has a wrong key",
@@ -198,6 +221,8 @@ export const SITUATIONS: readonly Situation[] = [{
     "beta": ["DOWN", "key-mismatch:beta"],
     "alpha witness": ["DEGRADED", "key-mismatch:beta"],
   },
+  // A wrong key is a partition, so both sides report it.
+  notifies: ["problem key-mismatch:beta", "problem key-mismatch:beta"],
 }, {
   name: "one node has a different configuration file",
   async cause({ beta }) {
@@ -206,6 +231,8 @@ export const SITUATIONS: readonly Situation[] = [{
     beta.start();
   },
   reports: { [ALL]: ["DEGRADED", "config-mismatch:beta"] },
+  notifies: ["problem config-mismatch:beta"],
+  reveals: ["config-not-applied:beta"],
   check: ({ network }) => sh(network.directory, "cmp bascule.toml beta/etc/bascule.toml"),
 }, {
   name: "a resync is interrupted",
@@ -223,6 +250,7 @@ export const SITUATIONS: readonly Situation[] = [{
     await blockReplication(cluster, "add");
   },
   reports: { [ALL]: ["DEGRADED", "replication-down:data"] },
+  notifies: ["problem replication-down:data"],
   work: when("alpha", /firewall/, (cluster) => blockReplication(cluster, "del")),
   check: holds(0xaa),
 }, {
@@ -242,6 +270,8 @@ export const SITUATIONS: readonly Situation[] = [{
     });
   },
   reports: { alpha: ["DOWN", "no-quorum:e2e"] },
+  notifies: ["problem no-quorum:e2e"],
+  reveals: ["node-unreachable:beta", "node-unreachable:witness", "split-brain:data"],
   destroys: ["beta"],
   mayLose: "beta",
   work: lostUntilAlphaServes,
@@ -257,6 +287,7 @@ export const SITUATIONS: readonly Situation[] = [{
   },
   cause: () => Promise.resolve(),
   reports: { [ALL]: ["DEGRADED", "group-unready:web:beta"] },
+  notifies: ["problem group-unready:web:beta"],
   work: when("beta", /^Install/, (cluster) => installService(cluster, cluster.beta)),
 }, {
   name: "a state directory is full",
@@ -270,16 +301,19 @@ export const SITUATIONS: readonly Situation[] = [{
   },
   cause: (cluster) => assert.rejects(Deno.writeFile(filler(cluster), new Uint8Array(16 * MIB))),
   reports: { [ALL]: ["DEGRADED", "state-directory:witness"] },
+  notifies: ["problem state-directory:witness"],
   work: when("witness", /^Free space/, (cluster) => Deno.remove(filler(cluster))),
 }, {
   name: "maintenance mode is left on",
   cause: ({ alpha }) => must(alpha.command("maintenance", "on")),
   reports: { [ALL]: ["DEGRADED", "maintenance:e2e"] },
+  notifies: [],
   planned: true,
 }, {
   name: "the passive node is shut down",
   cause: ({ beta }) => beta.stop(),
   reports: { "alpha witness": ["DEGRADED", "node-stopped:beta"] },
+  notifies: [],
   planned: true,
   runs: ["beta: systemctl start bascule"],
 }, {
@@ -303,6 +337,8 @@ export const SITUATIONS: readonly Situation[] = [{
     });
   },
   reports: { alpha: ["DOWN", "waiting-for-peer:e2e"] },
+  notifies: ["problem waiting-for-peer:e2e"],
+  reveals: ["node-unreachable:beta"],
   work: lostUntilAlphaServes,
   runs: ["alpha: bascule confirm-off beta"],
 }, {
@@ -320,6 +356,8 @@ export const SITUATIONS: readonly Situation[] = [{
     await sh(beta.directory, "cp disk.img copy; mv copy disk.img");
   },
   reports: { "witness alpha beta": ["DEGRADED", "disk-file-lost:data:beta"] },
+  notifies: ["problem disk-file-lost:data:beta"],
+  reveals: ["disk-failed:data:beta"],
   destroys: ["beta"],
   mayLose: "beta",
   check: holds(0xaa),
