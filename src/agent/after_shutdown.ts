@@ -1,11 +1,30 @@
-/** Tells systemd what has to follow `bascule shutdown`, after the agent has stopped its groups. */
-import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
+/** Tells systemd what has to follow a planned shutdown, after the agent has stopped its groups. */
+import type { ClusterState } from "../cluster/cluster.ts";
+import type { UpsMemory } from "../cluster/power/supply.ts";
+import type { PowerConfig } from "../config/power_types.ts";
+import type { BatteryEnding, ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { cgroupNameOf } from "../os/process/cgroup.ts";
 import { showUnit, systemctl } from "../resource/systemd/systemctl.ts";
 import { AgentError } from "./agent_error.ts";
 
 /** Milliseconds within which systemd has to accept the request. */
 const PATIENCE = 30_000;
+
+/** The state in which a shutdown because of a low battery has left this node. */
+export interface BatteryOutcome {
+  readonly ending: BatteryEnding;
+  readonly config: PowerConfig | undefined;
+  readonly ups: ReadonlyMap<string, UpsMemory>;
+}
+
+/** How an agent has ended: by a plan, by a signal (`stopped`), or for a restart in place. */
+export type Ending = ShutdownAction | BatteryOutcome | "stopped" | "parked";
+
+/** The way in which the core's shutdown has ended. */
+export function endingOf({ shutdown, config, power }: ClusterState): Ending {
+  const { action = "stopped", ending = "wait" } = shutdown?.plan ?? {};
+  return action === "battery" ? { ending, config: config.power, ups: power.ups } : action;
+}
 
 /**
  * Powers the machine off, reboots it, or stops the agent's unit, which would otherwise restart the

@@ -15,7 +15,6 @@
 import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
-import type { ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
@@ -25,6 +24,7 @@ import type { Journal } from "../status/journal.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
+import { type Ending, endingOf } from "./after_shutdown.ts";
 import { AgentError } from "./agent_error.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
@@ -99,7 +99,7 @@ export class Agent {
   readonly #fences: FenceRunner;
   readonly #api: StatusApi;
   readonly #port: StatusPort;
-  readonly #ended = Promise.withResolvers<ShutdownAction | "stopped" | "parked">();
+  readonly #ended = Promise.withResolvers<Ending>();
   /** Resolves when a majority has told the cluster's record, or does not answer. */
   readonly #known = Promise.withResolvers<void>();
   readonly #began = boottimeMs();
@@ -224,7 +224,7 @@ export class Agent {
   }
 
   /** Resolves to the way in which the agent has ended. Rejects with an error that it could not survive. */
-  get ended(): Promise<ShutdownAction | "stopped" | "parked"> {
+  get ended(): Promise<Ending> {
     return this.#ended.promise;
   }
 
@@ -462,6 +462,6 @@ export class Agent {
     this.#links.close();
     this.#store.close();
     this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);
-    this.#ended.resolve(this.#shell.state.shutdown?.plan?.action ?? "stopped");
+    this.#ended.resolve(endingOf(this.#shell.state));
   }
 }

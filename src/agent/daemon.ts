@@ -7,6 +7,7 @@ import type { Note } from "../cluster/protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
+import { boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
 import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
 import { runInRealTime } from "../os/process/scheduling.ts";
@@ -19,6 +20,8 @@ import { afterShutdown } from "./after_shutdown.ts";
 import { Agent } from "./agent.ts";
 import { inDirectory } from "./agent_error.ts";
 import { type End, Notifications } from "./notify/notifications.ts";
+import { ConsoleReport, writeConsole } from "./power/console_report.ts";
+import { afterBattery, awaitPowerAtBoot } from "./power/outage.ts";
 import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { pause } from "../resource/process/process_group.ts";
@@ -53,45 +56,53 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const scheduling = urgentIf(config.cluster.realtime, node.name, note);
   stayResidentIfDisk(config, node.name, note);
   let agent: Agent | null = null;
-  let watchdog: ReturnType<typeof setInterval> | undefined;
-  let stops = false;
+  const stopping = new AbortController();
   const stop = () => {
-    stops = true;
+    stopping.abort();
     tell(manager, "STOPPING=1");
     agent?.stop();
   };
   const reread = () => void agent?.readFile();
   const signals = ["SIGTERM", "SIGINT"] as const;
+  const service = keepAlive(manager, () => agent?.getsOn ?? true);
+  const report = consoleReport(manager);
+  const waiting = (text: string) => {
+    service.ready();
+    report.waiting(text);
+  };
+  const { signal } = stopping;
+  const outage = { node: node.name, runtime: config.paths.runtime, signal, note, waiting };
   let end: End = "failed";
   try {
     for (const signal of signals) Deno.addSignalListener(signal, stop);
     Deno.addSignalListener("SIGHUP", reread);
     admitSignals();
+    if (!await awaitPowerAtBoot(config.power, outage)) return;
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
     agent.health.subscribe((_health, document) => state.alerts.observe(document));
+    agent.health.subscribe((health) => report.observe(health));
     warnOfRisks(options, note);
-    tell(manager, "READY=1");
-    const { watchdogInterval: interval } = manager;
-    let isHeard = true;
-    const feed = () => {
-      if (interval !== undefined && agent?.getsOn) isHeard = tell(manager, "WATCHDOG=1", isHeard);
-    };
-    if (interval !== undefined) watchdog = setInterval(feed, interval / 3);
-    // Its count goes on through a restart in place, which is to have all of the interval.
-    feed();
-    if (program.stops) stop();
+    service.ready();
+    if (program.stops || signal.aborted) stop();
     const outcome = await agent.ended;
     if (outcome === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);
       agent.leave();
-      feed();
-      program.become(stops);
+      service.ready();
+      return program.become(signal.aborted);
     }
     end = agent.leavesSomething ? "left" : "in order";
-    if (outcome !== "parked" && outcome !== "stopped") await afterShutdown(outcome, node.name);
+    agent = null;
+    if (typeof outcome === "object") {
+      // The notifier would otherwise keep reporting the last state that the agent saw.
+      void state.alerts.close(end);
+      if (!await afterBattery(outcome, outage)) return;
+      await close(end);
+      program.become(signal.aborted);
+    } else if (outcome !== "stopped") await afterShutdown(outcome, node.name);
   } finally {
-    clearInterval(watchdog);
+    service.close();
     for (const signal of signals) Deno.removeSignalListener(signal, stop);
     Deno.removeSignalListener("SIGHUP", reread);
     await close(end);
@@ -103,6 +114,35 @@ function warnOfRisks({ config, node }: DaemonOptions, note: (note: Note) => void
   const { quorum, bootAlone } = config.cluster;
   if (quorum === "survivor") note({ ...warning, rule: "survivor-mode", text: SURVIVOR_RISK });
   if (bootAlone) note({ ...warning, rule: "boot-alone", text: BOOT_ALONE_RISK });
+}
+
+/**
+ * Tells systemd that the process is ready, and from then on that it is alive. Each call of `ready`
+ * feeds systemd's watchdog, whose count continues through a restart in place.
+ */
+function keepAlive(manager: ServiceManager, isAlive: () => boolean) {
+  const { watchdogInterval: interval } = manager;
+  let timer: ReturnType<typeof setInterval> | undefined;
+  let [isReady, isHeard] = [false, true];
+  const feed = () => {
+    if (interval !== undefined && isAlive()) isHeard = tell(manager, "WATCHDOG=1", isHeard);
+  };
+  const ready = () => {
+    if (!isReady) tell(manager, "READY=1");
+    isReady = true;
+    if (interval !== undefined) timer ??= setInterval(feed, interval / 3);
+    feed();
+  };
+  return { ready, close: () => clearInterval(timer) };
+}
+
+/** An agent that was started from a shell has its terminal, and leaves the console alone. */
+function consoleReport(manager: ServiceManager): ConsoleReport {
+  return new ConsoleReport({
+    status: (line) => void tell(manager, `STATUS=${line}`, false),
+    write: (text) => manager.isSystemd && writeConsole(text),
+    now: boottimeMs,
+  });
 }
 
 function openState({ config, node }: DaemonOptions) {

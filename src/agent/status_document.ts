@@ -7,9 +7,11 @@
 import meta from "../../deno.json" with { type: "json" };
 import { missedPush } from "../cluster/groups/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
+import { powerOf } from "../cluster/groups/power_risk.ts";
 import { searchingNodes } from "../cluster/groups/search.ts";
 import type { GroupRecord } from "../cluster/protocol/messages.ts";
 import { hasJustStarted } from "../cluster/register/silent_voters.ts";
+import { knownGroup } from "../cluster/state/cluster_state.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import type {
@@ -71,6 +73,7 @@ export function statusDocument(
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
+        ...storedMembers(state, volume),
         ...ioStatus(volumes.stats?.(name) ?? null),
       };
     }),
@@ -130,12 +133,44 @@ function isOpening(state: ClusterState, node: string, reported: object): boolean
 }
 
 /** What a node reported about itself in its last heartbeat. */
-function announced(state: ClusterState, node: string): Pick<NodeStatus, "stopping" | "findings"> {
+function announced(
+  state: ClusterState,
+  node: string,
+): Pick<NodeStatus, "stopping" | "findings" | "power"> {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const phase = node === state.self.node ? state.phase : heartbeat?.phase;
+  const power = powerOf(state, node);
   return {
+    ...(power && { power }),
     ...(phase === "stopping" && { stopping: true }),
     ...(heartbeat?.findings && { findings: heartbeat.findings }),
+  };
+}
+
+/** The local voter's copy of the in-sync set is the only hint that a node without quorum has. */
+function storedMembers(
+  state: ClusterState,
+  { name, replicas }: VolumeConfig,
+): Pick<VolumeStatus, "lastUpToDate"> {
+  const group = [...state.groups.values()].find(({ volumes }) =>
+    volumes.some((each) => each.name === name)
+  );
+  if (group === undefined || knownGroup(state, group) !== null) return {};
+  const stored = state.acceptor.accepted.get(group.register)?.proposal.value;
+  const ids = stored && "volumes" in stored ? stored.volumes[name]?.upToDate ?? [] : [];
+  const idOf = (node: string) =>
+    (node === state.self.node
+      ? state.replicas.get(name)
+      : state.membership.peers.get(node)?.heartbeat?.replicas[name])?.replicaId;
+  const nodes = replicas.map(({ node }) => node);
+  // The members that no reachable node has must be those of the unreachable nodes.
+  const unheard = nodes.filter((node) => !idOf(node));
+  const missing = ids.filter((id) => !nodes.some((node) => idOf(node) === id));
+  if (ids.length === 0 || missing.length > 0 && missing.length !== unheard.length) return {};
+  return {
+    lastUpToDate: nodes.filter((node) =>
+      idOf(node) ? ids.includes(idOf(node)!) : missing.length > 0
+    ),
   };
 }
 

@@ -8,6 +8,7 @@
  *
  * Each folder imports only from the folders listed before it:
  * - `protocol/`: messages, records, ballots and protocol versions.
+ * - `power/`: the supply of a node, computed from the readings of its UPSes.
  * - `ownership/`: which node should own a group, and why, computed from facts alone.
  * - `state/`: the data that is kept between steps.
  * - `register/`: one CASPaxos register per group and one for the cluster, with the acceptor, the
@@ -29,6 +30,7 @@
  *
  * @module
  */
+import { drivePower, handleUps } from "./groups/battery_shutdown.ts";
 import { failedBefore, failureMended } from "./groups/failures.ts";
 import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease.ts";
@@ -68,6 +70,7 @@ import {
 import type { Group } from "./state/group_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
 import { createMembership } from "./state/peer_state.ts";
+import { createPower } from "./state/power_state.ts";
 import { createRegister, type Outcome, type Register } from "./state/register_state.ts";
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing, handleFenced } from "./voters/fencing.ts";
@@ -148,6 +151,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     unready: {},
     reach: {},
     unfit: null,
+    power: createPower(),
     voters: createVoters(),
     inbox: [],
     effects: firstEffects(init, maintenance),
@@ -235,6 +239,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       state.reach = event.targets;
       state.urgent = true;
       return;
+    case "ups":
+      return handleUps(state, event.id, event.report);
     case "carrier":
       state.fencing.hasCarrier = event.present;
       return;
@@ -363,6 +369,7 @@ function drive(state: ClusterState): void {
   driveMissedPush(state);
   followMaintenance(state);
   askNowAndThen(state);
+  drivePower(state);
   const have = hasQuorum(state);
   if (have !== (state.quorumSince !== null)) state.urgent = true;
   state.quorumSince = have ? state.quorumSince ?? state.now : null;

@@ -4,6 +4,7 @@
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { powerOf } from "./groups/power_risk.ts";
 import { statedSearches } from "./groups/search.ts";
 import { hearShutdown } from "./groups/shutdown_plan.ts";
 import { hearLaterEpochs } from "./groups/superseded.ts";
@@ -40,6 +41,7 @@ export function heartbeatDue(state: ClusterState): boolean {
 /** Sends a heartbeat; the own voter grants what it asks in the same moment. */
 export function sendHeartbeat(state: ClusterState): void {
   const asks = leaseAsks(state);
+  const power = powerOf(state, state.self.node);
   const heartbeat: Heartbeat = {
     type: "HEARTBEAT",
     heard: heardFrames(state),
@@ -68,6 +70,7 @@ export function sendHeartbeat(state: ClusterState): void {
     failed: statedFailures(state),
     ...statedSearches(state),
     reach: state.reach,
+    ...(power && { power }),
     ...statedVotes(state),
     ...(state.voteTime < state.timing.keepalive / 4 ? {} : { voteTime: Math.ceil(state.voteTime) }),
     ...(state.unfit === null ? {} : { unfit: state.unfit.slice(0, REASON_MOST) }),

@@ -2,7 +2,8 @@
  * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
  * it, or after a time limit. `groups/shutdown_plan.ts` begins the shutdown.
  */
-import { awaitsFollowers, awaitsTurn } from "./groups/shutdown_plan.ts";
+import { batteryEnding } from "./groups/battery_shutdown.ts";
+import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
 import { stopTimeOf } from "./groups/stop_time.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
@@ -25,12 +26,10 @@ export function driveShutdown(state: ClusterState): void {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isCounted(state);
     if (!isSettled && now - shutdown.idleAt < 3 * timing.deadtime) return;
-    if ((isNeeded(state) || awaitsTurn(state)) && now - shutdown.at < patienceOf(state)) return;
+    const waits = isNeeded(state) || awaitsTurn(state) || staysForSurvivor(state);
+    if (waits && now - shutdown.at < patienceOf(state)) return;
     if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
-    if (shutdown.plan !== null && !shutdown.plan.done) {
-      shutdown.plan = { ...shutdown.plan, done: true };
-      state.urgent = true;
-    }
+    concludePlan(state);
     // Ended without a last word, the others would learn of the release only after deadtime.
     if (state.urgent || state.lastHeartbeat < shutdown.idleAt) return;
     shutdown.done = true;
@@ -43,6 +42,7 @@ export function driveShutdown(state: ClusterState): void {
   const late = shutdown.stoppedAt !== null && now - shutdown.stoppedAt >= 3 * timing.deadtime;
   if (!late && now - shutdown.at < patienceOf(state)) return;
   shutdown.done = true;
+  concludePlan(state);
   const names = busy.map(({ config }) => config.name).join(", ") ||
     "A group that was being taken over";
   const text = running
@@ -54,6 +54,15 @@ export function driveShutdown(state: ClusterState): void {
     node: state.self.node,
   });
   emit(state, { type: "shutdownDone" });
+}
+
+/** Tells the other nodes of the plan that this agent is about to exit, and what follows. */
+function concludePlan(state: ClusterState): void {
+  const { shutdown } = state;
+  if (!shutdown?.plan || shutdown.plan.done) return;
+  const ending = shutdown.plan.action === "battery" && { ending: batteryEnding(state) };
+  shutdown.plan = { ...shutdown.plan, done: true, ...ending };
+  state.urgent = true;
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */

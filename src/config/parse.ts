@@ -20,7 +20,8 @@ import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
-import { readTable, table } from "./syntax/schema.ts";
+import { readTable, table, type TableReader } from "./syntax/schema.ts";
+import { readPower } from "./sections/power.ts";
 import { readStatus } from "./sections/status.ts";
 import { readToml, type TomlTable } from "./syntax/toml.ts";
 import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./types.ts";
@@ -88,10 +89,7 @@ export function parseConfig(
           "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
       );
     }
-    const statusTable = reader.optional("status", table)?.value;
-    const status = statusTable && readStatus(statusTable, volumes.volumes, problems);
-    const notifyTable = reader.optional("notify", table)?.value;
-    const notify = notifyTable && readNotify(notifyTable, nodes, problems);
+    const optional = readOptional(reader, nodes, volumes, problems);
     if (written === undefined) return undefined;
     const slow = slowLine(nodes.nodes, room, written.deadtime);
     if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
@@ -101,14 +99,28 @@ export function parseConfig(
       nodes: nodes.nodes,
       volumes: withDevices(volumes.volumes, groups),
       groups,
-      // Without it the hash is the one that programs which do not know it make.
-      ...(status !== undefined && { status }),
-      ...(notify !== undefined && { notify }),
+      ...optional,
     };
     return { file, hash: hash(checked, volumes), paths: pathsConfig, ...checked };
   });
   const list = problems.list();
   return config === undefined || problems.failed ? { problems: list } : { config, problems: list };
+}
+
+/** A missing table leaves no key, so the hash is the same as in versions that do not know it. */
+function readOptional(
+  reader: TableReader,
+  nodes: NodeSet,
+  { volumes }: VolumeSet,
+  problems: Problems,
+): Pick<Config, "status" | "notify" | "power"> {
+  const statusTable = reader.optional("status", table)?.value;
+  const status = statusTable && readStatus(statusTable, volumes, problems);
+  const notifyTable = reader.optional("notify", table)?.value;
+  const notify = notifyTable && readNotify(notifyTable, nodes, problems);
+  const powerTable = reader.optional("power", table)?.value;
+  const power = powerTable && readPower(powerTable, [...nodes.declared.keys()], problems);
+  return { ...(status && { status }), ...(notify && { notify }), ...(power && { power }) };
 }
 
 /** The quorum mode of a section that has mistakes elsewhere. */

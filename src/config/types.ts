@@ -5,6 +5,7 @@
  * @module
  */
 import type { NotifyConfig } from "./notify_types.ts";
+import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
 
 export type * from "./resource_types.ts";
@@ -41,6 +42,8 @@ export interface Config {
   readonly groups: readonly GroupConfig[];
   /** Absent: agents answer only on their unix sockets. */
   readonly status?: StatusConfig;
+  /** Absent: no node has a UPS. */
+  readonly power?: PowerConfig;
   /** Absent: only `cluster.alert` sends notifications. */
   readonly notify?: NotifyConfig;
 }

@@ -8,6 +8,7 @@ import { AGENT_RULES, GUARD_RULES, WATCHDOG_RULES } from "./agent_rules.ts";
 import type { Explanation } from "./explanation.ts";
 import { DECISION_RULES, LIFE_RULES, RESOURCE_RULES } from "./group_rules.ts";
 import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
+import { POWER_RULES } from "./power_rules.ts";
 import { CLIENT_RULES, DISK_RULES, REPLICA_RULES } from "./volume_rules.ts";
 
 /** The rules by subject, in the order of the manual. */
@@ -23,6 +24,7 @@ export const CHAPTERS = {
   "Agents": AGENT_RULES,
   "Guards": GUARD_RULES,
   "Watchdogs": WATCHDOG_RULES,
+  "Power": POWER_RULES,
 } as const;
 
 type Chapter = typeof CHAPTERS[keyof typeof CHAPTERS];

@@ -28,7 +28,8 @@ export const SOCKET = "agent.sock";
 /** A command is answered within this time, in milliseconds, done or not. */
 export const COMMAND_TIMEOUT = 60_000;
 
-const LOCK = "agent.lock";
+/** A file in the runtime directory that exists from the start of the first agent after a boot. */
+export const LOCK = "agent.lock";
 /** How often is looked whether the socket is still there, in milliseconds. */
 const LOOK = 2000;
 const MAX_BODY = 64 * 1024;
@@ -189,7 +190,8 @@ function listenPrivately(
   return underUmask(0o177, () => Deno.serve({ path, onListen: () => {} }, handler));
 }
 
-function underUmask<T>(mask: number, make: () => T): T {
+/** Calls `make` with a different umask. */
+export function underUmask<T>(mask: number, make: () => T): T {
   const before = Deno.umask(mask);
   try {
     return make();

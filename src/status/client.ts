@@ -8,6 +8,9 @@ import { COMMAND_TIMEOUT, SOCKET } from "./api.ts";
  */
 const PATIENCE = { GET: 5_000, POST: COMMAND_TIMEOUT + 5_000 };
 
+/** A file in the runtime directory. It has the reason while the agent waits for mains power. */
+export const POWER_FILE = "awaiting-mains";
+
 /** No agent could be asked. */
 export class AgentUnreachable extends Error {
   override readonly name = "AgentUnreachable";
@@ -46,7 +49,8 @@ export async function request(
   } catch (error) {
     if (error instanceof AgentRefused) throw error;
     throw new AgentUnreachable(
-      whyUnreachable(socket, error, limit.signal.aborted ? PATIENCE[method] : null),
+      await Deno.readTextFile(`${runtimeDir}/${POWER_FILE}`).catch(() => "") ||
+        whyUnreachable(socket, error, limit.signal.aborted ? PATIENCE[method] : null),
       { cause: error },
     );
   } finally {

@@ -13,6 +13,7 @@ import type {
   NodeState,
 } from "../cluster/protocol/messages.ts";
 import type { Finding } from "../cluster/protocol/config_hints.ts";
+import type { StatedPower } from "../cluster/protocol/power.ts";
 import type { ClusterHealth } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
@@ -184,6 +185,8 @@ export interface NodeStatus {
   readonly opening?: true;
   /** The conditions that only that node can see. Absent for the reporting node and older agents. */
   readonly findings?: readonly Finding[];
+  /** The power supply, as the node last reported it. Absent if the node has no UPS. */
+  readonly power?: StatedPower;
 }
 
 /** One heartbeat link of a node. */
@@ -274,6 +277,8 @@ export interface VolumeStatus {
   readonly peers: readonly PeerStatus[];
   /** Nodes that hold every acknowledged write. */
   readonly upToDate: readonly string[];
+  /** While the cluster state is unknown: `upToDate` as the reporting node last stored it. */
+  readonly lastUpToDate?: readonly string[];
   readonly generation: string;
   /** I/O waits: for the lease, for a peer, or for the record. */
   readonly frozen?: boolean;

@@ -25,7 +25,8 @@ import type {
   ReplicaHealth,
   VoterLogRecord,
 } from "../cluster/protocol/messages.ts";
-import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
+import { SUPPLIES } from "../cluster/protocol/power.ts";
+import { BATTERY_ENDINGS, SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import {
   count,
   flag,
@@ -146,6 +147,14 @@ export const reservation: Shape<Reservation> = object(
   "drop",
 );
 
+const upsReport = object({
+  reading: optional(
+    object({ status: name, charge: optional(count), runtime: optional(count) }, "drop"),
+  ),
+  error: optional(text(0, TEXT_MAX)),
+  warning: optional(text(0, TEXT_MAX)),
+}, "drop");
+
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -181,9 +190,15 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   phase: oneOf("starting", "running", "stopping"),
   shutdown: optional(object({
     runs: map(name, count),
-    action: oneOf(...SHUTDOWN_ACTIONS),
+    action: oneOf(...SHUTDOWN_ACTIONS, "battery"),
     turn: count,
     done: optional(flag),
+    ending: optional(oneOf(...BATTERY_ENDINGS)),
+  }, "drop")),
+  power: optional(object({
+    supply: oneOf(...SUPPLIES),
+    recent: optional(flag),
+    ups: map(name, upsReport),
   }, "drop")),
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),

@@ -67,7 +67,7 @@ export function edited(
 }
 
 /** How often any node has logged a rule. */
-export function logged(world: World, rule: string): number {
+export function logged(world: Pick<World, "nodes">, rule: string): number {
   return [...world.nodes.values()].flatMap(({ notes }) => notes)
     .filter((note) => note.rule === rule).length;
 }
@@ -78,7 +78,11 @@ export function reason(world: World, node: string, group = "web"): string {
 }
 
 /** Waits until all of these groups run, and returns whether they did so and then stayed in place. */
-export function runsAndStays(world: World, groups: readonly string[], limit: number): boolean {
+export function runsAndStays(
+  world: Pick<World, "now" | "nodes" | "owner" | "run">,
+  groups: readonly string[],
+  limit: number,
+): boolean {
   const owners = () => groups.map((name) => world.owner(name));
   for (const end = world.now + limit; world.now < end;) {
     if (owners().includes(null)) {

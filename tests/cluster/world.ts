@@ -24,6 +24,8 @@ export interface WorldOptions {
   readonly wire?: Wire;
   /** What an agent started outlives it. */
   readonly guards?: boolean;
+  /** `power`: both replicas may lose power together, and with it the unflushed writes. */
+  readonly loses?: "nothing" | "power";
 }
 
 /** Nothing is asked of data that a person gives up. */
@@ -43,7 +45,9 @@ export class World extends Conditions {
   watch: (() => void) | null = null;
   readonly #world: Simulated;
 
-  constructor({ config, seed = 1, drift = false, wire, guards = false }: WorldOptions) {
+  constructor(
+    { config, seed = 1, drift = false, wire, guards = false, loses = "nothing" }: WorldOptions,
+  ) {
     super();
     this.config = config;
     const { keepalive, deadtime, quorum: mode } = config.cluster;
@@ -53,7 +57,7 @@ export class World extends Conditions {
     world.fences = new ScriptedFences(world, this);
     world.registers = new RegisterWatch(config.nodes.length, mode === "survivor");
     for (const name of ["data", ...config.volumes.map(({ name }) => name)]) {
-      world.histories.set(name, new History("nothing"));
+      world.histories.set(name, new History(loses));
     }
     world.onNote = (who, note) => this.node(who).notes.push(note);
     world.checkOneOwner = () => this.#checkOneOwner();

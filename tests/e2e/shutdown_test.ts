@@ -5,7 +5,7 @@ import { e2eTest } from "./network.ts";
 import { say } from "./restarts.ts";
 
 e2eTest(
-  "the cluster shuts down without a failover, and starts again in the opposite order",
+  "the cluster shuts down without a failover, and starts again in a different order",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -38,7 +38,12 @@ e2eTest(
       }
       assert.ok(await cluster.sameData());
 
-      for (const node of [witness, beta, alpha]) node.start();
+      beta.start();
+      const hint = /alpha and beta both had the newest data .* alpha may have continued alone/;
+      await cluster.until("beta reports why it waits", async () => {
+        return hint.test((await beta.status())?.health?.problems[0]?.consequence ?? "");
+      });
+      for (const node of [witness, alpha]) node.start();
       await cluster.waitInSync(await cluster.waitForAnyOwner());
     }),
 );

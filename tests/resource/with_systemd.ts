@@ -41,7 +41,8 @@ async function rootOf(system: System): Promise<string> {
   return root;
 }
 
-async function outputOf(command: Deno.Command): Promise<{ code: number; said: string }> {
+/** Runs a command to its end. */
+export async function outputOf(command: Deno.Command): Promise<{ code: number; said: string }> {
   const { code, stdout, stderr } = await command.output();
   return { code, said: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }

@@ -89,11 +89,13 @@ const [node1, node2] = DOCUMENT.nodes;
 const quality = { received: 90, lost: 10, loss: 0.1, roundTripMs: 1.234 };
 
 /** A document in which every metric has a value. */
+const reading = { status: "OL", charge: 100, runtime: 1800 };
+const power = { supply: "mains", ups: { rack: { reading } } } as const;
 const full: StatusDocument = {
   ...document,
   version: "1.2.3",
   maintenance: true,
-  nodes: [node1!, {
+  nodes: [{ ...node1!, power }, {
     ...node2!,
     state: "standby",
     links: node2!.links.map((link) => ({ ...link, ...quality })),

@@ -219,7 +219,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     number: 218,
     name: "nobody-stays",
     ...LAST_OUT,
-    patches: [{ file: SHUTDOWN, before: "if ((isNeeded(state) ||", after: "if ((false ||" }],
+    patches: [{ file: SHUTDOWN, before: "= isNeeded(state) ||", after: "= false ||" }],
   },
   {
     number: 219,

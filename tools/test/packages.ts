@@ -37,6 +37,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "nbd-client": ["nbd-client"],
   "nbdkit": ["nbdkit"],
   "nftables": ["nft"],
+  "nut-server": ["/lib/nut/upsd", "/lib/nut/dummy-ups"],
   "openipmi": ["ipmi_sim"],
   "openssh-client": ["ssh"],
   "openssh-server": ["sshd", "/usr/sbin/sshd"],

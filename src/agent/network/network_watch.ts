@@ -4,33 +4,41 @@
  *
  * A node that has lost its network must let its peer fence first. The ordinary ping interval is
  * too long to detect the loss before deadtime, so the checks are faster while the peer is late.
+ *
+ * The polls of upsd start and end together with these checks.
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { interfaceOf } from "../../resource/kinds/ip.ts";
+import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
 
 /** What the watch needs of the agent. */
 export interface NetworkPorts {
   /** The name of this node. */
   readonly node: string;
-  /** A `reach` or `carrier` event for the core. */
+  /** A `reach`, `carrier` or `ups` event for the core. */
   event(event: ClusterEvent): void;
   /** For the log and the event journal. */
   note(level: Note["level"], rule: Note["rule"], text: string): void;
 }
 
-/** The ping targets and the carrier of this node. */
+/** The ping targets, the carrier and the UPSes of this node. */
 export class NetworkWatch {
   readonly #ports: NetworkPorts;
   readonly #pinger: Pinger;
+  readonly #upses: UpsWatch;
   #carrierCheckedAt = -Infinity;
 
   /** Checks nothing before `follow`. */
   constructor(ports: NetworkPorts) {
     this.#ports = ports;
+    this.#upses = new UpsWatch(
+      ports.node,
+      (id, report) => ports.event({ type: "ups", id, report }),
+    );
     this.#pinger = new Pinger({
       reach: (targets) => ports.event({ type: "reach", targets }),
       unable: (family, reason) => {
@@ -42,9 +50,10 @@ export class NetworkWatch {
     });
   }
 
-  /** Uses the ping targets of this configuration from now on. */
+  /** Uses the ping targets and the UPSes of this configuration from now on. */
   follow(config: Config): void {
     this.#pinger.follow(config);
+    this.#upses.follow(config.power);
   }
 
   /** Called after each step of the core. */
@@ -62,6 +71,7 @@ export class NetworkWatch {
   /** Ends all checks. */
   close(): void {
     this.#pinger.close();
+    this.#upses.close();
   }
 }
 

@@ -61,6 +61,9 @@ function describe(state: ClusterState, group: Group): string | null {
   if ((own?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
     return failover(`${node} reaches more ping targets`);
   }
+  if ((before?.powerRisk ?? 0) > (own?.powerRisk ?? 0)) {
+    return `Switchover: ${moved} because ${from} is on battery`;
+  }
   // Only the previous owner knows whether the reason was a failback, a constraint or a resync.
   return group.config.prefer[0] === node
     ? `Switchover: ${moved}, which is its preferred node`

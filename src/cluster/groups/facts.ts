@@ -16,6 +16,7 @@ import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, reachOf } from "./calm.ts";
 import { conflictAt } from "./conflicts.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
+import { powerRisk } from "./power_risk.ts";
 import { usesElsewhere } from "./volume_uses.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
@@ -232,6 +233,7 @@ function nodeFacts(
       ...(state.unfit !== null && { unfit: state.unfit }),
       reaches: reachOf(group.config.ping, state.reach),
       betterFor: 0,
+      powerRisk: powerRisk(state, node),
       sameConfig: true,
       oldFile: state.oldFile.includes(group.config.name),
       replicas: ownReplicas(state),
@@ -251,6 +253,8 @@ function nodeFacts(
     ...(peer.heartbeat?.unfit !== undefined && { unfit: peer.heartbeat.unfit }),
     reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
     betterFor: heldFor(group.betterSince, node, state.now),
+    powerRisk: powerRisk(state, node),
+    unready: Object.hasOwn(peer.heartbeat?.unready ?? {}, group.config.name),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
     cutOff: alive && isCutOff(state, peer),

@@ -69,6 +69,20 @@ export function awaitsTurn(state: ClusterState): boolean {
   });
 }
 
+/**
+ * Whether a witness stays for a node that keeps running. That node needs the witness's vote to take
+ * the released groups, and to remove the stopped replicas from the in-sync sets.
+ */
+export function staysForSurvivor({ shutdown, membership, now, timing }: ClusterState): boolean {
+  if (shutdown?.plan?.turn !== TURN.witness) return false;
+  const peers = [...membership.peers.values()];
+  return peers.some((peer) => isAlive(peer) && peer.heartbeat?.phase === "running") &&
+    peers.some(({ node, incarnation, heartbeat, lastHeard }) =>
+      shutdown.plan?.runs[node] === incarnation && heartbeat?.shutdown?.turn === TURN.active &&
+      now - (lastHeard ?? 0) < 3 * timing.deadtime
+    );
+}
+
 /** Whether a shutdown stops the group now. Groups that depend on it stop first, on any node. */
 export function isShutDown(state: ClusterState, { config: { name } }: Group): boolean {
   const { shutdown, now, config, timing } = state;

@@ -28,6 +28,7 @@ import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { objectionToEnd } from "./maintenance.ts";
 import { clusterChange, isCurrent } from "./progress.ts";
+import { powerRisk } from "../groups/power_risk.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
@@ -281,12 +282,8 @@ function move(
       return refuse(state, pending, error);
     }
     const now = ranked.find(({ node }) => node === owner);
-    if (chosen.node !== owner && (chosen.reaches ?? 0) < (now?.reaches ?? 0)) {
-      const error = `${chosen.node} reaches ${chosen.reaches ?? 0} ping targets of group ${name} ` +
-        `and ${owner} reaches ${now?.reaches}, so the group would move back. Fix the network of ` +
-        `${chosen.node} first`;
-      return { done: true, error };
-    }
+    const worse = now === undefined ? null : whyWorse(state, name, chosen, now);
+    if (worse !== null) return { done: true, error: worse };
     // No node holds that against itself, but the owner does, and would never let go.
     const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
     if (chosen.node !== owner && against !== null) {
@@ -354,4 +351,18 @@ function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Pr
   if (cleanups >= pending.cleanups) return { done: true };
   const change = plainChange("cleanup", record, { cleanups: cleanups + 1 });
   return { register: group.register, change };
+}
+
+/** Why the ranking would not leave a group on `to`, or null if it would. */
+function whyWorse(state: ClusterState, group: string, to: Ranked, from: Ranked): string | null {
+  if ((to.reaches ?? 0) < (from.reaches ?? 0)) {
+    return `${to.node} reaches ${to.reaches ?? 0} ping targets of group ${group} and ` +
+      `${from.node} reaches ${from.reaches}, so the group would move back. Fix the network of ` +
+      `${to.node} first`;
+  }
+  const isNoBetter = (to.reaches ?? 0) === (from.reaches ?? 0);
+  return isNoBetter && powerRisk(state, to.node) > powerRisk(state, from.node)
+    ? `${to.node} is on battery or has only just regained mains power, so the group stays on ` +
+      `${from.node}. Repeat the command when ${to.node} has steady mains power`
+    : null;
 }

@@ -3,6 +3,7 @@ import type { GroupRecord } from "../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumesObjection } from "./record_volumes.ts";
+import { POWER_RISK } from "../protocol/power.ts";
 import { failureText } from "../protocol/wording.ts";
 
 /** What stands against a node that the list of voters lacks. */
@@ -46,10 +47,17 @@ export function rankReceivers(input: OwnershipInput): Ranked[] {
   );
 }
 
-/** Puts those that reach fewer ping targets after those that reach more; otherwise the order stays. */
+/** Sorts by the ping targets that a node reaches, then by its power supply; otherwise the order stays. */
 export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranked[] {
   const score = ({ reaches }: Ranked) => reaches ?? input.group.ping.length;
-  return ranked.toSorted((a, b) => score(b) - score(a));
+  return ranked.toSorted((a, b) =>
+    score(b) - score(a) || riskOf(input, a.node) - riskOf(input, b.node)
+  );
+}
+
+/** How much a node is avoided because of its power supply. */
+export function riskOf(input: OwnershipInput, node: string): number {
+  return factsOf(input, node)?.powerRisk ?? POWER_RISK.none;
 }
 
 /** The operator's choice, where it was stopped, `prefer`, then the other candidates in file order. */

@@ -15,11 +15,13 @@ import {
   rankCandidates,
   type Ranked,
   rankReceivers,
+  riskOf,
 } from "./candidates.ts";
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
 import type { NodeFacts, OwnershipInput, Standing } from "./input.ts";
 import { ownerLives } from "./record_volumes.ts";
+import { leaveBattery } from "./battery.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
@@ -87,7 +89,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
   }
   // Somebody may be working on its volumes.
   if (input.bare) return staysStopped(input);
-  const better = connectivity(input, own, others);
+  const better = connectivity(input, own, others) ?? leaveBattery(input, own, others[0]);
   if (better !== null) return better;
   const bestRank = ranked.findIndex(({ node }) => node === best);
   if (wanted !== self.node && best !== undefined && bestRank < ownRank) {
@@ -137,6 +139,8 @@ function connectivity(
 function failback(input: OwnershipInput, best: string): Decision | null {
   const { group, nodes, settleTime, rests } = input;
   if (group.failback === "never" || !group.prefer.includes(best)) return null;
+  // A short outage changes the ranks, but must not move the group.
+  if (riskOf(input, best) > 0 || riskOf(input, input.self.node) > 0) return null;
   const { aliveFor, calmFor, sameConfig } = nodes.find(({ node }) => node === best)!;
   if (!sameConfig) {
     // It may prefer this node, and give the group back at once, for ever.

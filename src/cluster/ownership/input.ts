@@ -29,6 +29,10 @@ export interface NodeFacts {
   readonly reaches: number | null;
   /** Milliseconds since when it has reached more of them than this node. */
   readonly betterFor: number;
+  /** One of `POWER_RISK` in `protocol/power.ts`; absent: none. */
+  readonly powerRisk?: number;
+  /** It reports that it lacks something that the group needs. */
+  readonly unready?: boolean;
   /** It runs the same configuration as this node, or has not said which. */
   readonly sameConfig: boolean;
   /** It missed a push that changed the group's addresses or volumes. */

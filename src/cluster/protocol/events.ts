@@ -17,6 +17,7 @@ import type {
   VoterLogRecord,
 } from "./messages.ts";
 import type { OperatorCommand } from "./operator_command.ts";
+import type { UpsReport } from "./power.ts";
 
 /** Everything that can happen to the core. */
 export type ClusterEvent =
@@ -89,6 +90,8 @@ export type ClusterEvent =
   | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
   /** Which ping targets answer this node; those that were not measured yet are left out. */
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
+  /** The result of a poll of one of this node's UPSes. */
+  | { readonly type: "ups"; readonly id: string; readonly report: UpsReport }
   /** Whether every network interface that a virtual IP address would use has a carrier. */
   | { readonly type: "carrier"; readonly present: boolean }
   /**

@@ -7,6 +7,7 @@
  */
 import type { ConfigHints } from "./config_hints.ts";
 import type { GroupHints } from "./group_hints.ts";
+import type { StatedPower } from "./power.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -211,6 +212,8 @@ export interface Heartbeat extends ConfigHints, GroupHints {
   readonly voteTime?: number;
   /** Why this node may run no group; absent: it may. */
   readonly unfit?: string;
+  /** Absent if the node has no UPS. */
+  readonly power?: StatedPower;
   /** How far this voter was when its run began, and is now, see `voters/seen_votes.ts`. */
   readonly votes?: { readonly begun: number; readonly now: number };
   /** Voters that were further than they say now. */

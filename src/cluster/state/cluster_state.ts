@@ -27,6 +27,7 @@ import type { PendingCommand } from "./command_state.ts";
 import { createGroup, type Group, volumesOf } from "./group_state.ts";
 import type { Fencing, Pair } from "./pair_state.ts";
 import type { Membership } from "./peer_state.ts";
+import type { PowerState } from "./power_state.ts";
 import { createRegister, type Outcome, type Register } from "./register_state.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -147,6 +148,7 @@ export interface ClusterState {
   reach: Readonly<Record<string, boolean>>;
   /** Why this node may run no group; null: it may. */
   unfit: string | null;
+  power: PowerState;
   /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
   readonly inbox: Message[];
   effects: ClusterEffect[];

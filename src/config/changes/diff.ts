@@ -95,6 +95,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   });
   groupsDiffer(running, next, node, add);
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
+  each("power", powerOf(running), powerOf(next), (_, text) => add("live", text));
   for (const text of notifyDiffers(running, next)) add("live", text);
   if (next.nodes.every(({ name }) => name !== node)) {
     found.restart.push(`nodes.${node}: ${node} is no longer listed in the configuration`);
@@ -217,6 +218,16 @@ function notifyDiffers(running: Config, next: Config): string[] {
   named("notify.channels", before, after, (_name, _part, text) => texts.push(text));
   const isReordered = JSON.stringify(running.notify) !== JSON.stringify(next.notify);
   return texts.length === 0 && isReordered ? ["notify: the table is written differently"] : texts;
+}
+
+/** `[power]`, with each UPS as one word. */
+function powerOf({ power }: Config): object {
+  if (power === undefined) return {};
+  const ups = Object.entries(power.ups).map(([node, all]) => [
+    node,
+    all.map(({ name, host, port }) => `${name}@${host.includes(":") ? `[${host}]` : host}:${port}`),
+  ]);
+  return { ...power, ups: Object.fromEntries(ups) };
 }
 
 /** `[status]` as it is written. */

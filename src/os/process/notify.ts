@@ -28,6 +28,8 @@ export interface ServiceManager {
   readonly notify: (state: string) => boolean;
   /** See {@linkcode watchdogInterval}. */
   readonly watchdogInterval: number | undefined;
+  /** Whether this process is a service of systemd that sends notifications. */
+  readonly isSystemd: boolean;
 }
 
 /**
@@ -38,7 +40,8 @@ export function takeServiceManager(): ServiceManager {
   const socketPath = Deno.env.get("NOTIFY_SOCKET") ?? "";
   const interval = watchdogInterval();
   for (const name of OWN_VARIABLES) Deno.env.delete(name);
-  return { notify: (state) => sdNotify(state, socketPath), watchdogInterval: interval };
+  const isSystemd = socketPath === "/run/systemd/notify";
+  return { notify: (state) => sdNotify(state, socketPath), watchdogInterval: interval, isSystemd };
 }
 
 /**

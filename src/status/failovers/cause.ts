@@ -1,7 +1,7 @@
 /** Determines why a group left a node, from what the cluster core knows while the group is down. */
 import { gatherFacts } from "../../cluster/groups/facts.ts";
 import { ownerLostSince } from "../../cluster/groups/lease.ts";
-import { factsOf } from "../../cluster/ownership/candidates.ts";
+import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
 import type { NodeRun } from "../../cluster/protocol/messages.ts";
 import { failureText } from "../../cluster/protocol/wording.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
@@ -60,6 +60,7 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
   if ((factsOf(facts, to)?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
     return failover(2, `${to} reaches more ping targets`);
   }
+  if (riskOf(facts, node) > riskOf(facts, to)) return planned(2, `${node} is on battery`);
   return group.config.prefer[0] === to
     ? planned(1, `${to} is its preferred node`)
     : planned(0, `${node} released it`);

@@ -58,6 +58,13 @@ const TABLE = {
   "watchdog-resetting": critical("A node is being reset by its watchdog."),
   "watchdog-failed": warning("The optional watchdog of a node cannot be used."),
   "state-directory": critical("The state directory of a node is full, unwritable or deleted."),
+  "on-battery": warning(
+    "A UPS has lost its mains power. The problem is critical when nodes shut down because of it.",
+  ),
+  "ups-unreadable": warning("A node cannot read the state of its UPS from upsd."),
+  "ups-degraded": warning(
+    "A UPS reports a fault such as a worn battery, or upsd refuses the configured login.",
+  ),
   "slow-votes": warning("A node needs a long time to store a vote, which delays failovers."),
   "link-down": warning("A heartbeat link is down between nodes that are online."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),

@@ -72,6 +72,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   return problem("group-down", "group", name, {
     ...down,
     summary: `Group ${name} ${is}${cause}`,
+    consequence: [down.consequence, ...survey.newestData([name])].join(". "),
     remedies: waysToStart(survey, group),
     planned: starting || isEmptied(survey, group),
   });

@@ -12,6 +12,7 @@ import { fenceProblems } from "./fence_problems.ts";
 import { forecastOf, isConstraint } from "./forecast.ts";
 import { groupProblems } from "./group_problems.ts";
 import { nodeProblems } from "./node_problems.ts";
+import { powerProblems } from "./power_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
 import { Survey } from "./survey.ts";
@@ -34,6 +35,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...membership,
     ...nodeProblems(survey),
     ...fenceProblems(survey),
+    ...powerProblems(survey),
     ...configProblems(survey),
     ...document.groups.flatMap((group) =>
       groupProblems(survey, group, explained.includes(group.name))

@@ -51,7 +51,10 @@ export function quorumProblems(survey: Survey): Problem[] {
 }
 
 /** Returns the steps that bring back an offline node. */
-export function restoreSteps({ name, stopping }: NodeStatus): Step[] {
+export function restoreSteps({ name, stopping, power }: NodeStatus): Step[] {
+  if (power !== undefined && power.supply !== "mains") {
+    return [manual(name, `Restore the mains power, and power on ${name} if it stays off`)];
+  }
   return [
     ...(stopping ? [] : [manual(name, `Power on ${name} and check its network connections`)]),
     run(name, "Start the agent if it is not running", "systemctl start bascule"),
@@ -65,7 +68,8 @@ function restoreAll({ offline }: Survey): Remedy {
 
 function missingNode(survey: Survey, node: NodeStatus): Problem {
   const { groups, volumes, quorum, starting } = survey.document;
-  const { name, stopping, heardAgo } = node;
+  const { name, stopping, heardAgo, power } = node;
+  const isDrained = (power?.supply ?? "mains") !== "mains";
   const replicas = volumes.filter((volume) => survey.replicasOf(volume).includes(name));
   const targets = groups.filter(({ candidates }) => candidates?.some(({ node }) => node === name));
   const hearing = survey.online.filter((other) => !stopping && survey.isHeardBy(node, other));
@@ -78,7 +82,9 @@ function missingNode(survey: Survey, node: NodeStatus): Problem {
     ...replicas.map((volume) => `Volume ${volume.name} is not replicated to ${name}`),
   ];
   return problem(stopping ? "node-stopped" : "node-unreachable", "node", name, {
-    summary: stopping ? `The agent on ${name} was shut down` : `Node ${name} is unreachable`,
+    summary: stopping
+      ? `The agent on ${name} was shut down${isDrained ? " during a power outage" : ""}`
+      : `Node ${name} is unreachable`,
     consequence: effects.join(". "),
     remedies: [remedy(`Bring back ${name}`, ...restoreSteps(node))],
     planned: starting === true && heardAgo === null,
@@ -95,7 +101,8 @@ function lostQuorum(survey: Survey): Problem {
     groups.every(({ state }) => state !== "frozen");
   const common = {
     consequence: `${node} cannot start or take over any group` +
-      (stops.length === 0 ? "" : `, and does not see ${listed(stops)} serving`),
+      (stops.length === 0 ? "" : `, and does not see ${listed(stops)} serving`) +
+      survey.newestData(stops).map((text) => `. ${text}`).join(""),
     remedies: offline.length === 0 ? [] : [restoreAll(survey), ...continueAlone(survey)],
     planned: starting || isShutdown || online.some((each) => each.name === node && each.stopping),
     stops,

@@ -102,6 +102,30 @@ export class Survey {
       !this.reports("disk-failed", name).some((each) => each.node === node);
   }
 
+  /** Tells which node has the newest data, for each volume of these groups that lacks a node. */
+  newestData(groups: readonly string[]): string[] {
+    const waiting = this.document.groups.filter(({ name }) => groups.includes(name));
+    return waiting.flatMap((group) => this.volumesOf(group)).flatMap((volume) => {
+      const replicas = this.replicasOf(volume);
+      const offline = replicas.filter((node) => !this.isOnline(node));
+      // The replica of a node that was never heard is listed by its id.
+      const members = volume.lastUpToDate ??
+        volume.upToDate.map((each) =>
+          replicas.includes(each) || offline.length > 1 ? each : offline[0]!
+        );
+      if (offline.length === 0 || members.length === 0) return [];
+      const data = `the newest data of volume ${volume.name}`;
+      const [only] = members;
+      if (members.length === 1) {
+        return replicas.includes(only!) ? [`Only ${only} is known to have ${data}`] : [];
+      }
+      return this.document.quorum.have ? [] : [
+        `${replicas.join(" and ")} both had ${data} when ${this.document.node} last had quorum, ` +
+        `but ${offline.join(" or ")} may have continued alone`,
+      ];
+    });
+  }
+
   /** Whether a group is serving its clients. */
   isServing({ name, state }: GroupStatus): boolean {
     return state === "running" && this.reports("group-frozen", name).length === 0;

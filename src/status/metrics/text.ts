@@ -9,6 +9,7 @@ import type { StatusDocument } from "../types.ts";
 import { CLUSTER_METRICS } from "./cluster.ts";
 import { GROUP_METRICS } from "./groups.ts";
 import { HEALTH_METRICS } from "./health.ts";
+import { POWER_METRICS } from "./power.ts";
 import type { Metric, Metrics, Sample } from "./metric.ts";
 import { VOLUME_METRICS } from "./volumes.ts";
 
@@ -18,6 +19,7 @@ export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 /** All metrics. */
 export const METRICS: Metrics = {
   ...HEALTH_METRICS,
+  ...POWER_METRICS,
   ...CLUSTER_METRICS,
   ...GROUP_METRICS,
   ...VOLUME_METRICS,

@@ -1,0 +1,34 @@
+/** The types of `[power]`. Durations are milliseconds. */
+
+/** What a node does when its agent has stopped because of a low battery. */
+export const POWER_ACTIONS = ["poweroff", "power-cycle", "wait"] as const;
+
+/** A UPS that an upsd serves. */
+export interface UpsConfig {
+  /** Equal on the nodes that share the UPS. A loopback address is replaced by the node's name. */
+  readonly id: string;
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+/** `[power]`. */
+export interface PowerConfig {
+  /** By node: one UPS for each power supply. A node that is absent has no UPS. */
+  readonly ups: Readonly<Record<string, readonly UpsConfig[]>>;
+  /** A user of upsd. Reading needs none. */
+  readonly user?: string;
+  readonly passwordFile?: string;
+  readonly pollInterval: number;
+  /** How long a UPS that was last seen on battery may be unreadable before it counts as empty. */
+  readonly unreachableTimeout: number;
+  /** How long a change between mains and battery must last before a group moves because of it. */
+  readonly moveAfter: number;
+  /** Percent. A lower charge causes a shutdown. */
+  readonly shutdownCharge: number;
+  /** A shorter remaining time causes a shutdown. */
+  readonly shutdownRuntime: number;
+  readonly action: typeof POWER_ACTIONS[number];
+  /** The instant command that cuts the power and restores it when there is mains power. */
+  readonly powerCycleCommand: string;
+}
