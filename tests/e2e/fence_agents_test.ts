@@ -7,7 +7,8 @@ import type { Node } from "./node.ts";
 import { say } from "./restarts.ts";
 
 const codes = async (node: Node) =>
-  (await node.status())?.health.problems.map(({ code }) => code) ?? [];
+  (await node.status())?.health.problems.filter(({ severity }) => severity !== "info")
+    .map(({ code }) => code) ?? ["no answer"];
 
 async function powerOn(cluster: Cluster, bmcs: Bmcs, node: Node): Promise<void> {
   await node.kill();

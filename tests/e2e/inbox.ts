@@ -64,8 +64,7 @@ cat >$name && mv $name $name.mail
   ): Promise<void> {
     let [arrived, wanted]: string[][] = [[], []];
     await this.#cluster.until("the expected mails", () => {
-      // Slow votes are a real problem of an overloaded test machine.
-      arrived = this.mails.map(({ what }) => what).filter((it) => !/ slow-votes:/.test(it)).sort();
+      arrived = this.mails.map(({ what }) => what).sort();
       wanted = (typeof expected === "function" ? expected(arrived) : expected).toSorted();
       return arrived.join() === wanted.join();
     }).catch(() => {

@@ -102,7 +102,7 @@ const SHARED: readonly (readonly [string, Change])[] = [
   ["DEGRADED node-standby:node2", node({ node2: { state: "standby" } })],
   ["DEGRADED node-joining:witness", node({ witness: { voter: false } })],
   ["DEGRADED node-unfit:node2", node({ node2: { unfit: "no watchdog" } })],
-  ["DEGRADED slow-votes:witness", node({ witness: { voteTime: 300 } })],
+  ["OK slow-votes:witness", node({ witness: { voteTime: 300 } })],
   ["DEGRADED ping-failed:node2", node({ node2: { reach: { "192.0.2.254": false } } })],
   ["DEGRADED config-mismatch:node1", { ...config({}), ...node({ node1: { config: "bbbb" } }) }],
   ["DEGRADED voters-outdated:web", config({ voters: "witness has no vote yet" })],

@@ -65,7 +65,9 @@ const TABLE = {
   "ups-degraded": warning(
     "A UPS reports a fault such as a worn battery, or upsd refuses the configured login.",
   ),
-  "slow-votes": warning("A node needs a long time to store a vote, which delays failovers."),
+  "slow-votes": info(
+    "A node recently needed a long time to store a vote. If that recurs, it delays failovers.",
+  ),
   "link-down": warning("A heartbeat link is down between nodes that are online."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
   "ping-failed": warning("A node cannot reach a ping target."),

@@ -5,7 +5,10 @@ import { restoreSteps } from "./quorum_problems.ts";
 import type { Report, Survey } from "./survey.ts";
 import type { Problem } from "./types.ts";
 
-/** Votes that take this many milliseconds are reported, because a failover needs several. */
+/**
+ * Votes that take this many milliseconds are reported, because a failover needs several. An idle
+ * cluster votes only every few minutes, so one slow write is reported for long, and is no alarm.
+ */
 const SLOW_VOTE = 250;
 
 /** Returns the problems of maintenance mode, of the reachable nodes and of their links. */
@@ -94,8 +97,8 @@ function hostProblems({ name, unfit, voteTime = 0, reach = {} }: NodeStatus): Pr
   }
   if (voteTime >= SLOW_VOTE) {
     found.push(problem("slow-votes", "node", name, {
-      summary: `${name} takes ${voteTime} ms to store a vote`,
-      consequence: "Failovers are delayed",
+      summary: `${name} recently took about ${voteTime} ms to store a vote`,
+      consequence: "If this recurs, failovers are delayed",
       remedies: [remedy(
         "Give the state directory a faster disk",
         manual(name, "Put the state directory (paths.state) on a disk that has no other load"),
