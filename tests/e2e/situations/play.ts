@@ -13,6 +13,8 @@ import { type Report, type Situation, SITUATIONS } from "./table.ts";
 
 /** The situations are divided among this many test files, which run in parallel. */
 const FILES = 3;
+/** How long a problem must last before it is notified, in milliseconds. This is the default. */
+const DELAY = 5000;
 const EXIT_CODES = { OK: 0, DEGRADED: 3, DOWN: 4 } as const;
 
 /** Registers the tests of one file. */
@@ -29,7 +31,7 @@ export function testSituations(file: number): void {
 }
 
 async function play(cluster: Cluster, situation: Situation): Promise<void> {
-  const inbox = new Inbox(cluster, "5s");
+  const inbox = new Inbox(cluster, `${DELAY}ms`);
   await install(cluster, situation);
   if (situation.start) await situation.start(cluster);
   else {
@@ -48,6 +50,10 @@ async function play(cluster: Cluster, situation: Situation): Promise<void> {
   }
   const observer = named(cluster, reports[0]![0].split(" ")[0]!);
   await checkCommands(cluster, observer, situation, reports[0]![1]);
+  if (situation.notifies.length === 0) {
+    const since = Date.parse((await observer.status())!.health!.problems[0]!.since!);
+    await cluster.until("an alarm would have been sent", () => Date.now() > since + 1.5 * DELAY);
+  }
   await inbox.holds(situation.notifies);
 
   const commands = await repair({
