@@ -9,6 +9,11 @@ export const AGENT_RULES = {
     "The agent cannot continue. It stops the node's groups and exits.",
     "Fix the cause that the message reports. systemd restarts the agent.",
   ),
+  "health-failed": soon(
+    "An internal error prevents the agent from evaluating problems and sending notifications. " +
+      "Groups and failovers are not affected.",
+    "Report the bug with the output of `bascule report`.",
+  ),
   "scheduling": soon(
     "The agent has no real-time priority, or cannot lock its memory. Under heavy load, other " +
       "nodes may declare the node dead.",

@@ -16,7 +16,7 @@ import { BackingFiles } from "./backing_files.ts";
 /** Milliseconds between two evaluations while nothing happens, and after an event. */
 const PAUSES = { idle: 1000, event: 50 } as const;
 
-/** Receives every evaluation, whether or not anything has changed. It must not throw. */
+/** Receives every evaluation, whether or not anything has changed. */
 export type HealthListener = (health: ClusterHealth, document: StatusDocument) => void;
 
 /** What the watch needs from the agent. */
@@ -41,6 +41,9 @@ export class HealthWatch {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isHurried = false;
   #closed = false;
+  #log: (note: Note) => void = () => {};
+  /** The last failure of an evaluation that was logged. */
+  #failure = "";
 
   constructor(config: Config, node: string, ports: HealthPorts) {
     this.#files = new BackingFiles(config, node, ports.opening);
@@ -66,6 +69,7 @@ export class HealthWatch {
 
   /** Wraps the function that logs events, so that an evaluation follows each of them. */
   following(log: (note: Note) => void): (note: Note) => void {
+    this.#log = log;
     return (note) => {
       log(note);
       if (note.level !== "debug") this.hurry();
@@ -96,9 +100,17 @@ export class HealthWatch {
     this.#isHurried = false;
     this.#schedule(PAUSES.idle);
     void this.#files.look().then((changed) => changed && this.hurry());
-    const document = this.status();
-    this.#ports.announce(forHeartbeat(findingsOf(document)));
-    for (const listener of this.#listeners) listener(document.health, document);
+    try {
+      const document = this.status();
+      this.#ports.announce(forHeartbeat(findingsOf(document)));
+      for (const listener of this.#listeners) listener(document.health, document);
+    } catch (error) {
+      // A bug in the reporting must not end the agent, least of all on every node at once.
+      if (String(error) === this.#failure) return;
+      this.#failure = String(error);
+      const text = `The health of the cluster could not be evaluated: ${this.#failure}`;
+      this.#log({ level: "error", rule: "health-failed", text, known: {} });
+    }
   }
 
   /** The core forgets a shutdown at the first frame of the next agent, before the node is online. */
