@@ -97,14 +97,15 @@ export function importConfiguration(
   surroundings: Surroundings,
   answers: Answers = {},
 ): Imported {
-  let { draft, account } = translate(files, new Draft(surroundings));
+  let { draft, roots } = translate(files, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
   // Names end up in many places, so it is simplest to know them from the start.
   if (realNames.size > 0) {
-    ({ draft, account } = translate(files, new Draft(surroundings, realNames)));
+    ({ draft, roots } = translate(files, new Draft(surroundings, realNames)));
   }
   applyAnswers(draft, answers);
   const gaps = finish(draft);
+  const account = accountOf(roots);
   const names = withIncluded(files).map(({ name }) => name);
   const preliminary = writeConfiguration(draft, account, names);
   const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
@@ -122,7 +123,7 @@ export function importConfiguration(
 const PASSWORD =
   /(?:passw(?:or)?d|secret|token)=[^\s…]|--passw|:\/\/[^\s/:]{1,64}:[^\s/@]{1,64}@|(?:mysql|redis-cli|curl)[^\n]{0,200}[ "](?:-p[^\s"]|-[au][ "])/i;
 
-function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; account: Account } {
+function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; roots: Item[] } {
   const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
   // Of files that include each other, the first one counts as the main file.
   const isMain = (file: SourceFile) => !included.has(file);
@@ -150,7 +151,7 @@ function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; 
     if (units !== PACEMAKER || !hasHaCf) { for (const unit of units) draft.oldUnits.add(unit); }
     return read(its, draft);
   });
-  return { draft, account: accountOf(roots) };
+  return { draft, roots };
 }
 
 function withIncluded(files: readonly SourceFile[]): SourceFile[] {

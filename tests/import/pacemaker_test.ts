@@ -133,5 +133,5 @@ Deno.test("import: crm prints some elements as XML, and pcs lists some twice", (
   assert.match(topOf(text), /0:6, "odd" of x/);
   const device = " Resource: power (class=stonith type=fence_apc)\n";
   const twice = `Cluster Name: a\nResources:\n Clone: c\n ${device}Stonith Devices:\n${device}`;
-  assert.match(topOf(imported(twice)), /"primitive power": no node is powered off/);
+  assert.match(topOf(imported(twice)), /"primitive power": it belongs to no data node/);
 });

@@ -10,6 +10,7 @@ import { argument, option } from "@optique/core/primitives";
 import { type NonEmptyString, string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import { defineCommand } from "../base/command.ts";
+import { fenceAgentOption } from "../init/fence_option.ts";
 
 const text = (name: `--${string}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });
@@ -46,6 +47,7 @@ export const importCommand = defineCommand(
       "NAME=IP,IP",
       message`The host name and addresses of the witness, a node that only votes.`,
     )),
+    fenceAgents: fenceAgentOption,
     fence: optional(text(
       "--fence",
       "PROGRAM",

@@ -5,11 +5,25 @@ import type { Gap } from "../../import/result/finish.ts";
 import { ImportError } from "../../import/tree/item.ts";
 import { askLine, printError } from "../base/output.ts";
 import { machineOf } from "../init/answers.ts";
+import { FENCE_AGENT_FORM, type FenceAgentAnswer, fenceAgentOf } from "../init/fence_option.ts";
 
 /** Reads `NAME=ADDRESS,ADDRESS`. */
 export function serverOf(text: string): Machine {
   const { name, hosts } = machineOf(text);
   return { name, addresses: hosts };
+}
+
+/**
+ * Reads the values of `--fence-agent`.
+ *
+ * @throws {ImportError} if one is malformed
+ */
+export function fenceAgentsOf(texts: readonly string[]): FenceAgentAnswer[] {
+  return texts.map((text) => {
+    const agent = fenceAgentOf(text);
+    if (agent === undefined) throw new ImportError(`--fence-agent: ${FENCE_AGENT_FORM}`);
+    return agent;
+  });
 }
 
 /** Asks about each gap until the answer is valid or empty, and returns the final result. */

@@ -6,7 +6,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { reasonOf, writeNewFile } from "../base/new_file.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
 import { readFiles, THIS_MACHINE } from "./old_files.ts";
-import { askForGaps, serverOf } from "./questions.ts";
+import { askForGaps, fenceAgentsOf, serverOf } from "./questions.ts";
 
 /** The options of the command. */
 export interface ImportOptions {
@@ -14,6 +14,7 @@ export interface ImportOptions {
   readonly output: string | undefined;
   readonly servers: readonly string[];
   readonly witness: string | undefined;
+  readonly fenceAgents: readonly string[];
   readonly fence: string | undefined;
   readonly survivor: boolean;
   readonly sizes: readonly string[];
@@ -33,9 +34,9 @@ export function runImport(options: ImportOptions): number {
 }
 
 function convert(
-  { files: paths, servers, witness, fence, survivor, sizes }: ImportOptions,
+  { files: paths, servers, witness, fenceAgents, fence, survivor, sizes }: ImportOptions,
 ): Imported {
-  const answers: Answers = {
+  const plain: Answers = {
     servers: servers.map(serverOf),
     witness: witness === undefined ? undefined : serverOf(witness),
     fence,
@@ -43,6 +44,7 @@ function convert(
     sizes,
   };
   try {
+    const answers = { ...plain, fenceAgents: fenceAgentsOf(fenceAgents) };
     const files = readFiles(paths);
     const run = (given: Answers) => importConfiguration(files, THIS_MACHINE, given);
     const canAsk = Deno.stdin.isTerminal() && Deno.stderr.isTerminal();

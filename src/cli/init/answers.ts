@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
+import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
 
 /** As they were typed, on a terminal or as options. */
 export interface Answers {
@@ -126,37 +127,29 @@ function machineMistakes(answers: Answers): OfOption[] {
   });
 }
 
-function fenceAgentOf(text: string) {
-  const [[node = "", agent = ""] = [], ...parameters] = text.split(",")
-    .map((part) => part.split(/=(.*)/s, 2));
-  return { node, agent, parameters };
-}
-
 function fenceMistakes({ servers, fenceAgents = [] }: Answers): OfOption[] {
   const names = servers.map((text) => machineOf(text).name);
   const agents = fenceAgents.map(fenceAgentOf);
-  const isMalformed = agents.some(({ node, agent, parameters }) =>
-    !names.includes(node) || agent === "" || parameters.some((pair) => pair.length < 2)
-  );
-  const lacking = names.find((name) => !agents.some(({ node }) => node === name));
-  // The text is not quoted, because it may contain a password.
+  const isMalformed = agents.some((each) => each === undefined || !names.includes(each.node));
+  const lacking = names.find((name) => !agents.some((each) => each?.node === name));
   const mistake = isMalformed
-    ? "use the form SERVER=AGENT,PARAMETER=VALUE, such as node1=ipmilan,ip=203.0.113.1"
+    ? FENCE_AGENT_FORM
     : agents.length > 0 && lacking !== undefined && `${lacking} needs a fence agent too`;
   return mistake === false ? [] : [[mistake, "--fence-agent"]];
 }
 
 /** A node's fence agents, as an array of tables. */
 function fenceLines(name: string, fenceAgents: readonly string[]): string[] {
-  return fenceAgents.map(fenceAgentOf).filter(({ node }) => node === name).flatMap((each) => [
-    `[[nodes.${tomlKey(name)}.fence]]`,
-    `agent = ${tomlString(each.agent)}`,
-    ...each.parameters.map(([key = "", value = ""]) =>
-      value.startsWith("@/")
-        ? `parameter_files.${tomlKey(key)} = ${tomlString(value.slice(1))}`
-        : `parameters.${tomlKey(key)} = ${tomlString(value)}`
-    ),
-  ]);
+  const lines = (table: string, values: ReadonlyMap<string, string>) =>
+    [...values].map(([key, value]) => `${table}.${tomlKey(key)} = ${tomlString(value)}`);
+  return fenceAgents.map(fenceAgentOf).flatMap((each) =>
+    each?.node !== name ? [] : [
+      `[[nodes.${tomlKey(name)}.fence]]`,
+      `agent = ${tomlString(each.agent)}`,
+      ...lines("parameters", each.parameters),
+      ...lines("parameter_files", each.files),
+    ]
+  );
 }
 
 function linesOf(answers: Answers): OfOption[] {

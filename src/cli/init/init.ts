@@ -26,6 +26,7 @@ import {
   gapsIn,
   mistakesIn,
 } from "./answers.ts";
+import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
 import { sizeThatFits } from "./own_disk.ts";
@@ -57,13 +58,7 @@ const answerOptions = object({
       message`The host name and addresses of the witness, a node that only votes.`,
     ),
   ),
-  fenceAgents: multiple(
-    text(
-      "--fence-agent",
-      "NODE=AGENT,NAME=VALUE",
-      message`For a two-node cluster: the fence agent that powers off a node, and its parameters. A value of the form @/PATH is read from that file. Specify it at least once for each node.`,
-    ),
-  ),
+  fenceAgents: fenceAgentOption,
   fence: optional(
     text(
       "--fence",

@@ -5,11 +5,12 @@
  * @module
  */
 
+import { ipmiPlugin, NO_EQUIVALENT } from "../result/fence_devices.ts";
 import type { Draft } from "../result/draft.ts";
 import { addPing, addressOf } from "../result/services.ts";
 import { effective, Item, rootOf, type SourceFile } from "../tree/item.ts";
 import { wordLines } from "../tree/lines.ts";
-import { explain, FENCING, LOGS, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
+import { explain, LOGS, notCarried, notNeeded, UNICAST } from "../tree/reasons.ts";
 import { takeDuration, takeTruth, truthOf } from "../tree/values.ts";
 
 const TIMES = ["keepalive", "deadtime", "warntime", "initdead"] as const;
@@ -32,7 +33,12 @@ const REASONS = [
   notCarried("realtime", "the agent uses real-time scheduling unless you set realtime = false"),
   notNeeded("respawn \\S+ \\S*/dopd", "the cluster tracks which replicas are in sync"),
   notCarried("respawn", "the program is no longer started; run it from systemd"),
-  notCarried("stonith(_host)?", FENCING),
+  notCarried("stonith_host", NO_EQUIVALENT),
+  notCarried(
+    "stonith",
+    "the file with the parameters of the device is not read; give each data node a fence " +
+      "(option --fence-agent)",
+  ),
   notCarried("deadping", "a group moves after ping_settle, which is 10 s by default"),
   notCarried(
     "bcast|mcast6?|udp",
@@ -100,6 +106,13 @@ function readDirective(item: Item, draft: Draft): void {
     const ip = addressOf(draft, args[1]!);
     if (ip !== undefined) draft.addToPool(item.take(2).value, ip);
     else item.lose("host names are not resolved; add the address to the node's links");
+  } else if (name === "stonith_host" && args[1] === "external/ipmi") {
+    // The first argument is the node that can reach the device. The plugin defines the order.
+    const names = ["hostname", "ipaddr", "userid", "passwd", "interface"];
+    const values = item.take(2 + names.length).args.slice(2);
+    const device = ipmiPlugin((wanted) => values[names.indexOf(wanted)]);
+    if (typeof device === "string") item.lose(device);
+    else draft.fenceDevices.push({ ...device, id: "", source: item, action: "reboot" });
   } else if (name === "serial") {
     for (const device of item.take(2).args.slice(0, 2)) {
       if (!draft.lines.includes(device)) draft.lines.push(device);

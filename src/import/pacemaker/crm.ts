@@ -1,5 +1,6 @@
 /** Parses the output of `crm configure show` into the tree of a CIB. */
 
+import { readCrmTopology } from "./topology_text.ts";
 import { type Item, type Place, refuse, rootOf, type SourceFile } from "../tree/item.ts";
 import {
   addAttribute,
@@ -113,6 +114,8 @@ export function readCrm(file: SourceFile): Item {
       const name = `rsc_${keyword.replace("ll", "l")}`;
       element = addElement(constraints, name, words.shift(), place);
       (keyword === "location" ? readLocation : readRelation)(words, element);
+    } else if (/^fencing[-_]topology$/.test(keyword)) {
+      readCrmTopology(words.until(END), addElement(root, "fencing-topology", undefined, place));
     } else if (keyword === "property") {
       readSet(words, element = addElement(config, "cluster_property_set", undefined, place));
     } else if (keyword === "rsc_defaults" || keyword === "op_defaults") {

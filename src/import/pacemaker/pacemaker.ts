@@ -6,6 +6,7 @@
  * @module
  */
 
+import { readFencing } from "./stonith.ts";
 import { NEEDS_PACEMAKER } from "../heartbeat/ha_cf.ts";
 import { type Draft, type GroupDraft, plainName } from "../result/draft.ts";
 import { tomlDuration } from "../result/toml.ts";
@@ -30,7 +31,7 @@ export function importPacemaker(roots: readonly Item[], draft: Draft): void {
   const contents = (name: string) => sections(name).flatMap(({ children }) => children);
   const pairs = (name: string, kind: string) => pairsOf(sections(name), kind);
   // The XML form has these sections even if they are empty.
-  for (const name of ["alerts", "acls", "tags", "fencing-topology"]) {
+  for (const name of ["alerts", "acls", "tags"]) {
     for (const empty of tops.flatMap((top) => top.all(name))) {
       if (empty.children.length === 0) empty.take();
     }
@@ -47,6 +48,7 @@ export function importPacemaker(roots: readonly Item[], draft: Draft): void {
   ];
   operationDefaults.get("timeout")?.dismiss("no imported operation inherits it");
   const resources = new Resources(contents("resources"), resourceDefaults, draft);
+  readFencing(resources.fenceDevices, sections("fencing-topology"), properties, draft);
   addGroups(resources, contents("constraints"), operationDefaults, draft);
   roots.forEach(explainCib);
 }

@@ -1,5 +1,6 @@
 /** Parses the output of `pcs config`, in the layouts of pcs 0.9 to 0.12, into the tree of a CIB. */
 
+import { readPcsTopology } from "./topology_text.ts";
 import { type Item, rootOf, type SourceFile } from "../tree/item.ts";
 import { addAttribute, addElement, addOperationSetting, addPair, wordsOf } from "./cib.ts";
 import { readConstraints, readRule } from "./pcs_constraints.ts";
@@ -14,7 +15,6 @@ const SETS = new Map([
 
 /** The sections that are reported as a whole, by the names that the CIB has for them. */
 const REPORTED = new Map([
-  ["Fencing Levels", "fencing-topology"],
   ["Alerts", "alerts"],
   ["Tags", "tags"],
   ["Ticket Constraints", "rsc_ticket"],
@@ -52,6 +52,8 @@ export function readPcs(file: SourceFile): Item {
       );
     } else if (label === "Cluster Properties") {
       readOptions(body, section("crm_config"), "cluster_property_set");
+    } else if (label === "Fencing Levels") {
+      readPcsTopology(body, section("fencing-topology"));
     } else if (REPORTED.has(label)) {
       const reported = body.length > 0 ? section(REPORTED.get(label)!) : root;
       for (const each of body) addUnknownLine(reported, each);

@@ -30,7 +30,12 @@ const PROPERTIES = [
     "(stonith|fencing)-watchdog-timeout",
     "a failover does not wait for a node to reset itself; see watchdog in [cluster]",
   ),
-  notCarried("(stonith|fencing)-[\\w-]+|[\\w-]+-fencing(-delay)?|fence-reaction", FENCING),
+  notCarried("(stonith|fencing)-(enabled|action|timeout)", FENCING),
+  notCarried(
+    "(stonith|fencing)-[\\w-]+|[\\w-]+-fencing(-delay)?|fence-reaction",
+    "bascule fences one node at a time, retries without a limit, and favours the active node " +
+      "in a fence race",
+  ),
   notNeeded(
     "no-quorum-policy (stop|demote)",
     "a node without quorum suspends I/O and removes its virtual IP addresses",
@@ -106,7 +111,6 @@ const ELEMENTS = [
   notNeeded("description", "it is only a comment"),
   notNeeded("resource-discovery", "it only limits where Pacemaker probes for the resource"),
   notCarried("utilization", UTILIZATION),
-  notCarried("fencing[-_]topology", FENCING),
   notCarried(
     "alerts?",
     "the alert is not run; add a channel to [notify], or set alert in [cluster]",

@@ -3,7 +3,7 @@
 import type { Draft } from "../result/draft.ts";
 import { addPing } from "../result/services.ts";
 import { type Item, OVERRIDDEN } from "../tree/item.ts";
-import { FENCING, hyphenated } from "../tree/reasons.ts";
+import { hyphenated } from "../tree/reasons.ts";
 import { takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
 
@@ -32,6 +32,8 @@ export interface Reference {
 /** The result of reading all resources. */
 export class Resources {
   readonly primitives: Primitive[] = [];
+  /** The resources of class `stonith`. */
+  readonly fenceDevices: Primitive[] = [];
   readonly references = new Map<string, Reference>();
   /** The primitives of each Pacemaker group. */
   readonly sequences: (readonly Primitive[])[] = [];
@@ -67,11 +69,8 @@ export class Resources {
     if (element.name !== "group") {
       const leaves = leavesOf(element);
       const types = leaves.map((leaf) => this.#agentOf(leaf).type);
-      if (leaves.every((leaf) => this.#agentOf(leaf).kind === "stonith")) {
-        element.lose(FENCING);
-        return this.#skip(element, "it applies to a fencing device");
-      }
-      if (!types.every((type) => type === "drbd" || isPing(type))) {
+      const isFencing = leaves.every((leaf) => this.#agentOf(leaf).kind === "stonith");
+      if (!isFencing && !types.every((type) => type === "drbd" || isPing(type))) {
         element.lose(whyNoClone(element, own, types.join(", ")));
         // A group of cloned resources can contain the ping resource.
         for (const leaf of leaves.filter((_, index) => isPing(types[index]!))) {
@@ -89,12 +88,11 @@ export class Resources {
   }
 
   /** Lets constraints refer to the contents of an element that is not carried over. */
-  #skip(element: Item, unneeded?: string): Reference {
-    const reference = { primitives: [], ...unneeded && { unneeded } };
+  #skip(element: Item): Reference {
     for (const member of element.children.filter(isResource)) {
-      this.references.set(member.value, this.#skip(member, unneeded));
+      this.references.set(member.value, this.#skip(member));
     }
-    return reference;
+    return { primitives: [] };
   }
 
   #sourcesOf(element: Item): readonly Item[] {
@@ -117,10 +115,6 @@ export class Resources {
   #readPrimitive(element: Item, top: Item, inherited: Pairs): Reference {
     const sources = this.#sourcesOf(element);
     const agent = this.#agentOf(element);
-    if (agent.kind === "stonith") {
-      element.lose(FENCING);
-      return { primitives: [], unneeded: "it applies to a fencing device" };
-    }
     const parameters = new Map<string, Item>();
     const meta = new Map(inherited);
     for (const source of sources.toReversed()) {
@@ -137,6 +131,10 @@ export class Resources {
     }
     if (agent.kind === "bundle") this.#skip(element);
     const primitive = { id: element.value, element, sources, agent, parameters, meta, top };
+    if (agent.kind === "stonith") {
+      this.fenceDevices.push(primitive);
+      return { primitives: [], unneeded: "every data node can use every fence device" };
+    }
     this.primitives.push(primitive);
     return { primitives: [primitive] };
   }

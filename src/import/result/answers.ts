@@ -3,6 +3,7 @@
 import { parseSize } from "../../config/syntax/units.ts";
 import { parseIp, whyNoHost } from "../../config/values/address.ts";
 import { isNodeName } from "../../config/values/names.ts";
+import type { AgentDraft } from "./fence_devices.ts";
 import { ImportError } from "../tree/item.ts";
 import type { Draft, NodeDraft } from "./draft.ts";
 
@@ -19,6 +20,8 @@ export interface Answers {
   readonly servers?: readonly Machine[];
   readonly witness?: Machine | undefined;
   readonly fence?: string | undefined;
+  /** Each replaces the devices that the old files have for its node. */
+  readonly fenceAgents?: readonly (AgentDraft & { readonly node: string })[];
   readonly survivor?: boolean;
   /** Each is `VOLUME=SIZE`, or only a size if there is one volume. */
   readonly sizes?: readonly string[];
@@ -93,7 +96,23 @@ export function applyAnswers(draft: Draft, answers: Answers): void {
     draft.cluster.quorum = survivor ? "survivor" : "fencing";
     if (fence !== undefined) draft.cluster.fence = fence;
   }
+  applyFenceAgents(draft, answers);
   for (const size of sizes) applySize(draft, size);
+}
+
+function applyFenceAgents(draft: Draft, { fenceAgents = [], fence, survivor }: Answers): void {
+  if (fenceAgents.length > 0 && (fence !== undefined || survivor)) {
+    throw new ImportError("--fence-agent cannot be combined with --fence or --survivor");
+  }
+  for (const agent of fenceAgents) {
+    const node = draft.findNode(agent.node);
+    if (node?.witness !== false) {
+      const data = draft.nodes.filter(({ witness }) => !witness).map(({ name }) => name);
+      // The text is not quoted, because it may contain a password.
+      throw new ImportError(`--fence-agent: begin with one of the data nodes ${data.join(", ")}`);
+    }
+    node.fence.push([agent]);
+  }
 }
 
 function addMachine(draft: Draft, { name, addresses }: Machine, option: string): NodeDraft {

@@ -6,6 +6,7 @@
  */
 
 import { isPlainName } from "../../config/values/names.ts";
+import type { Device, Level, MethodDraft } from "./fence_devices.ts";
 import type { Item } from "../tree/item.ts";
 
 /** Facts that are not in the files, but that this machine may know. */
@@ -52,6 +53,8 @@ export interface NodeDraft {
   readonly addresses: Set<string>;
   /** The devices of serial cables to the other node. */
   readonly lines: string[];
+  /** The methods with which other nodes fence it, in order. */
+  readonly fence: MethodDraft[];
 }
 
 /** One replica of a volume. */
@@ -93,6 +96,8 @@ export class GroupDraft {
   readonly neverWith = new Set<GroupDraft>();
   readonly resources: ResourceDraft[] = [];
   readonly volumes = new Set<VolumeDraft>();
+  /** The devices that it mounts although it has no volume. */
+  readonly sharedDisks: string[] = [];
   lastVolume: VolumeDraft | undefined;
 
   constructor(readonly name: string) {}
@@ -124,6 +129,8 @@ export class Draft {
   /** The volumes by every path of their DRBD device, and by the name of their DRBD resource. */
   readonly devices = new Map<string, VolumeDraft>();
   readonly resources = new Map<string, readonly VolumeDraft[]>();
+  readonly fenceDevices: Device[] = [];
+  readonly fenceLevels: Level[] = [];
   /** Whether a password was copied into the result. */
   hasPassword = false;
 
@@ -152,7 +159,7 @@ export class Draft {
     if (known !== undefined) return known;
     if (this.nodes.length >= MAX_NODES) source?.refuse("there are too many nodes for one cluster");
     const flags = { witness: false, isPlaceholder: false, isMember: false };
-    this.nodes.push({ name, ...flags, links: [], addresses: new Set(), lines: [] });
+    this.nodes.push({ name, ...flags, links: [], addresses: new Set(), lines: [], fence: [] });
     return this.nodes.at(-1)!;
   }
 

@@ -1,5 +1,6 @@
 /** Completes a draft after all files have been read, and lists the missing values. */
 
+import { assignDevices, chooseFencing } from "./fencing.ts";
 import type { Draft } from "./draft.ts";
 import { findLinks } from "./links.ts";
 
@@ -27,6 +28,8 @@ export function finish(draft: Draft): readonly Gap[] {
   adjustTimes(draft);
   checkNodes(draft);
   checkGroups(draft);
+  assignDevices(draft);
+  chooseFencing(draft);
   for (const [index, { replicas }] of draft.volumes.entries()) {
     for (const { node: { links: [link] }, addresses } of replicas) {
       if (addresses.length > 0 || link === undefined) continue;
@@ -71,7 +74,7 @@ function adviceFor(gap: Gap): string {
     case "quorum":
       return "add a witness: any small third machine that also runs bascule; see [nodes.witness] " +
         'below (option --witness-node NAME=ADDRESS). Without a witness, set quorum = "fencing" ' +
-        '(--fence PROGRAM) or quorum = "survivor" (--survivor). Like Heartbeat and VRRP, ' +
+        '(--fence-agent) or quorum = "survivor" (--survivor). Like Heartbeat and VRRP, ' +
         '"survivor" lets both nodes become active during a network partition (split brain)';
     case "size":
       return `set the size of ${gap.volume}: run "blockdev --getsize64 ${gap.oldDevice}" on the ` +

@@ -163,6 +163,8 @@ function warnOfDevice(
     draft.open.add(
       `no imported DRBD resource has the device ${device}; import the DRBD configuration as well`,
     );
+  } else if (volume === undefined && group.volumes.size === 0) {
+    group.sharedDisks.push(device);
   } else if (volume === undefined) {
     draft.open.add(
       `check that ${device} is stored on a volume of group ${group.name}. Otherwise it is not ` +

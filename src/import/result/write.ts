@@ -1,6 +1,7 @@
 /** Writes a draft as the text of a `bascule.toml`, with the lists of outcomes as comments. */
 
 import { formatSize } from "../../config/syntax/units.ts";
+import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
 import { tomlArray, tomlDuration, tomlKey, tomlTable, tomlText } from "./toml.ts";
@@ -104,7 +105,7 @@ function clusterLines({ cluster }: Draft): string[] {
   ];
 }
 
-function nodeLines({ name, witness, links, lines }: NodeDraft, fence?: string): string[] {
+function nodeLines({ name, witness, links, lines, fence }: NodeDraft, program?: string): string[] {
   const all = [
     ...links.map((host) => `udp://${host.includes(":") ? `[${host}]` : host}:${LINK_PORT}`),
     // A serial line alone would hide that the addresses are missing.
@@ -116,7 +117,8 @@ function nodeLines({ name, witness, links, lines }: NodeDraft, fence?: string): 
     ...witness ? ["witness = true"] : [],
     ...links.length > 0 ? [] : lines.flatMap((device) => comment(`Add "serial:${device}" last.`)),
     `links = ${tomlArray(all)}`,
-    ...fence === undefined ? [] : [`fence = { command = ${tomlArray([fence, name])} }`],
+    ...program === undefined ? [] : [`fence = { command = ${tomlArray([program, name])} }`],
+    ...fenceLines(name, fence),
   ];
 }
 

@@ -18,7 +18,8 @@ export interface Account {
 }
 
 const UNKNOWN = "the importer has no translation for this, so it has no effect in bascule";
-const SECRET = /pass(?:w|phrase|code|$)|secret|pwd|community|credential|[a-z][_-]?(?:key|token)$/i;
+const SECRET =
+  /pass(?:w|phrase|code|$)|secret|pwd|community|credential|_kg$|[a-z][_-]?(?:key|token)$/i;
 const MAX_SHOWN = 100;
 
 /** Whether a parameter with this name usually holds a password. */

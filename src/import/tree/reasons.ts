@@ -45,11 +45,11 @@ export function hyphenated(name: string): string {
 export const LOGS = 'the agent logs to journald, and "bascule events" shows the event log';
 /** The reason for settings of message authentication. */
 export const AUTHENTICATED = "every heartbeat is authenticated with the cluster key";
-/** The reason for fencing settings and devices. */
+/** The reason for fencing settings without a device that can be translated. */
 export const FENCING =
-  "no node is powered off. That is safe with a witness, unless the nodes share a disk. For " +
-  "fencing (STONITH), give each data node a fence, which can use the same fence agent. Then set " +
-  'requires_fence on the group, or quorum = "fencing" in a two-node cluster';
+  "no fence device was imported, so no node is powered off. That is safe with " +
+  "a witness, unless the nodes share a disk. For fencing (STONITH), give each data node a fence " +
+  "(option --fence-agent)";
 /** The reason for the ports and multicast settings of heartbeats. */
 export const UNICAST = "heartbeats are sent by unicast to UDP port 6940, which the firewall must " +
   "allow";
