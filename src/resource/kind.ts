@@ -122,6 +122,8 @@ export interface ResourceContext {
   readonly addresses?: AddressRecord;
   /** Whether the group's lease holds at this moment; asked before an address is renewed. */
   readonly leaseHolds?: () => boolean;
+  /** Whether the group has `requires_fence`, so that its devices may be shared with other nodes. */
+  readonly requiresFence?: () => boolean;
   /** What tells this agent from all others of the machine: its state directory. */
   readonly instance?: string;
   /** Where the agent's sockets and the exports are. */

@@ -154,6 +154,28 @@ await deviceTest("ext4", "what was detached is not mounted again; its users end"
   assert.equal((await user.status).signal, "SIGTERM");
 });
 
+await deviceTest("ext4", "a shared disk that is still in use is never released", async (loop) => {
+  // The previous agent process has unmounted it lazily.
+  await must(["mount", loop.device, loop.path]);
+  const held = await Deno.create(`${loop.path}/held`);
+  await must(["umount", "--lazy", loop.path]);
+  const kindWith = (fence: boolean) =>
+    new MountKind(configOf(loop), testContext({ requiresFence: () => fence }));
+  try {
+    for (const fence of [false, true]) {
+      const kind = kindWith(fence);
+      assert.equal((await kind.leftover()).state, "stopped");
+      await assert.rejects(kind.start(never()), /is still in use/);
+      assert.deepEqual(await kind.stop(never(), false), { clean: !fence });
+    }
+  } finally {
+    held.close();
+  }
+  const kind = kindWith(true);
+  await kind.start(never());
+  assert.deepEqual(await kind.stop(never(), false), { clean: true });
+});
+
 await deviceTest("ext4", "what cannot be unmounted is synced before it goes", async (loop) => {
   const kind = new MountKind(configOf(loop), testContext());
   await kind.start(never());

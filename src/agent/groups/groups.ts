@@ -324,6 +324,7 @@ export class Groups {
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
+      requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
       output: (text, id) =>
         note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),

@@ -9,7 +9,7 @@ import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
 import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
-import { checkDevice, checkMountPoint } from "./mount_needs.ts";
+import { checkDevice, checkMountPoint, isStillShared } from "./mount_needs.ts";
 import {
   blockDeviceNumber,
   deviceOf,
@@ -132,14 +132,15 @@ export class MountKind implements ResourceKind {
     }
   }
 
-  stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    return whileWorking(this.#config.device, signal, async (patience) => {
+  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const { clean } = await whileWorking(this.#config.device, signal, async (patience) => {
       if (forced) return await this.#force(patience);
       const why = await this.#unmount(patience, BUSY_PATIENCE);
       if (why === null) return { clean: true };
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
       throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : hint}`);
     }, forced ? undefined : patienceWith(this.#config, this.#context));
+    return { clean: clean && !await isStillShared(this.#config, this.#context, this.#isHeld) };
   }
 
   /**

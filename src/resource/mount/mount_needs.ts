@@ -1,5 +1,7 @@
 /** Checks the prerequisites of a mount: the mount point and the device. */
+import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
+import type { ResourceContext } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
 import { Lacking } from "../process/lacking.ts";
 
@@ -33,6 +35,21 @@ export async function checkDevice(device: string, node: string): Promise<void> {
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
       "lazily or is mounted in a container. Stop the processes that use it",
   );
+}
+
+/**
+ * Whether this node may still write to a shared disk after a stop. An earlier agent process may have
+ * unmounted it lazily, and a clean stop would let another node mount it without a fence.
+ */
+export async function isStillShared(
+  { id, device, volume }: MountResource,
+  { node, requiresFence, log }: ResourceContext,
+  isHeld: () => Promise<boolean>,
+): Promise<boolean> {
+  if (volume !== undefined || !requiresFence?.() || !await isHeld()) return false;
+  const consequence = `another node can take over only after it has fenced ${node}`;
+  log("error", `${id}: ${device} is still in use on ${node}, so ${consequence}`);
+  return true;
 }
 
 /** The message for a `device` that is another type of file. */
