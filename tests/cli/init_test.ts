@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
+import { writeFiles } from "../../src/cli/init/this_machine.ts";
 import { shellLine } from "../../src/status/shell_line.ts";
 import { configOf } from "../config/sample.ts";
 import { sh } from "../shell.ts";
@@ -48,6 +49,23 @@ Deno.test("answers become a configuration, in each quorum mode", () => {
     "b",
   ]);
   assert.equal(configWith({ ...alone, servers: [...GOOD.servers, "c=192.0.2.4"] }).nodes.length, 3);
+});
+
+Deno.test("a file with the password of a fence device is private", () => {
+  const folder = Deno.makeTempDirSync();
+  try {
+    for (
+      const [index, [password, others]] of ([["sesame", 0], ["@/etc/x", 0o044]] as const).entries()
+    ) {
+      const file = `${folder}/${index}.toml`;
+      const fenceAgents = ["a.example.org=dummy", `b=ipmilan,password=${password}`];
+      const text = configurationOf({ ...GOOD, file, witnessNode: undefined, fenceAgents });
+      writeFiles({ ...configOf(text), file }, text);
+      assert.equal(Deno.statSync(file).mode! & 0o077, others & ~Deno.umask());
+    }
+  } finally {
+    Deno.removeSync(folder, { recursive: true });
+  }
 });
 
 Deno.test("a mistake names its option", () => {

@@ -41,6 +41,13 @@ export function deviceName({ agent, parameters }: FenceAgent): string {
   return basename(agent) + (where === "" ? "" : ` (${where})`);
 }
 
+/** The passwords that are written in the configuration file itself. */
+export function secretsOf({ parameters }: FenceAgent): string[] {
+  return Object.entries(parameters).flatMap(([name, value]) =>
+    SECRET_NAME.test(name) ? [value] : []
+  );
+}
+
 /** Performs one action. It never rejects. */
 export async function runAgent(
   device: FenceAgent,
@@ -50,12 +57,7 @@ export async function runAgent(
   let hide = (text: string) => text;
   try {
     const fromFiles = await readParameterFiles(device);
-    hide = hider([
-      ...Object.values(fromFiles),
-      ...Object.entries(device.parameters).flatMap(([name, value]) =>
-        SECRET_NAME.test(name) ? [value] : []
-      ),
-    ]);
+    hide = hider([...Object.values(fromFiles), ...secretsOf(device)]);
     const values = { nodename: node, ...device.parameters, ...fromFiles, action };
     const input = Object.entries(values).map(([name, value]) => `${name}=${quoted(value)}\n`);
     // The first error is the cause. Further errors follow from it.

@@ -2,7 +2,8 @@
 import { dirname } from "node:path";
 import { checkSize, DiskError } from "../../agent/disk/disk.ts";
 import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
+import { secretsOf } from "../../agent/fencing/fence_agent.ts";
+import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { hostFindings } from "../check/check_host.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
@@ -44,7 +45,7 @@ export function checkKey(path: string): void {
 
 /** Writes configuration and key, both or neither. A key that is here stays; without `key` a new one is drawn. */
 export function writeFiles(
-  { file, cluster: { keyFile } }: Config,
+  { file, cluster: { keyFile }, nodes }: Config,
   text: string,
   key?: string,
 ): void {
@@ -61,8 +62,10 @@ export function writeFiles(
       else writeNewFile(keyFile, encoder.encode(key), 0o600);
       isKeyNew = true;
     }
-    // One that was fetched may hold passwords.
-    writeNewFile(file, encoder.encode(text), key === undefined ? 0o644 : 0o600);
+    // A file that was fetched may hold further passwords.
+    const isPrivate = key !== undefined || nodes.flatMap(({ fence }) => fence.flatMap(devicesOf))
+      .some((device) => "agent" in device && secretsOf(device).length > 0);
+    writeNewFile(file, encoder.encode(text), isPrivate ? 0o600 : 0o644);
   } catch (error) {
     if (isKeyNew) Deno.removeSync(keyFile);
     throw notWritten(hasKey || isKeyNew ? file : keyFile, error);
