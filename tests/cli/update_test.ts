@@ -1,6 +1,7 @@
 /** The steps of `bascule update` on a model of a cluster, interrupted at every point. */
 import assert from "node:assert/strict";
 import { Rollout } from "../../src/cli/update/rollout.ts";
+import { howToContinue } from "../../src/cli/update/update.ts";
 
 const NODES = ["node1", "node2", "witness"];
 
@@ -150,6 +151,11 @@ Deno.test("a command that fails stops the update before the switchover, and is t
   model.exitCode = () => 0;
   await model.finish();
   assert.deepEqual(model.log, ORDER.toSpliced(2, 0, "run node2"));
+});
+
+Deno.test("an update that was started over is continued without starting over again", () => {
+  assert.equal(howToContinue("a", false), "run the same command on a to continue");
+  assert.match(howToContinue("a", true), /without --start-over/);
 });
 
 Deno.test("a node that does not come back stops the update", async () => {

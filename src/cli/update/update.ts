@@ -85,13 +85,12 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   if (options.dryRun) return EXIT.done;
   confirm("Update these nodes?", options.yes === true);
   const settings = { self, reboot: options.reboot, timeout: timeout.value };
+  const again = howToContinue(self, options.startOver);
   const outcome = await new Rollout(ports, settings, progress).run().catch((error) => {
-    throw error instanceof CommandError ? stopped(error, file.read(), self) : error;
+    throw error instanceof CommandError ? stopped(error, file.read(), again) : error;
   });
   if (outcome === "rebooting") {
-    printLine(
-      `${self} is rebooting. When it is back, run the same command on ${self} to continue.`,
-    );
+    printLine(`${self} is rebooting. When it is back, ${again}.`);
     return EXIT.degraded;
   }
   file.remove();
@@ -129,14 +128,18 @@ function describe(status: StatusDocument | null, progress: Progress, options: Up
   }
 }
 
-function stopped(error: CommandError, progress: Progress | null, self: string): CommandError {
+/** Repeating `--start-over` would forget the progress, after every reboot of the local node. */
+export function howToContinue(self: string, startOver: boolean): string {
+  return `run the same command${startOver ? " without --start-over" : ""} on ${self} to continue`;
+}
+
+function stopped(error: CommandError, progress: Progress | null, again: string): CommandError {
   const { node, step } = progress?.current ?? {};
   const state = node === undefined
     ? ""
     : ` at the step "${step}" of ${node}. A data node stays in standby mode meanwhile`;
   return new CommandError(
-    `${error.message}.\nThe update has stopped${state}. Fix the cause, then run the same command ` +
-      `on ${self} to continue`,
+    `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}`,
   );
 }
 
