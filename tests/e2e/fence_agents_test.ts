@@ -52,6 +52,8 @@ e2eTest(
         );
         const [{ ready, reason }] = (await alpha.status()).health.failover;
         assert.deepEqual([ready, reason], [false, "beta could not fence alpha"]);
+        const unconfirmed = await beta.bascule("fence", "alpha");
+        assert.match(unconfirmed.stdout, /WARNING: these groups cannot run without alpha: \w+/);
         await alpha.powerCut();
         await cluster.until(
           "the fence fails",

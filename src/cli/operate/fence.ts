@@ -10,6 +10,7 @@ import { argument, option } from "@optique/core/primitives";
 import { deviceName, probeDevice } from "../../agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../agent/fencing/fence_methods.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
+import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
@@ -63,6 +64,12 @@ export async function runFence(options: FenceOptions): Promise<number> {
   const groups = status?.groups.filter(({ owner }) => owner === node).map(({ name }) => name) ?? [];
   printLine(`WARNING: ${node} will lose power without a shutdown.`);
   if (groups.length > 0) printLine(`These groups are active on ${node}: ${groups.join(", ")}.`);
+  const stranded = (status === null ? [] : reportedHealth(status).failover)
+    .filter(({ stoppedBy }) => stoppedBy.some((each) => each.kind === "node" && each.node === node))
+    .map(({ group }) => group);
+  if (stranded.length > 0) {
+    printLine(`WARNING: these groups cannot run without ${node}: ${stranded.join(", ")}.`);
+  }
   confirm(`Fence ${node}?`, options.yes === true);
   // A running agent records the fence in its event log, and keeps it apart from a fence of its own.
   if (status === null) await fenceDirectly(config, self, node);
