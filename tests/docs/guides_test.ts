@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import { guideText, stepsOf } from "../guides/steps.ts";
-import { GUIDES } from "../lab/trials/guides.ts";
+import { DEBIAN } from "../lab/debian.ts";
+import { guidesOn } from "../lab/trials/guides.ts";
 import { blocksOf, PAGES } from "./pages.ts";
 
 const NAMES = PAGES.flatMap((page) => /^docs\/guides\/(.*)\.md$/.exec(page)?.[1] ?? []);
@@ -16,7 +17,7 @@ Deno.test("every code block of a guide belongs to a step that the lab follows", 
   for (const name of NAMES) {
     const scripts = stepsOf(guideText(name)).filter((step) => "script" in step);
     assert.equal(scripts.length, blocksOf(`docs/guides/${name}.md`).length, name);
-    assert.ok(GUIDES.some((trial) => trial.name.startsWith(`guide-${name}`)), name);
+    assert.ok(guidesOn(DEBIAN[12]).some((trial) => trial.name.startsWith(`guide-${name}`)), name);
   }
 });
 

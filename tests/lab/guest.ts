@@ -11,7 +11,7 @@ import type { Room } from "./network.ts";
 import { dirname } from "node:path";
 
 /** Longest that a guest may take for one command, its boot included, milliseconds: it is slow. */
-const PATIENCE = 300_000;
+const PATIENCE = 600_000;
 
 /** A guest. What is on its disks outlives its power. */
 export class Guest {

@@ -1,9 +1,10 @@
 /**
- * The two kinds of guest. Both run Debian's Linux 6.1, and neither needs hardware virtualization.
+ * The two kinds of guest. Both run Debian's kernels, and neither needs hardware virtualization.
  *
- * QEMU emulates a complete PC, including its clock and a watchdog card. It works on any host, but
- * programs run about thirty times more slowly. User-mode Linux is a kernel that runs as a process.
- * Programs compute at full speed in it, but system calls and page faults are expensive.
+ * QEMU emulates a complete PC, including its clock and a watchdog card, or an arm64 machine. It
+ * works on any host, but programs run about thirty times more slowly. User-mode Linux is a kernel
+ * that runs as a process. Programs compute at full speed in it, but system calls and page faults
+ * are expensive.
  *
  * @module
  */
@@ -29,6 +30,14 @@ export interface Hardware {
 /** Where Debian's user-mode-linux has its kernel. */
 export const USER_MODE = "linux.uml";
 
+/** The machine that QEMU emulates for each architecture. */
+export const EMULATORS = {
+  // Newer instructions than Nehalem's are slower to emulate than they are useful.
+  amd64: { program: "qemu-system-x86_64", machine: "q35", cpu: "Nehalem", console: "ttyS0" },
+  // The processor of the Raspberry Pi 5, which supports pages of 16 KiB.
+  arm64: { program: "qemu-system-aarch64", machine: "virt", cpu: "cortex-a76", console: "ttyAMA0" },
+} as const;
+
 /** What switches it on, as `Machine` wants it. */
 export function commandOf(hardware: Hardware): string[] {
   return hardware.emulated ? qemu(hardware) : userMode(hardware);
@@ -51,9 +60,9 @@ function kernelWords({ name, cards }: Hardware): string[] {
   return ["quiet", "panic=1", "net.ifnames=0", `systemd.hostname=${name}`, ...addresses];
 }
 
-/** Nehalem: newer instructions are slower to emulate than they are of use. */
 function qemu(hardware: Hardware): string[] {
   const { memoryMiB, cards, image, programs, disks, directory } = hardware;
+  const { program, machine, cpu, console } = EMULATORS[image.architecture];
   // The emulator translates a library anew for each address that it is loaded to.
   const quick = ["norandmaps", "mitigations=off", "cryptomgr.notests", "init_on_alloc=0"];
   const disk = (
@@ -61,11 +70,11 @@ function qemu(hardware: Hardware): string[] {
     format = "raw",
   ) => ["-drive", `file=${path},format=${format},if=virtio`];
   return [
-    "qemu-system-x86_64",
-    ...["-accel", "tcg,tb-size=256", "-machine", "q35", "-cpu", "Nehalem", "-m", `${memoryMiB}`],
+    program,
+    ...["-accel", "tcg,tb-size=256", "-machine", machine, "-cpu", cpu, "-m", `${memoryMiB}`],
     ...["-nodefaults", "-display", "none", "-device", "virtio-rng-pci", "-device", "i6300esb"],
     ...["-kernel", image.kernel, "-initrd", image.initrd, "-serial", "file:/dev/stderr"],
-    ...["-append", ["console=ttyS0", ...kernelWords(hardware), ...quick].join(" ")],
+    ...["-append", [`console=${console}`, ...kernelWords(hardware), ...quick].join(" ")],
     ...["-monitor", `unix:${directory}/monitor,server=on,wait=off`],
     ...["-chardev", "stdio,id=commands,signal=off", "-device", "virtio-serial-pci"],
     ...["-device", "virtserialport,chardev=commands"],
@@ -82,7 +91,8 @@ function userMode(hardware: Hardware): string[] {
   const { memoryMiB, cards, image, programs, disks, directory } = hardware;
   return [
     // Its memory is a file there.
-    ...["env", "TMPDIR=/dev/shm", USER_MODE, `mem=${memoryMiB}M`, `uml_dir=${directory}`],
+    ...["env", "TMPDIR=/dev/shm", ...image.userMode ?? [USER_MODE]],
+    ...[`mem=${memoryMiB}M`, `uml_dir=${directory}`],
     ...[`initrd=${image.initrd}`, ...kernelWords(hardware)],
     ...["con=null", "con0=null,fd:2", "ssl=null", "ssl0=fd:0,fd:1"],
     ...[`ubd0=${directory}/root.cow,${image.root}`, `ubd1r=${programs}`],

@@ -8,13 +8,17 @@
  * @module
  */
 import { Buffer } from "node:buffer";
+import { existsSync } from "node:fs";
+import { basename } from "node:path";
+import type { Architecture } from "../../tools/package/executable.ts";
 import { must } from "../e2e/network.ts";
+import { aptOf, type System } from "./debian.ts";
 
 /** What a guest can run, beside what these packages need. */
 const PACKAGES = [
   ...["base-files", "base-passwd", "bash", "busybox-static", "coreutils", "diffutils", "findutils"],
   ...["grep", "libc-bin", "libssl3", "mount", "procps", "sed", "socat", "util-linux"],
-  ...["linux-image-amd64", "kmod", "systemd"],
+  ...["kmod", "systemd"],
   ...["iproute2", "iputils-arping", "iputils-ping"],
   ...["e2fsprogs", "nbd-client", "xfsprogs"],
 ];
@@ -26,7 +30,7 @@ const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300es
   .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"]);
 /** Nobody reads it in a guest, and it is most of a system. */
 const LEFT_OUT = ["usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info"]
-  .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/x86_64-linux-gnu/perl", "usr/lib/udev"])
+  .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/*-linux-gnu/perl", "usr/lib/udev"])
   .concat(["lib/udev", "lib/systemd/system/*/*udev*", "lib/systemd/system/*udev*"])
   .concat(["usr/lib/x86_64-linux-gnu/libLLVM*", "usr/lib/postgresql/15/lib/bitcode"])
   .concat(["lib/systemd/system-generators/*"]);
@@ -42,8 +46,8 @@ const MASKED = ["getty.target", "systemd-journal-flush.service", "systemd-update
 const HERE = new URL(".", import.meta.url).pathname;
 /** An image that no run has used for so long is removed, milliseconds. */
 const KEPT = 7 * 86_400_000;
-/** Longest download of the packages, milliseconds. */
-const DOWNLOAD = 10 * 60_000;
+/** Longest time for a slow step of the build, such as the download, in milliseconds. */
+const PATIENCE = 10 * 60_000;
 
 /** Paths of what a guest boots. Nothing writes to them. */
 export interface Image {
@@ -51,30 +55,53 @@ export interface Image {
   readonly initrd: string;
   /** A raw disk with an ext4 file system. */
   readonly root: string;
+  readonly architecture: Architecture;
+  /** The command that starts its own User-mode Linux. If absent, the host's is used. */
+  readonly userMode?: readonly string[];
 }
 
-/** The image of today's packages, and of `more`; made if this machine does not have it yet. */
-export async function guestImage(more: readonly string[]): Promise<Image> {
+/** Where the images of a system are cached. Without a system, those of the host's release. */
+export function cacheOf(system?: System): string {
   const home = Deno.env.get("XDG_CACHE_HOME") ?? `${Deno.env.get("HOME") ?? "/root"}/.cache`;
-  const cache = `${home}/bascule-lab`;
+  return `${home}/bascule-lab${
+    system ? `/systems/${system.debian.codename}-${system.flavour}` : ""
+  }`;
+}
+
+/**
+ * The image of the current packages and of `more`, which is built unless it is cached. Without a
+ * `system`, it has the host's release and needs no further package lists.
+ */
+export async function guestImage(more: readonly string[], system?: System): Promise<Image> {
+  const cache = cacheOf(system);
+  const { architecture, flavour } = system ?? { architecture: "amd64", flavour: "amd64" } as const;
   await Deno.mkdir(`${cache}/packages/partial`, { recursive: true });
   // The kernel drops the lock with its owner, so a run that was killed blocks nobody.
   const lock = await Deno.open(`${cache}/lock`, { create: true, write: true });
   const folder = await Deno.makeTempDir({ prefix: "bascule-lab-" });
   try {
     await lock.lock(true);
-    const packages = await newestPackages(folder, more);
+    const apt = [
+      ...system ? ["env", `APT_CONFIG=${await aptOf(system, `${cache}/apt`)}`] : [],
+      ...["apt-get", "install", ...PACKAGES, `linux-image-${flavour}`, ...more],
+    ];
+    const packages = await newestPackages(folder, apt);
     const made = `${cache}/${await recipe(packages)}`;
-    if (!exists(made)) {
+    if (!existsSync(made)) {
       await removeUnused(cache, packages);
-      await apt(folder, `${cache}/packages`, "--download-only", more);
-      await build(folder, packages.map((name) => `${cache}/packages/${name}`));
+      await fromScratch(folder, `${cache}/packages`, [...apt, "--download-only"]);
+      await build(folder, packages.map((name) => `${cache}/packages/${name}`), architecture);
       // With its name, an image is whole.
       await must(["mv", `${folder}/image`, `${made}.new`]);
       await Deno.rename(`${made}.new`, made);
     }
     await Deno.utime(made, new Date(), new Date());
-    return { kernel: `${made}/kernel`, initrd: `${made}/initrd`, root: `${made}/root.img` };
+    return {
+      kernel: `${made}/kernel`,
+      initrd: `${made}/initrd`,
+      root: `${made}/root.img`,
+      architecture,
+    };
   } finally {
     await Deno.remove(folder, { recursive: true });
     lock.close();
@@ -82,9 +109,9 @@ export async function guestImage(more: readonly string[]): Promise<Image> {
 }
 
 /** Names of the package files that a guest is made of. */
-async function newestPackages(folder: string, more: readonly string[]): Promise<string[]> {
+async function newestPackages(folder: string, apt: readonly string[]): Promise<string[]> {
   await Deno.mkdir(`${folder}/none/partial`, { recursive: true });
-  const listed = await apt(folder, `${folder}/none`, "--print-uris", more);
+  const listed = await fromScratch(folder, `${folder}/none`, [...apt, "--print-uris"]);
   return [...listed.matchAll(/^'\S+' (\S+\.deb) /gm)].map(([, name]) => name!).sort();
 }
 
@@ -97,39 +124,45 @@ async function recipe(packages: readonly string[]): Promise<string> {
 }
 
 /** Asks apt for the packages and all that they need, as on a machine where nothing is installed. */
-async function apt(
+async function fromScratch(
   folder: string,
   archives: string,
-  how: string,
-  more: readonly string[],
+  apt: readonly string[],
 ): Promise<string> {
   await Deno.writeTextFile(`${folder}/status`, "");
   const options = [`Dir::State::status=${folder}/status`, `Dir::Cache::archives=${archives}`]
     .concat(["APT::Install-Recommends=0", "APT::Sandbox::User=root"]).flatMap((set) => ["-o", set]);
-  return await must(
-    ["apt-get", "-qq", "-y", ...options, how, "install", ...PACKAGES, ...more],
-    DOWNLOAD,
-  );
+  return await must([...apt, "-qq", "-y", ...options], PATIENCE);
 }
 
 /** Makes `folder`/image. */
-async function build(folder: string, packages: readonly string[]): Promise<void> {
+async function build(
+  folder: string,
+  packages: readonly string[],
+  architecture: Architecture,
+): Promise<void> {
   const [root, image] = [`${folder}/root`, `${folder}/image`];
   await Deno.mkdir(image);
   await unpack(packages, root);
   const [release] = [...Deno.readDirSync(`${root}/lib/modules`)].map(({ name }) => name);
-  await unpackKernel(`${root}/boot/vmlinuz-${release}`, `${image}/kernel`);
+  // Debian does not compress its kernels for arm64.
+  const install = architecture === "arm64" ? Deno.copyFile : unpackKernel;
+  await install(`${root}/boot/vmlinuz-${release}`, `${image}/kernel`);
   await Deno.rename(`${root}/lib/modules`, `${folder}/all-modules`);
   await Deno.mkdir(`${folder}/kernel/lib`, { recursive: true });
   await Deno.rename(`${folder}/all-modules`, `${folder}/kernel/lib/modules`);
-  await must(["depmod", "-b", `${folder}/kernel`, release!]);
+  await must(["depmod", "-b", `${folder}/kernel`, release!], PATIENCE);
   await keepModules(folder, release!);
   await makeInitrd(folder, release!);
   await configure(root);
+  // The host cannot run programs of another architecture, and an agent needs neither step.
+  if (architecture === "amd64") {
+    for (const program of ["systemd-sysusers", "ldconfig"]) await must(["chroot", root, program]);
+  }
   await must([
     ...["mke2fs", "-q", "-t", "ext4", "-m", "0", "-E", "lazy_itable_init=0", "-d", root],
     ...[`${image}/root.img`, "1536M"],
-  ], 120_000);
+  ], PATIENCE);
 }
 
 /** An emulated processor takes seconds to unpack its kernel: one that is packed with xz starts unpacked. */
@@ -148,7 +181,7 @@ async function unpack(packages: readonly string[], root: string): Promise<void> 
   const without = LEFT_OUT.map((path) => `--exclude=./${path}`);
   for (const path of packages) {
     const pipe = 'set -o pipefail; dpkg-deb --fsys-tarfile "$0" | tar -x -C "$@"';
-    await must(["bash", "-c", pipe, path, root, "--keep-directory-symlink", ...without]);
+    await must(["bash", "-c", pipe, path, root, "--keep-directory-symlink", ...without], PATIENCE);
   }
 }
 
@@ -182,8 +215,8 @@ async function makeInitrd(folder: string, release: string): Promise<void> {
   await Deno.copyFile(`${folder}/root/bin/busybox`, `${first}/bin/busybox`);
   const order = [];
   for (const path of await moduleFiles(folder, release, BOOT_MODULES)) {
-    const name = path.replace(/.*\//, "");
-    await Deno.copyFile(path, `${first}/modules/${name}`);
+    const name = basename(path, ".xz");
+    await must(["sh", "-c", 'xz -dcf "$0" >"$1"', path, `${first}/modules/${name}`]);
     order.push(`${name}\n`);
   }
   await Deno.writeTextFile(`${first}/modules/order`, order.join(""));
@@ -203,31 +236,20 @@ async function configure(root: string): Promise<void> {
   for (const file of ["passwd", "group"]) {
     await Deno.copyFile(`${root}/usr/share/base-passwd/${file}.master`, `${root}/etc/${file}`);
   }
-  await must(["chroot", root, "systemd-sysusers"]);
-  await must(["chroot", root, "ldconfig"]);
   await Deno.writeTextFile(`${root}/etc/machine-id`, "");
   await Deno.copyFile(`${HERE}guest/commands.sh`, `${root}/usr/local/lib/commands.sh`);
-  const unit = "etc/systemd/system/lab-commands.service";
-  await Deno.copyFile(`${HERE}guest/lab-commands.service`, `${root}/${unit}`);
-  await must(["chroot", root, "systemctl", "enable", "lab-commands.service"]);
-  await must(["chroot", root, "systemctl", "mask", ...MASKED]);
-}
-
-function exists(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
-    throw error;
-  }
+  const [units, unit] = [`${root}/etc/systemd/system`, "lab-commands.service"];
+  await Deno.mkdir(`${units}/multi-user.target.wants`, { recursive: true });
+  await Deno.copyFile(`${HERE}guest/${unit}`, `${units}/${unit}`);
+  await Deno.symlink(`../${unit}`, `${units}/multi-user.target.wants/${unit}`);
+  for (const masked of MASKED) await Deno.symlink("/dev/null", `${units}/${masked}`);
 }
 
 /** Removes images that no run has used for long, and packages that this one does not use. */
 async function removeUnused(cache: string, packages: readonly string[]): Promise<void> {
   for (const { name, isDirectory } of [...Deno.readDirSync(cache)]) {
     const used = Deno.statSync(`${cache}/${name}`).mtime?.getTime() ?? 0;
-    const old = name.endsWith(".new") || (name !== "packages" && Date.now() - used > KEPT);
+    const old = name.endsWith(".new") || (/^[0-9a-f]{16}$/.test(name) && Date.now() - used > KEPT);
     if (isDirectory && old) await Deno.remove(`${cache}/${name}`, { recursive: true });
   }
   for (const { name, isFile } of [...Deno.readDirSync(`${cache}/packages`)]) {

@@ -9,29 +9,44 @@ import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { must } from "../e2e/network.ts";
-import { guestImage, type Image } from "./image.ts";
+import { aptOf, type Debian } from "./debian.ts";
+import { cacheOf, guestImage, type Image } from "./image.ts";
 
 const SCRIPT = new URL("guest/install.sh", import.meta.url).pathname;
 /** Longest build, milliseconds. */
 const PATIENCE = 45 * 60_000;
 
-/** Kept beside the image whose kernel it boots, and removed with it. */
-export async function installedImage(): Promise<Image> {
-  const plain = await guestImage([]);
+/** Kept beside the image whose kernel it boots under QEMU, and removed with it. */
+export async function installedImage(debian: Debian): Promise<Image> {
+  const system = { debian, architecture: "amd64", flavour: "amd64" } as const;
+  const plain = await guestImage([], system);
   const recipe = createHash("sha256").update(await Deno.readFile(SCRIPT)).digest("hex");
-  const root = `${dirname(plain.root)}/installed-${recipe.slice(0, 16)}.img`;
-  using lock = await Deno.open(`${root}.lock`, { create: true, write: true });
+  const made = `${dirname(plain.root)}/installed-${recipe.slice(0, 16)}`;
+  using lock = await Deno.open(`${cacheOf(system)}/lock`, { write: true });
   await lock.lock(true);
-  if (!existsSync(root)) {
+  if (!existsSync(made)) {
+    const apt = ["env", `APT_CONFIG=${await aptOf(system, `${cacheOf(system)}/apt`)}`];
     const folder = await Deno.makeTempDir({ prefix: "bascule-lab-" });
     try {
       // Whatever the packages mount or start ends with the script.
-      const apart = ["unshare", "--mount", "--uts", "--ipc", "--pid", "--kill-child"];
-      await must([...apart, "--mount-proc", "bash", SCRIPT, folder, `${root}.new`], PATIENCE);
-      await Deno.rename(`${root}.new`, root);
+      const apart = [
+        "unshare",
+        "--mount",
+        "--uts",
+        "--ipc",
+        "--pid",
+        "--kill-child",
+        "--mount-proc",
+      ];
+      await must(
+        [...apt, ...apart, "bash", SCRIPT, debian.codename, folder, `${made}.new`],
+        PATIENCE,
+      );
+      await Deno.rename(`${made}.new`, made);
     } finally {
       await Deno.remove(folder, { recursive: true });
     }
   }
-  return { ...plain, root };
+  const userMode = ["env", "--chdir", made, "LD_LIBRARY_PATH=.", "./linux.uml"];
+  return { ...plain, root: `${made}/root.img`, userMode };
 }

@@ -16,16 +16,18 @@ import { VERSION } from "../../src/cli/inspect/version.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { writePackage } from "../../tools/package/debian.ts";
+import { executableFor } from "../../tools/package/executable.ts";
 import { ROOT } from "../../tools/source_tree.ts";
+import type { System } from "./debian.ts";
 import { Guest } from "./guest.ts";
-import { USER_MODE } from "./hardware.ts";
-import { guestImage, type Image } from "./image.ts";
+import { EMULATORS, type Hardware, USER_MODE } from "./hardware.ts";
+import { guestImage } from "./image.ts";
 import { installedImage } from "./installed_image.ts";
 import { Room, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
-const PATIENCE = 300_000;
+const PATIENCE = 600_000;
 const MIB = 1 << 20;
 const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
@@ -38,16 +40,25 @@ grep -h -s -E ' /srv |^[0-9]+ \\(.*\\) D ' /proc/mounts /proc/[0-9]*/stat
 ip -o address show to ${VIRTUAL_ADDRESS}`;
 
 /** What this machine lacks for a lab of that make; empty: nothing. */
-export function lackForLab(emulated: boolean): string {
-  const tools = [...TOOLS, ...emulated ? ["qemu-system-x86_64", "qemu-img"] : [USER_MODE]];
+export function lackForLab(emulated: boolean, plan?: Plan): string {
+  const tools = [
+    ...TOOLS,
+    ...emulated ? [EMULATORS.amd64.program, "qemu-img"] : [USER_MODE],
+    ...plan?.installed ? ["debootstrap"] : [],
+    ...plan?.witness ? [EMULATORS.arm64.program, "qemu-img", "aarch64-linux-gnu-gcc", "npm"] : [],
+  ];
   return whyNot(tools)?.replace("needs ", "") ?? "";
 }
+
+/** What a guest runs, and on which kind of machine. */
+type Platform = Pick<Hardware, "emulated" | "image" | "programs">;
 
 /** The machines and what connects them. */
 export class Lab {
   /** What has the programs that a lab needs on this machine. */
   static readonly PACKAGES =
-    "user-mode-linux qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils iproute2";
+    "user-mode-linux qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils iproute2 " +
+    "debootstrap qemu-system-arm gcc-aarch64-linux-gnu libc6-dev-arm64-cross";
   readonly plan: Plan;
   /** Of the volume, which a trial may enlarge. */
   sizeMiB: number;
@@ -76,15 +87,17 @@ export class Lab {
 
   /** Makes the machines, installs bascule on each, and brings the group up. */
   static async create(plan: Plan, emulated: boolean): Promise<Lab> {
-    const image = await (plan.installed ? installedImage() : guestImage(plan.packages));
-    const executable = await basculeExecutable();
+    const image =
+      await (plan.installed ? installedImage(plan.installed) : guestImage(plan.packages));
+    const executable = await Deno.readFile(await basculeExecutable());
     const room = await Room.create();
     const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), room, [
       await Switch.create(room, "lan"),
       await Switch.create(room, "own"),
     ]);
     try {
-      await lab.#makeGuests({ emulated, image, programs: await lab.#makePrograms(executable) });
+      const servers = { emulated, image, programs: await lab.#makePrograms(executable, "servers") };
+      await lab.#makeGuests(servers, plan.witness ? await lab.#platformOf(plan.witness) : servers);
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
       if (!plan.fresh) await lab.explained(() => lab.#format());
@@ -264,8 +277,10 @@ export class Lab {
   async lastWords(): Promise<string> {
     const words = await Promise.all(this.#guests.map(async (guest) => {
       const log = guest.run(
-        "dmesg | tail -n 8; journalctl --no-pager -o cat -n 50 -t bascule",
-        20_000,
+        "dmesg | tail -n 8; journalctl --no-pager -o short-iso -n 20 -t systemd; " +
+          "journalctl --no-pager -o short-iso -n 20 -p warning; " +
+          "journalctl --no-pager -o cat -n 50 -t bascule",
+        60_000,
       );
       const text = await log.then(({ stdout }) => stdout, (error) => String(error));
       return `--- log of ${guest.name}\n${text}`;
@@ -305,7 +320,12 @@ export class Lab {
     await this.owner();
   }
 
-  async #makeGuests(shared: { emulated: boolean; image: Image; programs: string }): Promise<void> {
+  async #platformOf(system: System): Promise<Platform> {
+    const programs = await this.#makePrograms(await executableFor(system.architecture), "witness");
+    return { emulated: true, image: await guestImage([], system), programs };
+  }
+
+  async #makeGuests(servers: Platform, witness: Platform): Promise<void> {
     const { memoryMiB = 512, sizeMiB, spareDisk } = this.plan;
     for (const [index, name] of ["node1", "node2", "witness"].entries()) {
       const cards = [];
@@ -314,33 +334,25 @@ export class Lab {
       }
       const directory = `${this.#directory}/${index}`;
       const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
-      const own = name === "witness" ? { memoryMiB: 384, disks: [] } : { memoryMiB, disks };
-      const hardware = { ...shared, ...own, name, cards, directory };
+      const own = name === "witness"
+        ? { ...witness, memoryMiB: 384, disks: [] }
+        : { ...servers, memoryMiB, disks };
+      const hardware = { ...own, name, cards, directory };
       this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#room));
     }
   }
 
   /** A disk with the executable on it, or its package. */
-  async #makePrograms(executable: string): Promise<string> {
-    const [folder, disk] = [`${this.#directory}/programs`, `${this.#directory}/programs.img`];
+  async #makePrograms(executable: Uint8Array, name: string): Promise<string> {
+    const [folder, disk] = [`${this.#directory}/programs`, `${this.#directory}/${name}.img`];
     await Deno.mkdir(folder);
     if (this.plan.fresh && !this.plan.unpackaged) {
       const release = { version: VERSION, date: new Date(), architecture: "amd64" } as const;
-      await writePackage({ ...release, executable: await Deno.readFile(executable) }, folder);
-    } else await Deno.copyFile(executable, `${folder}/bascule`);
-    const size = Math.ceil(Deno.statSync(executable).size / MIB * 1.05) + 8;
-    await must([
-      "mke2fs",
-      "-q",
-      "-t",
-      "ext4",
-      "-O",
-      "^has_journal",
-      "-d",
-      folder,
-      disk,
-      `${size}M`,
-    ]);
+      // A guest on a busy host would need minutes to decompress it.
+      await writePackage({ ...release, executable }, folder, "none");
+    } else await Deno.writeFile(`${folder}/bascule`, executable, { mode: 0o755 });
+    const size = Math.ceil(executable.length / MIB * 1.05) + 8;
+    await must(["mkfs.ext4", "-q", "-O", "^has_journal", "-d", folder, disk, `${size}M`], PATIENCE);
     await Deno.remove(folder, { recursive: true });
     return disk;
   }

@@ -9,21 +9,23 @@ import { printError, printLine } from "../../src/cli/base/output.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
 import { bench } from "./bench.ts";
+import { DEBIAN, type Debian } from "./debian.ts";
 import { Lab, lackForLab } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
+import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
-import { GUIDES } from "./trials/guides.ts";
-import { INSTALLATION } from "./trials/installation.ts";
-import { KINDS } from "./trials/kinds.ts";
+import { guidesOn } from "./trials/guides.ts";
+import { installationOn } from "./trials/installation.ts";
+import { kindsOn } from "./trials/kinds.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
 import { RESTARTS } from "./trials/restarts.ts";
 
-const TRIALS = [
+const trialsOn = (debian: Debian) => [
   ...DATABASE,
   ...RESTARTS,
   ...FILE_SYSTEMS,
@@ -31,13 +33,34 @@ const TRIALS = [
   ...STOPS,
   ...MACHINES,
   ...WATCHDOG,
-  ...KINDS,
-  ...INSTALLATION,
-  ...GUIDES,
+  ...ARM_WITNESSES,
+  ...kindsOn(debian),
+  installationOn(debian),
+  ...guidesOn(debian),
 ];
-const USAGE = "deno task lab [--long] [--emulated] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
+const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);
+const namesOf = (installed: boolean) => NAMES.get(installed)!.map(({ name }) => name).join(", ");
+const USAGE =
+  "deno task lab [--long] [--emulated] [--debian 12|13] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
   "deno task lab [--long] bench\n" +
-  `trials: ${TRIALS.map(({ name }) => name).join(", ")}`;
+  `trials on installed systems, whose release --debian selects: ${namesOf(true)}\n` +
+  `other trials: ${namesOf(false)}`;
+
+/** The named trials, or all. With `version`, only trials on installed systems qualify. */
+function select(names: readonly string[], version?: string): Trial[] {
+  const debian = Object.entries(DEBIAN).find(([number]) => number === (version ?? "12"))?.[1];
+  if (debian === undefined) throw new TypeError(`there is no image of Debian ${version}`);
+  const all = trialsOn(debian).filter(({ plan }) => version === undefined || plan.installed);
+  const named = names.map((name) => {
+    const trial = all.find((each) => each.name === name);
+    if (trial !== undefined) return trial;
+    throw new TypeError(`there is no trial ${name}${version ? " on installed systems" : ""}`);
+  });
+  // The ledger keeps the results of the releases apart by these names.
+  return (named.length > 0 ? named : all).map((trial) =>
+    trial.plan.installed ? { ...trial, name: `${trial.name} (${debian.codename})` } : trial
+  );
+}
 
 function settings() {
   const { values, positionals } = parseArgs({
@@ -46,6 +69,7 @@ function settings() {
     options: {
       long: { type: "boolean", default: false },
       emulated: { type: "boolean", default: false },
+      debian: { type: "string" },
       minutes: { type: "string", default: "1440" },
       ledger: { type: "string" },
     },
@@ -53,12 +77,7 @@ function settings() {
   const minutes = Number(values.minutes);
   if (!(minutes >= 0)) throw new TypeError(`--minutes ${values.minutes} is no number`);
   const isBench = positionals.join() === "bench";
-  const named = isBench ? [] : positionals.map((name) => {
-    const trial = TRIALS.find((each) => each.name === name);
-    if (trial === undefined) throw new TypeError(`there is no trial ${name}`);
-    return trial;
-  });
-  const trials = (named.length > 0 ? named : TRIALS)
+  const trials = select(isBench ? [] : positionals, values.debian)
     .map((trial) => values.emulated ? { ...trial, emulated: true } : trial);
   return { ...values, isBench, end: minutes * 60_000, trials };
 }
@@ -118,8 +137,12 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
 }
 
 async function main({ trials, long, end, ...how }: ReturnType<typeof settings>): Promise<number> {
-  const makes = Map.groupBy(trials, ({ emulated }) => how.isBench || emulated === true);
-  const lack = [...makes.keys()].map(lackForLab).find((tools) => tools !== "");
+  const makes = Map.groupBy(trials, ({ emulated }) => emulated === true);
+  const lack = how.isBench
+    ? lackForLab(true) || undefined
+    : trials.map(({ emulated, plan }) => lackForLab(emulated === true, plan)).find((tools) =>
+      tools !== ""
+    );
   if (lack !== undefined) {
     printError(`the lab needs ${lack}; as root: apt install ${Lab.PACKAGES}`);
     return 1;

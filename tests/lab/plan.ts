@@ -3,11 +3,12 @@
  *
  * @module
  */
+import type { Debian, System } from "./debian.ts";
 
 /** The address that moves with group web. */
 export const VIRTUAL_ADDRESS = "10.89.0.10";
 /** Programs start slowly where no processor helps. */
-const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +
+export const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +
   'monitor_interval = "1m"';
 /** An agent in real time leaves little of a starved processor to a dozen services. */
 const MODEST = 'keepalive = "3s"\nrealtime = false';
@@ -28,8 +29,10 @@ export interface Plan {
   readonly files: Readonly<Record<string, string>>;
   /** Debian's, beside those of every guest. */
   readonly packages: readonly string[];
-  /** Guests are whole systems with the services of `guest/install.sh`, in place of `packages`. */
-  readonly installed?: boolean;
+  /** Guests are installations of this release by `guest/install.sh`, and `packages` is not used. */
+  readonly installed?: Debian;
+  /** The witness runs this system under QEMU, whatever the data nodes run. */
+  readonly witness?: System;
   /** They have nothing of bascule but its Debian package, in /usr/local/bin: the trial does the rest. */
   readonly fresh?: boolean;
   /** With `fresh`: they have the executable in place of the package, which is slow to build. */

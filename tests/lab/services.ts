@@ -18,7 +18,7 @@ export interface Service {
 }
 
 const web = (port: number, path = "word") => `curl -fsS -m 20 http://${ADDRESS}:${port}/${path}`;
-const PSQL = `/usr/lib/postgresql/15/bin/psql -qAt 'host=${ADDRESS} user=postgres ` +
+const PSQL = `/usr/lib/postgresql/*/bin/psql -qAt 'host=${ADDRESS} user=postgres ` +
   "sslmode=require connect_timeout=30'";
 const overNfs = (command: string) =>
   `unshare -m sh -c "mount -t nfs4 -o soft,retry=0,noresvport ${ADDRESS}:/ /mnt && ${command}"`;
@@ -34,7 +34,7 @@ export const UNHURRIED = {
 /** Fills a new volume, as the start of a resource behind its mount. */
 export const SEED = `set -e
 [ ! -e /srv/www ] || exit 0
-[ ! -L /var/lib/postgresql/15/main ] || cp -a /var/lib/postgresql/15/first /srv/db
+[ ! -L /var/lib/postgresql/*/main ] || cp -a /var/lib/postgresql/*/first /srv/db
 mkdir /srv/www
 sync -f /srv
 `;
@@ -60,8 +60,8 @@ export const SERVICES = {
     client: web(81),
   },
   postgres: {
-    setUp: `cd /var/lib/postgresql/15 && mv main first && ln -s /srv/db main
-      cd /etc/postgresql/15/main && echo 'host all all 10.89.0.0/24 trust' >>pg_hba.conf
+    setUp: `cd /var/lib/postgresql/[0-9]* && mv main first && ln -s /srv/db main
+      cd /etc/postgresql/*/main && echo 'host all all 10.89.0.0/24 trust' >>pg_hba.conf
       printf '%s\\n' "listen_addresses='*'" recovery_init_sync_method=syncfs >conf.d/lab.conf`,
     writer: `${PSQL} -c "drop table if exists word; create table word as select '$word'"`,
     client: `${PSQL} -c 'table word'`,

@@ -27,7 +27,11 @@ const NEEDRESTART = "etc/needrestart/conf.d/bascule.conf";
 const SCRIPTS = ["postinst", "prerm", "postrm"];
 
 /** Writes the package into a folder, whole or not at all, and gives its path. */
-export async function writePackage(release: Release, folder: string): Promise<string> {
+export async function writePackage(
+  release: Release,
+  folder: string,
+  compressor: "xz" | "none" = "xz",
+): Promise<string> {
   const output = `${folder}/bascule_${release.version}_${release.architecture}.deb`;
   const draft = `${output}.${Deno.pid}.tmp`;
   const tree = await Deno.makeTempDir({ prefix: "bascule-package-" });
@@ -42,9 +46,13 @@ export async function writePackage(release: Release, folder: string): Promise<st
     await Deno.mkdir(`${tree}/etc/bascule`);
     // Whatever the umask is.
     await outputOf(["chmod", "-R", "u=rwX,go=rX", tree], "coreutils");
-    await outputOf(["dpkg-deb", "--root-owner-group", "-Zxz", "-z2", "-b", tree, draft], "dpkg", {
-      env: { SOURCE_DATE_EPOCH: String(Math.floor(release.date.getTime() / 1000)) },
-    });
+    await outputOf(
+      ["dpkg-deb", "--root-owner-group", `-Z${compressor}`, "-z2", "-b", tree, draft],
+      "dpkg",
+      {
+        env: { SOURCE_DATE_EPOCH: String(Math.floor(release.date.getTime() / 1000)) },
+      },
+    );
     await Deno.rename(draft, output);
     return output;
   } finally {

@@ -24,7 +24,9 @@ done
 
 mount /dev/vda /root
 mount -o ro /dev/vdb /root/usr/local/bin
-[ ! -b /dev/ubda ] || mount -t hostfs -o ro,/usr/lib/uml/modules none /root/usr/lib/modules
+# An image without the modules of this kernel runs on the host's User-mode Linux.
+[ -d "/root/usr/lib/modules/$(uname -r)" ] ||
+  mount -t hostfs -o ro,/usr/lib/uml/modules none /root/usr/lib/modules
 mount --move /dev /root/dev
 umount /proc /sys
 exec switch_root /root /lib/systemd/systemd

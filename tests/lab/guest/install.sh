@@ -1,27 +1,29 @@
 #!/bin/bash
-# install.sh FOLDER DISK: makes DISK, a Debian of this machine's release and from its sources, in FOLDER.
+# install.sh CODENAME FOLDER OUTPUT: installs that Debian release in FOLDER, from the apt that
+# APT_CONFIG selects. The folder OUTPUT receives its root disk and its User-mode Linux.
 set -eu -o pipefail
-here=$(dirname "$0") root=$1/root disk=$2
+here=$(dirname "$0") codename=$1 root=$2/root output=$3
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 packages=(
-  systemd-sysv dbus kmod iproute2 iputils-arping iputils-ping procps psmisc socat busybox-static
+  systemd-sysv dbus libpam-systemd udev lvm2 e2fsprogs
+  kmod iproute2 iputils-arping iputils-ping procps psmisc socat busybox-static
   openssh-server curl wget net-tools iptables lsof
   nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun
-  haproxy ipmitool openipmi lvm2 cryptsetup-bin udev
+  haproxy ipmitool openipmi cryptsetup-bin
 )
+[ "$codename" = bookworm ] || packages+=(systemd-cryptsetup)
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
 
-cd "$1"
-. /etc/os-release
+cd "$2"
 mirror=$(apt-get download --print-uris base-files | sed -E "s|^'(.*)/pool/.*|\1|")
 mkdir -p "$root/etc/dpkg/dpkg.cfg.d"
 echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/lab"
-debootstrap --variant=minbase "$VERSION_CODENAME" "$root" "$mirror"
+debootstrap --variant=minbase "$codename" "$root" "$mirror"
 
 mkdir -p "$root/packages/partial"
 apt-get -qq -y -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::Cache::archives=$root/packages" \
-  -o APT::Sandbox::User=root --no-install-recommends --download-only install "${packages[@]}"
+  --no-install-recommends --download-only install "${packages[@]}"
 rm -rf "$root"/var/lib/apt/lists/* "$root/etc/apt/sources.list"
 : >"$root/etc/resolv.conf"
 printf '%s\n' '127.0.0.1 localhost' '10.89.0.1 node1' '10.89.0.2 node2' '10.89.0.3 witness' \
@@ -29,15 +31,23 @@ printf '%s\n' '127.0.0.1 localhost' '10.89.0.1 node1' '10.89.0.2 node2' '10.89.0
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
 hostname localhost
 mount -t proc -o ro proc "$root/proc"
-unshare --net chroot "$root" sh -c 'apt-get -qq -y --no-install-recommends install /packages/*.deb'
+env -u APT_CONFIG unshare --net chroot "$root" sh -c 'apt-get -qq -y --no-install-recommends install /packages/*.deb'
 umount "$root/proc"
 
 # The kernel comes from outside: only its modules are needed.
 kernel=$(apt-cache depends linux-image-amd64 | sed -n 's/.*Depends: //p')
-apt-get -qq -o APT::Sandbox::User=root download "$kernel"
+apt-get -qq download "$kernel" user-mode-linux
 dpkg-deb --fsys-tarfile "$kernel"_*.deb | tar -x -C "$root" --keep-directory-symlink \
   --exclude={gpu,media,sound,wireless,ethernet,scsi,usb} --wildcards '*/lib/modules'
-depmod -b "$root" "${kernel#linux-image-}"
+dpkg-deb --extract user-mode-linux_*.deb uml
+mv uml/usr/lib/uml/modules/* "$root/usr/lib/modules/"
+for modules in "$root"/usr/lib/modules/*; do chroot "$root" depmod "${modules##*/}"; done
+# User-mode Linux is a program, and may need a newer C library than the host has. It does not
+# start as an argument of the loader, so the loader's path becomes a relative one of the same length.
+mkdir -p "$output"
+LC_ALL=C sed 's|/lib64/ld-linux-x86-64|./././/ld-linux-x86-64|' uml/usr/bin/linux.uml |
+  install /dev/stdin "$output/linux.uml"
+cp "$root"/usr/lib/x86_64-linux-gnu/{ld-linux-x86-64.so.2,libc.so.6} "$output/"
 
 # No service starts at boot: that is the cluster's part, or the trial's.
 rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc[2-5S].d/S* "$root"/{packages,var/cache/apt/archives/*} \
@@ -45,7 +55,7 @@ rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc[2-5S].d/S* "$root"/{pac
 cp "$here/commands.sh" "$root/usr/local/lib/"
 cp "$here/lab-commands.service" "$root/etc/systemd/system/"
 chroot "$root" systemctl enable lab-commands.service
-chroot "$root" systemctl mask getty.target systemd-logind.service modprobe@.service
-# Only the trials that need udev start it, because it slows down the boot.
-chroot "$root" systemctl mask systemd-udevd{.service,-control.socket,-kernel.socket} systemd-udev-trigger.service
-mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$disk" 3G
+# LVM's own units stay, as do udev and logind, because they act on the devices and processes of groups.
+chroot "$root" systemctl enable lvm2-monitor.service lvm2-lvmpolld.socket blk-availability.service dm-event.socket
+chroot "$root" systemctl mask getty.target modprobe@.service
+mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$output/root.img" 3G

@@ -4,7 +4,7 @@ import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Figures, Trial } from "../trial.ts";
 
-export const BIN = "/usr/lib/postgresql/15/bin";
+export const BIN = "/usr/lib/postgresql/*/bin";
 export const PSQL = `${BIN}/psql -qAt 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
   "connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1'";
 const AS_NOBODY = "setpriv --reuid nobody --regid nogroup --clear-groups";
@@ -58,6 +58,12 @@ export async function waitForCommits(lab: Lab): Promise<void> {
   await lab.until("the client commits", async () => await count() >= before + 10);
 }
 
+/** Fails if the database lacks one of these rows. */
+export async function assertPresent(lab: Lab, rows: readonly { id: string }[]): Promise<void> {
+  const found = new Set((await lab.witness.must(`${PSQL} -c 'table rows'`)).split("\n"));
+  assert.deepEqual(rows.filter(({ id }) => !found.has(id)), [], "committed rows are lost");
+}
+
 async function play(lab: Lab): Promise<Figures> {
   await waitForCommits(lab);
   const victim = await lab.owner();
@@ -71,8 +77,7 @@ async function play(lab: Lab): Promise<Figures> {
   await waitForCommits(lab);
 
   const rows = await committed(lab);
-  const found = new Set((await lab.witness.must(`${PSQL} -c 'table rows'`)).split("\n"));
-  assert.deepEqual(rows.filter(({ id }) => !found.has(id)), [], "committed rows are lost");
+  await assertPresent(lab, rows);
   const served = await lab.witness.must(`busybox wget -q -O - http://${VIRTUAL_ADDRESS}/page`);
   assert.equal(served, `${page}\n`);
   const said = await log();

@@ -4,10 +4,11 @@ import { textOf } from "../../../tools/source_tree.ts";
 import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts";
 import { guideText } from "../../guides/steps.ts";
 import { startWebServers, withBmcs } from "../../guides/surroundings.ts";
+import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Trial } from "../trial.ts";
-import { prepareSsh } from "./installation.ts";
+import { prepareSsh, PUSH } from "./installation.ts";
 
 /** The lab has other addresses, small disks, slow processors, and no initramfs of its own. */
 const CHANGES: readonly Change[] = [
@@ -27,17 +28,18 @@ const CHANGES: readonly Change[] = [
   ["luksFormat", "luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000"],
   // The command gives up waiting after a minute. The next step checks that the group has moved.
   [/bascule move \w+ node1/g, "$& || true"],
+  ["bascule config push --copy", PUSH],
   ["update-initramfs -u", "true"],
   // The image has the packages, and no mirror.
   ["apt install", "dpkg-query --show"],
 ];
 const PLAIN_DISK: readonly Change[] = [["/dev/vg0/data", "/dev/vdc"]];
 
-/** Starts udev, now and at boot, and lets it name the data disk as the guide does. */
+/** Lets udev name the data disk as the guide does. */
 const UDEV = `mkdir -p /etc/udev/rules.d
 echo 'KERNEL=="ubdc|vdc", SYMLINK+="disk/by-partlabel/data"' >/etc/udev/rules.d/61-lab.rules
-systemctl unmask systemd-udevd{.service,-control.socket,-kernel.socket} systemd-udev-trigger.service
-systemctl start systemd-udevd systemd-udev-trigger
+udevadm control --reload
+udevadm trigger --subsystem-match=block
 udevadm settle
 modprobe -a dm-crypt xts`;
 
@@ -63,14 +65,19 @@ function siteOf(lab: Lab): Site {
 }
 
 /** `before` runs on both data nodes, ahead of the guide. */
-function guide(name: string, before: string, play: (site: Site) => Promise<void>): Trial {
+function guide(
+  debian: Debian,
+  name: string,
+  before: string,
+  play: (site: Site) => Promise<void>,
+): Trial {
   return {
     name: `guide-${name}`,
     about: "every step of the guide works, including its failover test",
     plan: {
       ...PLAIN,
       sizeMiB: 128,
-      installed: true,
+      installed: debian,
       fresh: true,
       unpackaged: true,
       memoryMiB: 1024,
@@ -108,27 +115,35 @@ async function passiveNodeIsClean(site: Site): Promise<void> {
 }
 
 /** One trial for each procedure. */
-export const GUIDES: readonly Trial[] = [
+export const guidesOn = (debian: Debian): Trial[] => [
   guide(
+    debian,
     "postgresql",
     started("postgresql"),
-    (site) => follow(site, guideText("postgresql"), PLAIN_DISK),
+    (site) =>
+      follow(site, guideText("postgresql"), [...PLAIN_DISK, [/\b15\b/g, `${debian.postgresql}`]]),
   ),
-  guide("nfs", "systemctl enable --now nfs-server", async (site) => {
+  guide(debian, "nfs", "systemctl enable --now nfs-server", async (site) => {
     await follow(site, guideText("nfs"), PLAIN_DISK);
     await keepsLock(site);
   }),
-  guide("haproxy", started("haproxy"), async (site) => {
+  guide(debian, "haproxy", started("haproxy"), async (site) => {
     await startWebServers(site);
     await follow(site, guideText("haproxy"));
   }),
   guide(
+    debian,
     "two-nodes",
     "true",
     (site) => withBmcs(site, () => follow(site, guideText("two-nodes"), PLAIN_DISK)),
   ),
-  guide("lvm-luks-below", UDEV, (site) => follow(site, guideText("lvm-luks", "Below the volume"))),
-  guide("lvm-luks-on-top", UDEV, async (site) => {
+  guide(
+    debian,
+    "lvm-luks-below",
+    UDEV,
+    (site) => follow(site, guideText("lvm-luks", "Below the volume")),
+  ),
+  guide(debian, "lvm-luks-on-top", UDEV, async (site) => {
     await follow(site, guideText("lvm-luks", "On top of the volume"));
     await passiveNodeIsClean(site);
   }),

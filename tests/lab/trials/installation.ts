@@ -1,10 +1,14 @@
 /** Installs a cluster on three fresh machines by executing the steps of the quick start. */
 import assert from "node:assert/strict";
 import { quickStartSteps } from "../../docs/quick_start.ts";
+import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
 import { UNHURRIED } from "../services.ts";
 import { secondsOf, type Trial } from "../trial.ts";
+
+/** A slow guest may not answer the first attempt in time, and the message then says to try again. */
+export const PUSH = Array(4).fill("bascule config push --copy").join(" || ");
 
 /** The manual's addresses and disk, and the lab's. */
 const HERE = [
@@ -15,8 +19,8 @@ const HERE = [
   ["/dev/vg0/data", "/dev/vdc"],
   // The one line more: an emulated machine stands still for longer than the deadtime that init writes.
   [
-    "bascule config push",
-    `sed -i 's/^deadtime.*/deadtime = "40s"/; s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml\nbascule config push`,
+    "bascule config push --copy",
+    `sed -i 's/^deadtime.*/deadtime = "40s"/; s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml\n${PUSH}`,
   ],
 ] as const;
 
@@ -75,11 +79,11 @@ async function reinstall(lab: Lab): Promise<void> {
 }
 
 /** The package, `bascule init`, and a reboot. */
-export const INSTALLATION: readonly Trial[] = [{
+export const installationOn = (debian: Debian): Trial => ({
   name: "installation",
   about:
     "apt install and bascule init as in docs/quick-start.md; the cluster serves again after a reboot of all nodes",
-  plan: { ...PLAIN, installed: true, fresh: true, memoryMiB: 1024 },
+  plan: { ...PLAIN, installed: debian, fresh: true, memoryMiB: 1024 },
   async play(lab) {
     await prepare(lab);
     const word = crypto.randomUUID();
@@ -99,4 +103,4 @@ export const INSTALLATION: readonly Trial[] = [{
     await serves(lab, word);
     return { "from apt install to the first page": typed, "reboot": rebooted };
   },
-}];
+});

@@ -1,5 +1,6 @@
 /** Debian's own units, init scripts, scripts of Heartbeat, OCF agents and podman, all unchanged. */
 import assert from "node:assert/strict";
+import type { Debian } from "../debian.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
@@ -25,7 +26,7 @@ function agent(name: string, parameters: Readonly<Record<string, string>>): stri
   return slow("ocf", `agent = "heartbeat:${name}", parameters = { ${given.join(", ")} }`);
 }
 
-function planOf(services: readonly Service[], resources: readonly string[]): Plan {
+function planOf(debian: Debian, services: readonly Service[], resources: readonly string[]): Plan {
   return {
     type: "ext4",
     sizeMiB: 128,
@@ -37,7 +38,7 @@ function planOf(services: readonly Service[], resources: readonly string[]): Pla
       ...services.map(({ files }) => files),
     ),
     packages: [],
-    installed: true,
+    installed: debian,
     device: DEVICE,
     ownMount: resources.some((each) => each.includes("Filesystem")),
     ownAddress: resources.some((each) => each.includes("IPaddr")),
@@ -64,6 +65,7 @@ async function leaveWord(lab: Lab, owner: Guest, services: readonly Service[]): 
 
 /** A move, a move back, a power cut: after each, every client finds what was left before it. */
 function takeovers(
+  debian: Debian,
   name: string,
   what: string,
   services: readonly Service[],
@@ -72,7 +74,7 @@ function takeovers(
   return {
     name,
     about: `${what}: each answers its own client after a move, a move back and a power cut`,
-    plan: planOf(services, resources),
+    plan: planOf(debian, services, resources),
     rounds: [3, 9],
     async play(lab, round) {
       const from = await lab.owner();
@@ -101,24 +103,25 @@ const EXPORTED = {
   setUp: `echo '/srv/www 10.89.0.0/24(${NFS_OPTIONS},fsid=0)' >/etc/exports`,
 };
 
-const UNITS = takeovers(
-  "units",
-  "nginx, PostgreSQL and the NFS server as units, apache2 by init.d, a container of podman",
-  [nginx, postgres, EXPORTED, apache, container],
-  [
-    '"mount:/srv"',
-    FILL,
-    ...["postgresql@15-main", "nfs-server", "nginx"].map(unit),
-    slow("lsb", 'script = "/etc/init.d/apache2"'),
-    slow("container", 'name = "site"'),
-  ],
-);
+const units = (debian: Debian) =>
+  takeovers(
+    debian,
+    "units",
+    "nginx, PostgreSQL and the NFS server as units, apache2 by init.d, a container of podman",
+    [nginx, postgres, EXPORTED, apache, container],
+    [
+      '"mount:/srv"',
+      FILL,
+      ...[`postgresql@${debian.postgresql}-main`, "nfs-server", "nginx"].map(unit),
+      slow("lsb", 'script = "/etc/init.d/apache2"'),
+      slow("container", 'name = "site"'),
+    ],
+  );
 
-const GUARDED: Trial = {
+const GUARDED: Omit<Trial, "plan"> = {
   name: "units-guarded",
   about:
     "a killed container is back before its monitor is due; all end when their agent stays dead",
-  plan: UNITS.plan,
   async play(lab) {
     const owner = await lab.owner();
     const word = await leaveWord(lab, owner, []);
@@ -141,54 +144,63 @@ const GUARDED: Trial = {
   },
 };
 
-const HEARTBEAT = takeovers(
-  "heartbeat",
-  "Filesystem, IPaddr and apache of Debian's heartbeat, and nginx of init.d, as haresources names them",
-  [apache, nginx],
-  [
-    script("Filesystem", DEVICE, "/srv", "ext4"),
-    FILL,
-    script("IPaddr", `${VIRTUAL_ADDRESS}/24/eth0`),
-    script("apache", "/etc/apache2/apache2.conf"),
-    script("nginx"),
-  ],
-);
+const heartbeat = (debian: Debian) =>
+  takeovers(
+    debian,
+    "heartbeat",
+    "Filesystem, IPaddr and apache of Debian's heartbeat, and nginx of init.d, as haresources names them",
+    [apache, nginx],
+    [
+      script("Filesystem", DEVICE, "/srv", "ext4"),
+      FILL,
+      script("IPaddr", `${VIRTUAL_ADDRESS}/24/eth0`),
+      script("apache", "/etc/apache2/apache2.conf"),
+      script("nginx"),
+    ],
+  );
 
-const OCF = takeovers("ocf", "twelve OCF agents", [
-  nginx,
-  apache,
-  postgres,
-  nfs,
-  rsync,
-  ftp,
-  named,
-  linked,
-], [
-  agent("Filesystem", { device: DEVICE, directory: "/srv", fstype: "ext4" }),
-  FILL,
-  agent("symlink", { link: "/var/www/link", target: "/srv/www" }),
-  agent("IPaddr2", { ip: VIRTUAL_ADDRESS, cidr_netmask: "24" }),
-  agent("pgsql", {
-    pgctl: "/usr/lib/postgresql/15/bin/pg_ctl",
-    psql: "/usr/lib/postgresql/15/bin/psql",
-    socketdir: "/var/run/postgresql",
-    pgdata: "/srv/db",
-    config: "/etc/postgresql/15/main/postgresql.conf",
-  }),
-  agent("nfsserver", { nfsv4_only: "true", rpcpipefs_dir: "/run/rpc_pipefs" }),
-  agent("exportfs", {
-    clientspec: "10.89.0.0/24",
-    directory: "/srv/www",
-    fsid: "0",
-    options: NFS_OPTIONS,
-  }),
-  agent("nginx", { httpd: "/usr/sbin/nginx", configfile: "/etc/nginx/nginx.conf" }),
-  agent("apache", { configfile: "/etc/apache2/apache2.conf" }),
-  agent("rsyncd", { binpath: "/usr/bin/rsync" }),
-  agent("vsftpd", { binpath: "vsftpd", conffile: "/etc/vsftpd.conf" }),
-  agent("named", { named_user: "bind" }),
-  agent("anything", { binfile: "/usr/bin/busybox", cmdline_options: "httpd -f -p 82 -h /var/www" }),
-]);
+const ocf = (debian: Debian) =>
+  takeovers(debian, "ocf", "twelve OCF agents", [
+    nginx,
+    apache,
+    postgres,
+    nfs,
+    rsync,
+    ftp,
+    named,
+    linked,
+  ], [
+    agent("Filesystem", { device: DEVICE, directory: "/srv", fstype: "ext4" }),
+    FILL,
+    agent("symlink", { link: "/var/www/link", target: "/srv/www" }),
+    agent("IPaddr2", { ip: VIRTUAL_ADDRESS, cidr_netmask: "24" }),
+    agent("pgsql", {
+      pgctl: `/usr/lib/postgresql/${debian.postgresql}/bin/pg_ctl`,
+      psql: `/usr/lib/postgresql/${debian.postgresql}/bin/psql`,
+      socketdir: "/var/run/postgresql",
+      pgdata: "/srv/db",
+      config: `/etc/postgresql/${debian.postgresql}/main/postgresql.conf`,
+    }),
+    agent("nfsserver", { nfsv4_only: "true", rpcpipefs_dir: "/run/rpc_pipefs" }),
+    agent("exportfs", {
+      clientspec: "10.89.0.0/24",
+      directory: "/srv/www",
+      fsid: "0",
+      options: NFS_OPTIONS,
+    }),
+    agent("nginx", { httpd: "/usr/sbin/nginx", configfile: "/etc/nginx/nginx.conf" }),
+    agent("apache", { configfile: "/etc/apache2/apache2.conf" }),
+    agent("rsyncd", { binpath: "/usr/bin/rsync" }),
+    agent("vsftpd", { binpath: "vsftpd", conffile: "/etc/vsftpd.conf" }),
+    agent("named", { named_user: "bind" }),
+    agent("anything", {
+      binfile: "/usr/bin/busybox",
+      cmdline_options: "httpd -f -p 82 -h /var/www",
+    }),
+  ]);
 
 /** Services as people have them. */
-export const KINDS: readonly Trial[] = [UNITS, GUARDED, HEARTBEAT, OCF];
+export function kindsOn(debian: Debian): Trial[] {
+  const first = units(debian);
+  return [first, { ...GUARDED, plan: first.plan }, heartbeat(debian), ocf(debian)];
+}
