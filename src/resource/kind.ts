@@ -60,6 +60,8 @@ export interface StopResult {
  * its signal is aborted it ends soon, taking along whatever it started. Operations are idempotent.
  */
 export interface ResourceKind {
+  /** Whether its operations wait for systemd, whose stalls then extend their timeouts. */
+  readonly usesSystemd?: boolean;
   /**
    * Whether it runs though nobody started it here: its agent was killed, or the boot started it. Unlike a
    * monitor it may find `stopped` where nothing is installed. Absent: it ends with its agent.

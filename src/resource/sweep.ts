@@ -6,6 +6,7 @@ import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
 import { endMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup, within } from "./process/process_group.ts";
 import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
+import { withinUnstalled } from "./systemd/stalls.ts";
 
 /** What was found and taken away, one sentence each, for the journal. */
 export interface Swept {
@@ -117,10 +118,11 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
   const failed: string[] = [];
   for (const { config: { id, monitorTimeout, stopTimeout }, kind } of resources.toReversed()) {
     if (kind.leftover === undefined) continue;
-    const { state, reason = "" } = await within(monitorTimeout, (signal) => kind.leftover!(signal))
+    const limited = kind.usesSystemd ? withinUnstalled : within;
+    const { state, reason = "" } = await limited(monitorTimeout, (signal) => kind.leftover!(signal))
       .catch((error): Health => ({ state: "failed", reason: error.message }));
     if (state === "stopped") continue;
-    const stop = (forced: boolean) => within(stopTimeout, (signal) => kind.stop(signal, forced));
+    const stop = (forced: boolean) => limited(stopTimeout, (signal) => kind.stop(signal, forced));
     try {
       await stop(false).catch(() => stop(true));
       removed.push(

@@ -11,10 +11,12 @@ import type { ResourceConfig, SystemdResource } from "../../src/config/types.ts"
 import { listAddresses } from "../../src/os/net/netlink.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
 import { showProperty, showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "../resource/fixtures.ts";
 import { agentCommand, GuardedGroup, installLauncher } from "../resource/guarded_group.ts";
+import { FULL } from "../size.ts";
 
 const DIR = "/run/agent";
 const SLEEPS = "ExecStart=/bin/sleep 1000";
@@ -50,8 +52,9 @@ function standsStill(pid: number): boolean {
 }
 
 /** Starts an agent as a service, and returns its pid once the resources are running. */
-async function startAgent(resources: readonly ResourceConfig[]): Promise<number> {
-  script(`${DIR}/run`, `exec ${agentCommand(DIR, resources).map((it) => `'${it}'`).join(" ")}`);
+async function startAgent(resources: readonly ResourceConfig[], prefix = ""): Promise<number> {
+  const command = agentCommand(DIR, resources).map((it) => `'${it}'`).join(" ");
+  script(`${DIR}/run`, `exec ${prefix} ${command}`);
   const lines = [`Environment=DENO_DIR=${DIR}`, "KillMode=process", "Delegate=yes"];
   unit("agent", `ExecStart=${DIR}/run`, ...lines, "[Unit]", "Before=late.service");
   await shell(`systemctl start agent; until [ -s ${DIR}/agent ]; do sleep 0.1; done`);
@@ -62,6 +65,7 @@ async function startAgent(resources: readonly ResourceConfig[]): Promise<number>
 async function blockSystemd(): Promise<() => Promise<unknown>> {
   const generator = "/usr/lib/systemd/system-generators/slow";
   script(generator, "echo 1 >/run/reloading; until [ -e /run/go-on ]; do sleep 0.05; done");
+  await shell("rm -f /run/reloading /run/go-on");
   const reload = shell("systemctl daemon-reload");
   await numberIn("/run/reloading");
   return () => Deno.writeTextFile("/run/go-on", "").then(() => reload);
@@ -140,6 +144,64 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await eventually("it is dead", () => !lives(pid));
     await assert.rejects(kind.monitor(AbortSignal.timeout(1_000)), /was killed after/);
     await unblock();
+  },
+
+  async "a daemon-reload that outlasts the timeout of a start or stop is no failure"() {
+    const timeout = 4_000;
+    const web = { ...unit("web", SLEEPS), startTimeout: timeout, stopTimeout: timeout };
+    const group = new GuardedGroup(DIR, [web]);
+    const stalled = async <T>(operation: () => Promise<T>) => {
+      const unblock = await blockSystemd();
+      return (await Promise.all([operation(), pause(timeout + 500).then(unblock)]))[0];
+    };
+    await stalled(() => group.start());
+    assert.equal(await stalled(() => group.stop()), "stopped clean");
+    await shell("systemctl start web");
+    assert.deepEqual((await stalled(() => group.runner.sweep(DIR))).failed, []);
+    assert.doesNotMatch(group.said.join("\n"), /timed out|killed after/);
+  },
+
+  async "all parts of a unit are frozen and stopped, with the processes that they leave"() {
+    // Their names do not fit in a line of the log.
+    const many = [..."abcdefghij"].map((letter) => `many@${letter.repeat(220)}.service`);
+    unit("many@", SLEEPS, "[Unit]", "PartOf=web.service");
+    unit("bound", SLEEPS, "[Unit]", "BindsTo=web.service", "Wants=nested.service");
+    unit("nested", SLEEPS, "[Unit]", "PartOf=bound.service");
+    script("/run/web", "sleep 1000 & echo $! >/run/worker; exec sleep 1000");
+    const wants = `Wants=bound.service ${many.join(" ")}`;
+    const web = unit("web", "ExecStart=/run/web", "KillMode=process", "[Unit]", wants);
+    Deno.writeTextFileSync("/etc/systemd/system/web.socket", "[Socket]\nListenStream=/run/port\n");
+    const group = new GuardedGroup(DIR, [{ ...web, unit: "web.socket" }]);
+    for (const forced of FULL ? [false, true] : [false]) {
+      await group.start();
+      (await Deno.connect({ transport: "unix", path: "/run/port" })).close();
+      const worker = await numberIn("/run/worker");
+      const units = ["web", "bound", "nested", ...many];
+      const mainPids = async () => (await showProperty("MainPID", units, never())).map(Number);
+      await eventually("all run", async () => !(await mainPids()).includes(0));
+      const pids = [worker, ...await mainPids()];
+      group.lease(false);
+      await eventually("all are frozen", () => pids.every(standsStill));
+      group.lease(true);
+      await eventually("all are thawed", () => !pids.some(standsStill));
+      assert.equal(await group.stop(forced), "stopped clean");
+      assert.deepEqual(pids.filter(lives), []);
+      assert.equal(await shell("rm /run/worker; ls /run/systemd/system"), "");
+    }
+  },
+
+  async "without cgroup v2 a unit is frozen, thawed and ended"() {
+    const hidden = `unshare --mount sh -c 'umount -l /sys/fs/cgroup && exec "$@"' -`;
+    const agent = await startAgent([unit("web", SLEEPS, "Restart=always")], hidden);
+    const pid = await mainPid("web");
+    Deno.kill(agent, "SIGSTOP");
+    await eventually("it is frozen", () => standsStill(pid));
+    assert.match(cgroupNameOf(pid), /web\.service$/);
+    Deno.kill(agent, "SIGCONT");
+    await eventually("it is thawed", () => !standsStill(pid));
+    Deno.kill(agent, "SIGKILL");
+    await eventually("it is dead", () => !lives(pid));
+    await shell("! systemctl restart web");
   },
 
   async "the cluster restarts a unit in place of systemd, and only while it runs the unit"() {

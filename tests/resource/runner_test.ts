@@ -61,6 +61,19 @@ Deno.test("a start that hangs is ended at its deadline, and not waited for for e
   );
 });
 
+Deno.test("a stall postpones the deadline of a start, but not the end of an aborted one", () => {
+  const s = new Script(WEB);
+  const stall = { type: "stalled", operation: 1, milliseconds: 300 } as const;
+  table(
+    [() => s.event(START), "web:start"],
+    [() => s.event(stall), ""],
+    [() => s.pass(1299), ""],
+    [() => s.pass(1), "abort(web:start)"],
+    [() => s.event(stall), ""],
+    [() => s.pass(5000), "startFailed"],
+  );
+});
+
 Deno.test("a start that ends well only after its deadline has failed", () => {
   const s = new Script(WEB);
   table(

@@ -57,6 +57,12 @@ export function isPopulated(directory: string): boolean {
   return textOf(`${directory}/cgroup.events`).includes("populated 1");
 }
 
+/** The pids in a cgroup and its descendants. */
+export function pidsBelow(directory: string): number[] {
+  const below = childrenOf(directory).flatMap((name) => pidsBelow(`${directory}/${name}`));
+  return [...pidsIn(directory).map(Number), ...below];
+}
+
 /** Moves the processes of a cgroup, and of each cgroup below it, to a frozen child of this name. */
 export function freezeInChild(directory: string, child: string): void {
   for (const name of childrenOf(directory)) {

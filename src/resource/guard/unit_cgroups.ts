@@ -6,8 +6,10 @@ import {
   cgroupNameOf,
   freezeCgroup,
   freezeInChild,
+  pidsBelow,
   thawFromChild,
 } from "../../os/process/cgroup.ts";
+import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import { hasSystemd } from "../systemd/systemctl.ts";
 import { findProgram } from "../process/program.ts";
 import type { UnitPlace } from "../reach.ts";
@@ -27,6 +29,14 @@ export function claimUnit(cell: Cell, resource: string, unit: UnitPlace): void {
   const directory = cgroupDirectory(name);
   if (directory?.endsWith(name)) cell.add("hierarchy", directory.slice(0, -name.length));
   cell.claim(resource, "unitCgroupName", name);
+}
+
+/** The processes in the cgroup of a unit. Empty without cgroup v2. */
+export function unitProcesses(unit: UnitPlace): ProcessIdentity[] {
+  const name = unitCgroupName(unit);
+  const directory = name === null ? null : cgroupDirectory(name);
+  if (directory === null) return [];
+  return pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []).filter(isRunning);
 }
 
 /** Freezes or thaws the cgroups of a group while no guard is running. */

@@ -25,6 +25,10 @@ export abstract class AskingScriptKind extends ScriptKind {
     this.#units = new ManagedUnits(config, context);
   }
 
+  get usesSystemd(): boolean {
+    return this.#unit() !== undefined;
+  }
+
   override async start(signal: AbortSignal): Promise<void> {
     const unit = this.#unit();
     if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
@@ -46,7 +50,7 @@ export abstract class AskingScriptKind extends ScriptKind {
     const isDone = unit !== undefined && await this.#units.stopForShutdown(unit, signal, !forced) &&
       !forced && (await super.leftover(signal)).state === "stopped";
     const result = await this.#starts.stop(() => super.stop(signal, forced || isDone));
-    this.#units.release();
+    await this.#units.release(signal, forced);
     if (this.address !== undefined) this.context.guard?.dropScriptAddress(this.address);
     return result;
   }

@@ -8,10 +8,11 @@ import { ManagedUnits } from "../systemd/managed_units.ts";
 import {
   cancelJob,
   hasSystemd,
+  isDown,
   lastWords,
+  showParts,
   showUnit,
   systemctl,
-  unitsIn,
   type UnitState,
 } from "../systemd/systemctl.ts";
 
@@ -24,12 +25,11 @@ const DOWN_INTERVAL = 200;
 /** For so long systemd may restart a unit again and again, however long one start may take, in milliseconds. */
 const RESTART_PATIENCE = 30_000;
 
-/** States of a unit of which nothing runs. */
-const DOWN: readonly string[] = ["inactive", "failed"];
 const UP: readonly string[] = ["active", "reloading", "refreshing"];
 
 /** `"systemd:UNIT"`. Start and stop wait for systemd's job, which is cancelled when they are aborted. */
 export class SystemdKind implements ResourceKind {
+  readonly usesSystemd = true;
   readonly #config: SystemdResource;
   readonly #context: ResourceContext;
   /** Since when monitors have found it on its way up, or restarted by systemd, and when last; null: not. */
@@ -87,19 +87,24 @@ export class SystemdKind implements ResourceKind {
     const isDone = await this.#units.stopForShutdown(unit, signal);
     const text = isDone ? null : await this.#job("stop", signal);
     const state = await showUnit(unit, signal);
-    if (!DOWN.includes(state.ActiveState)) throw new Error(text ?? await describe(unit, state));
-    // systemctl waits only for the unit.
-    const parts = unitsIn(state.ConsistsOf);
-    while (!await areDown(parts, signal)) await pause(DOWN_INTERVAL, signal);
-    this.#units.release(state);
-    return { clean: true };
+    if (!isDown(state)) throw new Error(text ?? await describe(unit, state));
+    // systemctl waits only for the unit, and a socket or timer leaves its service running.
+    for (;; await pause(DOWN_INTERVAL, signal)) {
+      const parts = await showParts(state, signal);
+      const running = namesOfRunning(parts);
+      if (running.length === 0) {
+        await this.#units.release(signal, false, [state, ...parts]);
+        return { clean: true };
+      }
+      await systemctl(["stop", "--", ...running], signal);
+    }
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
     if (!hasSystemd()) return { state: "stopped" };
-    const { ActiveState, Job } = await showUnit(this.#config.unit, signal);
+    const state = await showUnit(this.#config.unit, signal);
     // One that is down may have a job: the boot is about to start it.
-    return { state: DOWN.includes(ActiveState) && !(Number(Job) > 0) ? "stopped" : "running" };
+    return { state: isDown(state) && !(Number(state.Job) > 0) ? "stopped" : "running" };
   }
 
   monitor(signal: AbortSignal): Promise<Health> {
@@ -151,28 +156,27 @@ export class SystemdKind implements ResourceKind {
     await this.#units.stopForShutdown(unit, signal, false);
     for (;;) {
       const state = await showUnit(unit, signal);
-      const parts = unitsIn(state.ConsistsOf);
-      if (DOWN.includes(state.ActiveState) && await areDown(parts, signal)) {
-        this.#units.release(state);
+      const units = [state, ...await showParts(state, signal)];
+      const running = namesOfRunning(units);
+      if (running.length === 0) {
+        await this.#units.release(signal, true, units);
         return { clean: true };
       }
-      await systemctl(["kill", "--signal=SIGKILL", "--", unit, ...parts], signal);
+      await systemctl(["stop", "--no-block", "--", ...running], signal);
+      await systemctl(["kill", "--signal=SIGKILL", "--", ...running], signal);
       await pause(DOWN_INTERVAL, signal);
     }
   }
 }
 
-async function areDown(units: readonly string[], signal: AbortSignal): Promise<boolean> {
-  for (const unit of units) {
-    if (!DOWN.includes((await showUnit(unit, signal)).ActiveState)) return false;
-  }
-  return true;
+function namesOfRunning(units: readonly UnitState[]): string[] {
+  return units.filter((unit) => !isDown(unit)).map(({ Id }) => Id);
 }
 
 /** Why a unit does not run, as far as systemd knows. */
 async function describe(unit: string, state: UnitState): Promise<string> {
   const { LoadState, ActiveState, SubState, Result, ExecMainCode, ExecMainStatus } = state;
-  const down = DOWN.includes(ActiveState);
+  const down = isDown(state);
   if (down && LoadState === "not-found") {
     return `unit ${unit} does not exist. Install the package that provides it`;
   }

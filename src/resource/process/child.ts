@@ -46,6 +46,8 @@ export interface ChildOptions {
   readonly enclosure?: Enclosure | undefined;
   /** For what may outlive this run of the agent. All that it says then counts as `stderr`. */
   readonly outlets?: OutletPlace | undefined;
+  /** For output that is data: the length at which a line is cut. The default suits the log. */
+  readonly longestLine?: number;
   readonly onLine: (line: string, from: Output) => void;
 }
 
@@ -93,7 +95,7 @@ export class Child {
       ? await outlive(process)
       : { pid: process.pid, end: exitOf(process) };
     enclosure?.started(pid);
-    const child = new Child(pid, end, [outlet ?? listenTo(process, onLine)]);
+    const child = new Child(pid, end, [outlet ?? listenTo(process, options)]);
     started.set(child.pid, child);
     return child;
   }
@@ -246,10 +248,10 @@ function resultOf(end: ProcessEnd): CommandResult {
   return { code: 128 + end.signal, text: `was terminated by ${name}` };
 }
 
-function listenTo(process: Deno.ChildProcess, onLine: ChildOptions["onLine"]): Voice {
+function listenTo(process: Deno.ChildProcess, { onLine, longestLine }: ChildOptions): Voice {
   const voice = { lastLine: "", drained: async () => void await ended };
   const read = (from: Output) =>
-    forEachLine(process[from], (line) => onLine(voice.lastLine = line, from));
+    forEachLine(process[from], (line) => onLine(voice.lastLine = line, from), longestLine);
   const ended: Promise<unknown> = Promise.all([read("stdout"), read("stderr")])
     .catch((error) => onLine(`cannot read its output any more: ${error}`, "stderr"));
   return voice;

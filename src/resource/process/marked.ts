@@ -16,6 +16,7 @@ import { isReaper } from "./reaper.ts";
 
 /** Which command created a process: any command of the resource, or a start under the guard. */
 type Origin = "any" | "start";
+type Find = () => ProcessIdentity[] | Promise<ProcessIdentity[]>;
 
 /** The time for a daemon that is already exiting, before it is sent SIGTERM. In milliseconds. */
 const EXIT_GRACE = 1_000;
@@ -65,17 +66,18 @@ export async function serviceProcesses(
 }
 
 /** KILLs them all with their descendants, and gives the pids that there were. Rejects when one withstands. */
-export async function endMarked(
+export function endMarked(
   id: string,
   instance: string,
-  origin: Origin = "any",
 ): Promise<number[]> {
+  return killFound(() => serviceProcesses(id, instance));
+}
+
+async function killFound(find: Find): Promise<number[]> {
   const found = new Map<number, ProcessIdentity>();
   const left = async () => {
     // Their children have another environment where `su -` started them, and another parent once theirs is dead.
-    for (const one of await serviceProcesses(id, instance, origin)) {
-      found.set(one.pid, one);
-    }
+    for (const one of await find()) found.set(one.pid, one);
     return [...found.values()].filter(isRunning);
   };
   const kill = (members: readonly ProcessIdentity[]) =>
@@ -102,17 +104,28 @@ export async function askMarked(
  */
 export async function endLeftovers(
   id: string,
-  { instance, log }: ResourceContext,
+  context: ResourceContext,
   signal: AbortSignal,
   forced: boolean,
 ): Promise<void> {
+  const { instance } = context;
   if (instance === undefined) return;
+  await endFound(id, () => serviceProcesses(id, instance, "start"), context, signal, forced);
+}
+
+/** The same for the processes that `find` returns. */
+export async function endFound(
+  id: string,
+  find: Find,
+  { log }: ResourceContext,
+  signal: AbortSignal,
+  forced: boolean,
+): Promise<void> {
   const tell = (name: string, pids: readonly number[]) => {
     if (pids.length === 0) return;
     log("warning", `${id}: sent ${name} to pid ${pids.join(", ")}, which the stop left running`);
   };
-  if (forced) return tell("SIGKILL", await endMarked(id, instance, "start"));
-  const find = () => serviceProcesses(id, instance, "start");
+  if (forced) return tell("SIGKILL", await killFound(find));
   for (let found = await find(); found.length > 0; found = await find()) {
     const asked = await within(
       EXIT_GRACE,

@@ -19,7 +19,7 @@ import type { Rule } from "../../journal/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
 import { readOn } from "../process/output/outlet.ts";
-import { perform } from "./perform.ts";
+import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
 
 /** States in which a resource was started, and nothing is under way. */
@@ -274,9 +274,8 @@ export class GroupRunner {
 
   #setTimer(): void {
     clearTimeout(this.#timer);
-    const at = this.#runner.wakeAt();
-    if (at === Infinity || this.#closed) return;
-    const wait = Math.max(0, Math.ceil(at - performance.now()));
+    const wait = Math.max(0, Math.ceil(this.#runner.wakeAt() - performance.now()));
+    if (wait === Infinity || this.#closed) return;
     this.#timer = setTimeout(() => this.#feed({ type: "tick" }), Math.min(wait, 2 ** 31 - 1));
   }
 
@@ -313,17 +312,18 @@ export class GroupRunner {
     }
   }
 
-  async #run(effect: Extract<RunnerEffect, { type: "run" }>): Promise<void> {
-    const { operation, resource, action } = effect;
+  async #run({ operation, resource, action, left }: RunnerEffect & { type: "run" }): Promise<void> {
     const controller = new AbortController();
     this.#running.set(operation, { resource, controller });
     const config = this.#config.resources[resource]!;
-    const performer = {
+    const performer: Performer = {
       resource: this.#resources[resource]!,
+      config,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
       lacks: this.#lacks,
-      onlyAdopts: effect.left === true && config.kind !== "volume",
+      onlyAdopts: left === true && config.kind !== "volume",
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
+      extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
     };
     const result = await perform(performer, action, controller.signal);
     this.#running.delete(operation);

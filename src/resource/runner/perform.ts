@@ -1,13 +1,16 @@
 /** Performs one operation of the runner on a real resource. */
+import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { Lacks } from "../process/lacking.ts";
+import { watchStalls } from "../systemd/stalls.ts";
 import type { Action, Finished } from "./runner_types.ts";
 
 /** A resource, and how its group stands. */
 export interface Performer {
   readonly resource: ResourceKind;
+  readonly config: ResourceBase;
   /** Undefined: it runs no programs, or there is none. */
   readonly guard: GroupGuard | undefined;
   readonly lacks: Lacks;
@@ -15,14 +18,20 @@ export interface Performer {
   readonly onlyAdopts: boolean;
   /** Called when a start may have failed for being frozen. */
   readonly excuse: () => void;
+  /** Postpones the deadline of the operation. */
+  readonly extend: (milliseconds: number) => void;
 }
 
 /** What an operation came to, in the runner's words. Never rejects. */
 export async function perform(
-  { resource, guard, lacks, onlyAdopts, excuse }: Performer,
+  { resource, config, guard, lacks, onlyAdopts, excuse, extend }: Performer,
   action: Action,
   signal: AbortSignal,
 ): Promise<Finished> {
+  const timeout = action === "start" ? config.startTimeout : config.stopTimeout;
+  using _stalls = resource.usesSystemd && action !== "monitor"
+    ? watchStalls(timeout, extend)
+    : null;
   try {
     switch (action) {
       case "start":

@@ -109,6 +109,8 @@ export class Runner {
         return this.#handleFinished(now, event.operation, event);
       case "died":
         return this.#handleDied(now, event.resource, event.reason);
+      case "stalled":
+        return this.#do.extend(event.operation, event.milliseconds);
       case "lost":
         return this.#handleLost(now, event.resources);
     }

@@ -47,6 +47,13 @@ export class Orders {
     this.#effects.push({ type: "run", operation: id, resource, action, ...(left && { left }) });
   }
 
+  /** Postpones the deadline of a start or stop, unless it has been aborted. */
+  extend(id: number, milliseconds: number): void {
+    for (const { operation } of this.#slots) {
+      if (operation?.id === id && operation.aborted === null) operation.deadline += milliseconds;
+    }
+  }
+
   /** Tells an operation to end. */
   abort(now: number, operation: Operation, reason: string): void {
     if (operation.aborted !== null) return;

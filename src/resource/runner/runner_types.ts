@@ -71,6 +71,8 @@ export type RunnerEvent =
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
   /** For want of a lease these have ended, or did not start. They start anew, and no failure is counted. */
   | { readonly type: "lost"; readonly resources: readonly number[] }
+  /** The start or stop has waited for something other than its resource, and gets this time back. */
+  | { readonly type: "stalled"; readonly operation: number; readonly milliseconds: number }
   | { readonly type: "tick" };
 
 /** All resources as they are to be, and the index of the first one that does not run on. */

@@ -1,9 +1,11 @@
-/** The units of one resource: the unit that it names, and the units that are part of that unit. */
+/** The units of one resource: the unit that it names, and the parts of that unit. */
 
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
+import { unitProcesses } from "../guard/unit_cgroups.ts";
+import { endFound } from "../process/marked.ts";
+import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
 import { pause, within } from "../process/process_group.ts";
 import { removeStartBlock } from "./drop_in.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
@@ -53,9 +55,18 @@ export class ManagedUnits {
     this.#main = Number(MainPID) > 0 ? identityOf(Number(MainPID)) ?? "exited" : "none";
   }
 
-  /** Returns the stopped units to systemd. `state` names those of a previous agent process. */
-  release(state?: UnitState): void {
-    uninstallDropIns([...this.#units, ...state ? [state.Id, ...unitsIn(state.ConsistsOf)] : []]);
+  /**
+   * Ends the processes that the stopped units have left, as with KillMode=process, and returns the
+   * units to systemd. `known` adds units that this agent process may not have started.
+   */
+  async release(signal: AbortSignal, forced: boolean, known: UnitState[] = []): Promise<void> {
+    const states = [...known];
+    for (const unit of this.#units.difference(new Set(known.map(({ Id }) => Id)))) {
+      states.push(await showUnit(unit, signal));
+    }
+    const find = () => states.filter(isDown).flatMap(unitProcesses);
+    await endFound(this.#config.id, find, this.#context, signal, forced);
+    uninstallDropIns(states.map(({ Id }) => Id));
     this.#units.clear();
   }
 
@@ -66,7 +77,7 @@ export class ManagedUnits {
   async stopForShutdown(unit: string, signal: AbortSignal, waits = true): Promise<boolean> {
     if (!await isShuttingDown(signal)) return false;
     const state = await showUnit(unit, signal);
-    const parts = unitsIn(state.ConsistsOf);
+    const parts = (await showParts(state, signal)).map(({ Id }) => Id);
     const earlier = parts.filter((part) => unitsIn(state.After).includes(part));
     for (const units of [parts.filter((part) => !earlier.includes(part)), [unit], earlier]) {
       if (units.length === 0) continue;
@@ -121,12 +132,9 @@ export class ManagedUnits {
     return result?.code === 0;
   }
 
-  async #newParts({ ConsistsOf }: UnitState, signal: AbortSignal): Promise<UnitState[]> {
-    const parts: UnitState[] = [];
-    for (const part of unitsIn(ConsistsOf)) {
-      if (!this.#units.has(part)) parts.push(await showUnit(part, signal));
-    }
-    return parts.filter(({ LoadState }) => LoadState === "loaded");
+  async #newParts(state: UnitState, signal: AbortSignal): Promise<UnitState[]> {
+    const parts = await showParts(state, signal);
+    return parts.filter(({ Id, LoadState }) => LoadState === "loaded" && !this.#units.has(Id));
   }
 
   async #claim(states: readonly UnitState[], main: UnitState, signal: AbortSignal): Promise<void> {

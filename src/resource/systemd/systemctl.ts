@@ -5,6 +5,8 @@ import { within } from "../process/process_group.ts";
 
 /** How long a question that is no operation of its own may take, in milliseconds. */
 const ASIDE_PATIENCE = 3_000;
+/** A list of units is one line, and must not be cut. */
+const LONGEST_LINE = 2 ** 22;
 
 /** What systemd knows of a unit: values of the properties of the same names. */
 export interface UnitState {
@@ -29,6 +31,10 @@ export interface UnitState {
   readonly Job: string;
   /** Units that stop with it, separated by blanks: their own files say PartOf=. */
   readonly ConsistsOf: string;
+  /** The same for BindsTo=. */
+  readonly BoundBy: string;
+  /** Units that it starts on demand, if it is a socket, timer or path unit. */
+  readonly Triggers: string;
   /** Units that start it on demand, such as a socket. */
   readonly TriggeredBy: string;
   readonly After: string;
@@ -55,6 +61,8 @@ const NOTHING: UnitState = {
   NRestarts: "0",
   Job: "",
   ConsistsOf: "",
+  BoundBy: "",
+  Triggers: "",
   TriggeredBy: "",
   After: "",
   DropInPaths: "",
@@ -77,7 +85,9 @@ export function systemctl(
   return runCommand({
     command,
     title: command.join(" "),
-    environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0" },
+    // The signal limits the wait. systemctl's own limit of 25 s is shorter than a slow reload.
+    environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0", SYSTEMD_BUS_TIMEOUT: "1h" },
+    longestLine: LONGEST_LINE,
     onLine,
   }, signal);
 }
@@ -96,6 +106,27 @@ export async function showUnit(unit: string, signal: AbortSignal): Promise<UnitS
   );
   if (code !== 0) throw new Error(text);
   return { ...NOTHING, ...found };
+}
+
+/** Whether systemd has finished stopping a unit. */
+export function isDown({ ActiveState }: UnitState): boolean {
+  return ActiveState === "inactive" || ActiveState === "failed";
+}
+
+/**
+ * The parts of a unit: the units that stop with it, the service that it starts on demand, and the
+ * parts of those.
+ */
+export async function showParts(unit: UnitState, signal: AbortSignal): Promise<UnitState[]> {
+  const found = new Map([[unit.Id, unit]]);
+  // The loop also visits the entries that it adds.
+  for (const { ConsistsOf, BoundBy, Triggers } of found.values()) {
+    const triggered = unitsIn(Triggers).filter((name) => name.endsWith(".service"));
+    for (const name of [...unitsIn(ConsistsOf), ...unitsIn(BoundBy), ...triggered]) {
+      if (!found.has(name)) found.set(name, await showUnit(name, signal));
+    }
+  }
+  return [...found.values()].slice(1).filter((it) => it.LoadState === "loaded" || !isDown(it));
 }
 
 /** The values of one property of several units. */

@@ -14,20 +14,25 @@ const ESCAPES = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*
 const CONTROLS = /[\x00-\x08\x0b-\x1f\x7f-\x9f]+/g;
 
 /** A line as text, without control characters. */
-function plain(line: string): string {
-  return line.replace(ESCAPES, "").replace(CONTROLS, " ").trimEnd().slice(0, LINE_MAX);
+function plain(line: string, longest: number): string {
+  return line.replace(ESCAPES, "").replace(CONTROLS, " ").trimEnd().slice(0, longest);
 }
 
 /** Cuts bytes into lines; empty ones are left out. */
 export class Lines {
   readonly #decoder = new TextDecoder();
+  readonly #longest: number;
   #rest = "";
+
+  constructor(longest = LINE_MAX) {
+    this.#longest = longest;
+  }
 
   /** The lines that these bytes complete. */
   add(bytes: Uint8Array): string[] {
     const lines = (this.#rest + this.#decoder.decode(bytes, { stream: true })).split("\n");
-    this.#rest = (lines.pop() ?? "").slice(0, LINE_MAX);
-    return lines.map(plain).filter((line) => line !== "");
+    this.#rest = (lines.pop() ?? "").slice(0, this.#longest);
+    return lines.map((line) => plain(line, this.#longest)).filter((line) => line !== "");
   }
 
   /** The line that has no end yet, if there is one. */
@@ -40,8 +45,9 @@ export class Lines {
 export async function forEachLine(
   stream: ReadableStream<Uint8Array>,
   onLine: (line: string) => void,
+  longest?: number,
 ): Promise<void> {
-  const lines = new Lines();
+  const lines = new Lines(longest);
   let passed = 0;
   for await (const bytes of stream) {
     for (const line of lines.add(bytes)) {
