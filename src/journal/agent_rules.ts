@@ -60,8 +60,9 @@ export const GUARD_RULES = {
   ),
   "guard-limited": soon(
     "A group has no cgroup, so its guard can identify processes only by their environment and " +
-      "parent.",
-    "Mount cgroup v2, and run the agent as root or in a unit with `Delegate=yes`.",
+      "parent. This event also reports a group with more units than its guard can cover.",
+    "Mount cgroup v2, and run the agent as root or in a unit with `Delegate=yes`. Split a group " +
+      "that has too many units.",
   ),
   "guard-absent": soon(
     "A group has no guard. Its processes would keep running if the agent crashed, hung or lost " +

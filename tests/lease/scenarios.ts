@@ -188,6 +188,17 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       assert.deepEqual(pids.filter(lives), []);
       assert.equal(await shell("rm /run/worker; ls /run/systemd/system"), "");
     }
+    await group.guard.admit(never());
+    for (let count = 0; !/too many units/.test(group.said.join()); count++) {
+      assert.ok(count < 1_000, "a full cell is reported");
+      const Id = `part${count}.service`;
+      group.guard.addUnit("web", {
+        Id,
+        LoadState: "loaded",
+        Slice: "system.slice",
+        ControlGroup: "",
+      });
+    }
   },
 
   async "without cgroup v2 a unit is frozen, thawed and ended"() {

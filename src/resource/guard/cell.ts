@@ -13,6 +13,7 @@ import { unmap } from "../../os/memory.ts";
 const VERSION = 1;
 const BYTES = 65536;
 const PLAN_AT = 128;
+const LONGEST_ENTRY = 1024;
 const WORDS = [
   "version",
   "until",
@@ -149,6 +150,11 @@ export class Cell {
     if (size + bytes.length > this.#plan.length / (kind === "process" ? 2 : 1)) return;
     this.#plan.set(bytes, size);
     this.#set("planSize", size + bytes.length);
+  }
+
+  /** Whether the next entry may not fit. */
+  get isFull(): boolean {
+    return this.#plan.length - this.get("planSize") < LONGEST_ENTRY;
   }
 
   /** Adds to the plan what has a name outside the group, and is the group's only as long as this resource is. */

@@ -28,7 +28,7 @@ import {
   sweepGuarded,
 } from "./left_cells.ts";
 import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
-import { type GuardNote, reportOf } from "./report.ts";
+import { type GuardNote, noRoomFor, reportOf } from "./report.ts";
 import { claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
 
 /** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
@@ -195,6 +195,7 @@ export class GroupGuard implements Reach {
   addUnit(resource: string, unit: UnitPlace): void {
     const cell = this.#life?.cell;
     if (cell !== undefined && unit.LoadState === "loaded") claimUnit(cell, resource, unit);
+    if (cell?.isFull) this.#options.note(noRoomFor(this.#options.group, unit.Id));
   }
 
   /** A script of the group adds this address, or has added it. */

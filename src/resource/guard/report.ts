@@ -29,3 +29,10 @@ export function reportOf(group: string, cell: Cell, stopping = false): GuardNote
     known: { processes, ranUntil: timeOf("frozenAt") },
   };
 }
+
+/** The warning for a unit that does not fit in the cell. */
+export function noRoomFor(group: string, unit: string): GuardNote {
+  const text = `${group} has too many units for its guard, so ${unit} and later resources may ` +
+    "keep running without a lease. Split the group";
+  return { level: "warning", rule: "guard-limited", text, known: {} };
+}
