@@ -6,10 +6,9 @@ import {
   cgroupNameOf,
   freezeCgroup,
   freezeInChild,
-  pidsBelow,
   thawFromChild,
 } from "../../os/process/cgroup.ts";
-import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import { topName, unitCgroupName } from "../systemd/unit_processes.ts";
 import { hasSystemd } from "../systemd/systemctl.ts";
 import { findProgram } from "../process/program.ts";
 import type { UnitPlace } from "../reach.ts";
@@ -31,14 +30,6 @@ export function claimUnit(cell: Cell, resource: string, unit: UnitPlace): void {
   cell.claim(resource, "unitCgroupName", name);
 }
 
-/** The processes in the cgroup of a unit. Empty without cgroup v2. */
-export function unitProcesses(unit: UnitPlace): ProcessIdentity[] {
-  const name = unitCgroupName(unit);
-  const directory = name === null ? null : cgroupDirectory(name);
-  if (directory === null) return [];
-  return pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []).filter(isRunning);
-}
-
 /** Freezes or thaws the cgroups of a group while no guard is running. */
 export function standIn(cell: Cell, frozen: boolean): void {
   if (frozen) cell.markFrozen(boottimeMs());
@@ -46,23 +37,6 @@ export function standIn(cell: Cell, frozen: boolean): void {
   for (const directory of cell.entries("unitCgroupName").map(cgroupDirectory)) {
     if (directory !== null) (frozen ? freezeInChild : thawFromChild)(directory, FREEZER);
   }
-}
-
-/** The name of systemd's topmost cgroup, which in a container need not be the root. */
-function topName(): string {
-  return cgroupNameOf(1).replace(/\/init\.scope$/, "");
-}
-
-/** The name of the cgroup that a unit has, or will have by systemd.slice(5); null: it runs nothing. */
-function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string | null {
-  const top = topName();
-  if (ControlGroup !== "") {
-    return ControlGroup.startsWith(`${top}/`) ? ControlGroup : top + ControlGroup;
-  }
-  if (Slice === "") return null;
-  const words = Slice.replace(/\.slice$/, "").split("-").filter((word) => word !== "");
-  const slices = words.map((_, index) => `${words.slice(0, index + 1).join("-")}.slice`);
-  return [top, ...slices, Id].join("/");
 }
 
 /**

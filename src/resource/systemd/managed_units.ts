@@ -3,7 +3,7 @@
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { unitProcesses } from "../guard/unit_cgroups.ts";
+import { unitProcesses } from "./unit_processes.ts";
 import { endFound } from "../process/marked.ts";
 import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
 import { pause, within } from "../process/process_group.ts";

@@ -1,0 +1,30 @@
+/** Finds the cgroup of a unit, and the processes in it. */
+
+import { cgroupDirectory, cgroupNameOf, pidsBelow } from "../../os/process/cgroup.ts";
+import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import type { UnitPlace } from "../reach.ts";
+
+/** The name of systemd's topmost cgroup, which in a container need not be the root. */
+export function topName(): string {
+  return cgroupNameOf(1).replace(/\/init\.scope$/, "");
+}
+
+/** The name of the cgroup that a unit has, or will have by systemd.slice(5); null: it runs nothing. */
+export function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string | null {
+  const top = topName();
+  if (ControlGroup !== "") {
+    return ControlGroup.startsWith(`${top}/`) ? ControlGroup : top + ControlGroup;
+  }
+  if (Slice === "") return null;
+  const words = Slice.replace(/\.slice$/, "").split("-").filter((word) => word !== "");
+  const slices = words.map((_, index) => `${words.slice(0, index + 1).join("-")}.slice`);
+  return [top, ...slices, Id].join("/");
+}
+
+/** The processes in the cgroup of a unit. Empty without cgroup v2. */
+export function unitProcesses(unit: UnitPlace): ProcessIdentity[] {
+  const name = unitCgroupName(unit);
+  const directory = name === null ? null : cgroupDirectory(name);
+  if (directory === null) return [];
+  return pidsBelow(directory).flatMap((pid) => identityOf(pid) ?? []).filter(isRunning);
+}
