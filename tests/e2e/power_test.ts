@@ -30,6 +30,10 @@ e2eTest(
         [groups.web]`,
       ]);
       await cluster.start();
+      await cluster.until("status shows both UPSes", async () => {
+        const { stdout } = await witness.bascule("status");
+        return stdout.match(/^UPS rack@\S+ has mains power: 100 % charge/gm)?.length === 2;
+      });
 
       first.set("OB DISCHRG", 80, 1200);
       await cluster.waitForOwner(beta);

@@ -71,8 +71,11 @@ withDirectory(
     const { ports, keepsWaiting } = portsIn(runtime);
     upsd.variables = { "ups.status": "FSD OL" };
     const ups = new Map([["rack@a", { reading: { status: "OL" } }]]);
-    const starts = afterBattery({ ending: "wait", config: upsd.config(), ups }, ports);
+    await Deno.writeTextFile(`${runtime}/password`, "secret");
+    const config = upsd.config({ user: "bascule", passwordFile: `${runtime}/password` });
+    const starts = afterBattery({ ending: "wait", config, ups }, ports);
     await keepsWaiting();
+    assert.deepEqual(new Set(upsd.requests), new Set(["LIST VAR rack"]), "it does not log in");
     upsd.variables = { "ups.status": "OL" };
     assert.equal(await starts, true);
   },

@@ -82,8 +82,11 @@ async function cyclePower(config: PowerConfig | undefined, ports: OutagePorts): 
 async function awaitPower(outcome: BatteryOutcome, ports: OutagePorts): Promise<void> {
   const { config, ending } = outcome;
   const { node, signal } = ports;
-  const [upses, memories] = [upsesFor(config, node), new Map(outcome.ups)];
-  if (config === undefined || upses.length === 0) return;
+  if (config === undefined) return;
+  // A login would make a primary upsmon wait for a node that has nothing left to stop.
+  const { user: _user, passwordFile: _file, ...anonymous } = config;
+  const [upses, memories] = [upsesFor(anonymous, node), new Map(outcome.ups)];
+  if (upses.length === 0) return;
   const text =
     `${node} is waiting for mains power on UPS ${upses.map(({ id }) => id).join(" or ")}` +
     ", and then starts its agent automatically. To start the agent now, run " +
@@ -91,8 +94,6 @@ async function awaitPower(outcome: BatteryOutcome, ports: OutagePorts): Promise<
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     await Promise.all(upses.map(async (ups) => {
       memories.set(ups.id, remember(memories.get(ups.id) ?? {}, await ups.read(), boottimeMs()));
-      // A login would make a primary upsmon wait for a node that has nothing left to stop.
-      ups.close();
     }));
     const readable = new Map([...memories].filter(([, { error }]) => error === undefined));
     const supplyOf = (some: typeof memories) => assess(some, config, boottimeMs()).supply;
@@ -105,6 +106,7 @@ async function awaitPower(outcome: BatteryOutcome, ports: OutagePorts): Promise<
     ports.waiting(text);
     await pause(config.pollInterval, signal);
   }
+  for (const ups of upses) ups.close();
   await publish(ports, "");
 }
 

@@ -11,10 +11,12 @@ import type {
   StatusDocument,
   VolumeStatus,
 } from "../../status/types.ts";
+import { isOnBattery } from "../../cluster/power/supply.ts";
 import { formatTable } from "../base/output.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { progressLines } from "../../status/progress.ts";
 import { reportedHealth } from "../../status/health/health.ts";
+import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
 import type { Readiness } from "../../status/health/types.ts";
 import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
@@ -31,6 +33,7 @@ export function statusLines(document: StatusDocument): string[] {
         `${quorum.votes} of ${quorum.expected} votes (${quorum.mode})`,
     ),
     ...watchdogLines(document).flatMap((line) => wrapped(line)),
+    ...upsLines(document).flatMap((line) => wrapped(line)),
     ...health.problems.flatMap(problemLines),
     ...section(["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)], nodes.map(nodeRow)),
     ...section(
@@ -66,6 +69,18 @@ function watchdogLines({ node, watchdog, maintenance }: StatusDocument): string[
   }
   const why = maintenance ? "the cluster is in maintenance mode" : `${node} runs no group`;
   return state === "off" ? [`watchdog ${device} is off: ${why}`] : [];
+}
+
+/** The UPSes that have mains power. The others are among the problems. */
+function upsLines({ nodes }: StatusDocument): string[] {
+  const current = nodes.filter(({ state }) => state !== "offline")
+    .flatMap(({ power }) => Object.entries(power?.ups ?? {}))
+    .filter(([, { error }]) => error === undefined);
+  return [...new Map(current)].flatMap(([id, { reading }]) =>
+    reading === undefined || isOnBattery(reading)
+      ? []
+      : [`UPS ${id} has mains power: ${batteryText(reading)}`]
+  );
 }
 
 function paragraph(lines: readonly string[]): string[] {
