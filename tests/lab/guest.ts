@@ -53,9 +53,14 @@ export class Guest {
 
   /** Shuts it down as an operator would; rejects if the power has to be cut. */
   async shutDown(): Promise<void> {
-    const machine = this.#running;
     // The answer may not come any more.
-    machine.run("systemctl --no-block start poweroff.target").catch(() => {});
+    this.#running.run("systemctl --no-block start poweroff.target").catch(() => {});
+    await this.poweredOff();
+  }
+
+  /** Waits until it has powered itself off; rejects if the power has to be cut. */
+  async poweredOff(): Promise<void> {
+    const machine = this.#running;
     const timer = setTimeout(() => void machine.kill(), PATIENCE);
     await machine.off();
     clearTimeout(timer);

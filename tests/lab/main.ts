@@ -20,6 +20,7 @@ import { guidesOn } from "./trials/guides.ts";
 import { installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
 import { MACHINES } from "./trials/machines.ts";
+import { POWER } from "./trials/power.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
@@ -31,6 +32,7 @@ const trialsOn = (debian: Debian) => [
   ...FILE_SYSTEMS,
   ...STALE_DATA,
   ...STOPS,
+  POWER,
   ...MACHINES,
   ...WATCHDOG,
   ...ARM_WITNESSES,

@@ -25,6 +25,8 @@ export interface Plan {
   readonly deadtime: number;
   /** What the group has between its volume and its address, in TOML. */
   readonly resources: readonly string[];
+  /** More tables of the configuration, in TOML. */
+  readonly tables?: string;
   /** What every guest has, by path. */
   readonly files: Readonly<Record<string, string>>;
   /** Debian's, beside those of every guest. */
@@ -66,7 +68,7 @@ export const PLAIN: Plan = {
 
 /** The one file of all nodes. */
 export function configuration(
-  { sizeMiB, deadtime, resources, device, ownAddress, installed }: Plan,
+  { sizeMiB, deadtime, resources, device, ownAddress, installed, tables = "" }: Plan,
 ): string {
   return `
 [cluster]
@@ -90,6 +92,7 @@ resync = { stall = "1m" }
 [volumes.data.replicas]
 node1 = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
 node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
+${tables}
 [groups.web]
 prefer = ["node1"]
 resources = [
