@@ -1,7 +1,7 @@
 /** The dashboard in Chromium, served by the real status port from documents that the test controls. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import type { Problem } from "../../src/status/health/types.ts";
+import type { Problem } from "../../src/status/health_types.ts";
 import type { MergedEvent } from "../../src/status/timeline/types.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { StatusPort } from "../../src/status/web/port.ts";

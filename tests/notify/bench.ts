@@ -1,6 +1,6 @@
 /** Several notifiers on a simulated network, with a simulated recipient. */
 import type { Move } from "../../src/status/failovers/types.ts";
-import type { Problem } from "../../src/status/health/types.ts";
+import type { Problem } from "../../src/status/health_types.ts";
 import { type Delivery, Notifier } from "../../src/status/notify/notifier.ts";
 import { readGossip, readStored, writeStored } from "../../src/status/notify/shapes.ts";
 import type { Message, Settings } from "../../src/status/notify/types.ts";

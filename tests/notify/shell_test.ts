@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Notifications } from "../../src/agent/notify/notifications.ts";
 import type { Frame, Note } from "../../src/cluster/protocol/messages.ts";
 import type { WebhookChannel } from "../../src/config/notify_types.ts";
-import type { Problem } from "../../src/status/health/types.ts";
+import type { Problem } from "../../src/status/health_types.ts";
 import type { Gossip } from "../../src/status/notify/types.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { makeConfig } from "../cluster/configs.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { failuresOf } from "../../src/status/health/forecast.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { Survey } from "../../src/status/health/survey.ts";
-import type { ClusterHealth, SingleFailure, Verdict } from "../../src/status/health/types.ts";
+import type { ClusterHealth, SingleFailure, Verdict } from "../../src/status/health_types.ts";
 import { createStage, documentOf, perform } from "../scenarios/commands.ts";
 import type { Stage } from "../scenarios/stage.ts";
 

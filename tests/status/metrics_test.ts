@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { CODES } from "../../src/status/health/codes.ts";
-import type { Problem } from "../../src/status/health/types.ts";
+import type { Problem } from "../../src/status/health_types.ts";
 import { METRICS, metricsText } from "../../src/status/metrics/text.ts";
 import type {
   IoStatus,

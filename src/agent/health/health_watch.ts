@@ -9,7 +9,7 @@ import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
 import { healthOf } from "../../status/health/health.ts";
-import type { ClusterHealth } from "../../status/health/types.ts";
+import type { ClusterHealth } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { BackingFiles } from "./backing_files.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { closeSync, constants, openSync, writeSync } from "node:fs";
-import type { ClusterHealth, Problem } from "../../status/health/types.ts";
+import type { ClusterHealth, Problem } from "../../status/health_types.ts";
 
 /** Milliseconds until the first message, until a different message, and until a repetition. */
 const PAUSES = { first: 5000, changed: 30_000, repeated: 300_000 } as const;

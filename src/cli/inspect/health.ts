@@ -8,7 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
 import { headline, reportedHealth } from "../../status/health/health.ts";
-import type { Verdict } from "../../status/health/types.ts";
+import type { Verdict } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";

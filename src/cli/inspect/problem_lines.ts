@@ -7,7 +7,7 @@ import type {
   Remedy,
   SingleFailure,
   Step,
-} from "../../status/health/types.ts";
+} from "../../status/health_types.ts";
 
 /** The width that `status` and `health` do not exceed, except with a very long path in a command. */
 export const WIDTH = 100;

@@ -18,7 +18,7 @@ import { progressLines } from "../../status/progress.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
-import type { Readiness } from "../../status/health/types.ts";
+import type { Readiness } from "../../status/health_types.ts";
 import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
 
 /** Returns the verdict, the problems and the tables. Explanations are below the tables. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { reportedHealth } from "../../status/health/health.ts";
-import type { Problem } from "../../status/health/types.ts";
+import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 
 /** The part that a node has in the cluster. Nodes are updated in this order. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Problem } from "../../status/health/types.ts";
+import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
 import { arePassing, obstacles, remainingNodes } from "./plan.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Severity } from "./types.ts";
+import type { Severity } from "../health_types.ts";
 
 /** What all problems with one code have in common. */
 export interface CodeInfo {

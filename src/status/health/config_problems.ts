@@ -2,7 +2,7 @@
 import type { StatusDocument } from "../types.ts";
 import { copy, listed, manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
-import type { Problem, Remedy } from "./types.ts";
+import type { Problem, Remedy } from "../health_types.ts";
 
 const DEFAULT_FILE = "/etc/bascule/bascule.toml";
 

@@ -1,7 +1,7 @@
 /** The problems of fence devices, which every data node checks at intervals. */
 import { manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
-import type { Problem, Remedy } from "./types.ts";
+import type { Problem, Remedy } from "../health_types.ts";
 
 /** Returns the problems of devices that fail, or that do not control the node that they should. */
 export function fenceProblems(survey: Survey): Problem[] {

@@ -8,7 +8,7 @@
 import { place } from "../../config/ties/placement.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import type { Survey } from "./survey.ts";
-import type { Readiness, SingleFailure } from "./types.ts";
+import type { Readiness, SingleFailure } from "../health_types.ts";
 
 /** Whether an objection only depends on where other groups run, and so changes when they move. */
 export function isConstraint(against: string | null): boolean {

@@ -3,7 +3,7 @@ import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, listed, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { isStoppedByOperator, type Survey } from "./survey.ts";
-import type { Problem, Remedy } from "./types.ts";
+import type { Problem, Remedy } from "../health_types.ts";
 
 /** The decisions after which a group starts without an administrator. */
 const ABOUT_TO_START = [

@@ -16,7 +16,7 @@ import { powerProblems } from "./power_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
 import { Survey } from "./survey.ts";
-import type { ClusterHealth, Problem, Readiness, Verdict } from "./types.ts";
+import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
 
 export { isAlarm } from "./problem.ts";

@@ -3,7 +3,7 @@ import type { NodeStatus } from "../types.ts";
 import { listed, manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import type { Report, Survey } from "./survey.ts";
-import type { Problem } from "./types.ts";
+import type { Problem } from "../health_types.ts";
 
 /**
  * Votes that take this many milliseconds are reported, because a failover needs several. An idle

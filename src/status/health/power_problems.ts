@@ -4,7 +4,7 @@ import type { Supply, UpsReading, UpsReport } from "../../cluster/protocol/power
 import { formatDuration } from "../amounts.ts";
 import { listed, manual, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
-import type { Problem } from "./types.ts";
+import type { Problem } from "../health_types.ts";
 
 /** What one node reports about one UPS. */
 interface Sight extends UpsReport {

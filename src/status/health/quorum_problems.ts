@@ -14,7 +14,7 @@ import {
   run,
 } from "./problem.ts";
 import type { Survey } from "./survey.ts";
-import type { Problem, Remedy, Step } from "./types.ts";
+import type { Problem, Remedy, Step } from "../health_types.ts";
 
 const DEFAULT_KEY = "/etc/bascule/key";
 

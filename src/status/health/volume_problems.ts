@@ -3,7 +3,7 @@ import type { VolumeStatus } from "../types.ts";
 import { DISCARDED } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
-import type { Problem, Remedy } from "./types.ts";
+import type { Problem, Remedy } from "../health_types.ts";
 
 /** Returns the problems of a volume. Only the first cause of missing redundancy is reported. */
 export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {

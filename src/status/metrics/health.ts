@@ -1,7 +1,7 @@
 /** The metrics that report the model of health: the verdict, the problems and the forecast. */
 import { CODES } from "../health/codes.ts";
 import { reportedHealth } from "../health/health.ts";
-import type { Problem, Readiness } from "../health/types.ts";
+import type { Problem, Readiness } from "../health_types.ts";
 import { AGENT, gauge, type Metrics, type Scope, stateSet } from "./metric.ts";
 
 /** Every code has a series, so that a query needs no `absent()`. */

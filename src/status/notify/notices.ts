@@ -1,7 +1,7 @@
 /** Writes the notices for problems, moves and reminders. */
 import { count } from "../amounts.ts";
 import type { Move } from "../failovers/types.ts";
-import type { Problem, Remedy, Verdict } from "../health/types.ts";
+import type { Problem, Remedy, Verdict } from "../health_types.ts";
 import type { Notice } from "./types.ts";
 
 /** Limits in characters, because notices travel in heartbeats. */

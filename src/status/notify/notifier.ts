@@ -13,7 +13,7 @@
  * @module
  */
 import type { Move } from "../failovers/types.ts";
-import type { ClusterHealth, Severity } from "../health/types.ts";
+import type { ClusterHealth, Severity } from "../health_types.ts";
 import { Courier, type Surroundings } from "./courier.ts";
 import { digestOf, isAlarm, type Item, Ledger } from "./ledger.ts";
 import {

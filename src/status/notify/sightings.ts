@@ -1,6 +1,6 @@
 /** Filters the local list of problems over time, so that a short transient is not an alarm. */
 import { isAlarm } from "../health/problem.ts";
-import type { Problem } from "../health/types.ts";
+import type { Problem } from "../health_types.ts";
 import { digestOf } from "./ledger.ts";
 import { SEVERITY_RANK } from "./types.ts";
 

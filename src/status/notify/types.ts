@@ -1,5 +1,5 @@
 /** The messages of the notifier, and the state that the nodes share about them. */
-import type { Severity, Subject, Verdict } from "../health/types.ts";
+import type { Severity, Subject, Verdict } from "../health_types.ts";
 
 /** The occasions for a message. */
 export const KINDS = ["problem", "resolved", "failover", "switchover", "reminder", "test"] as const;

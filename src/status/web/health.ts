@@ -8,7 +8,7 @@
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import { headline, reportedHealth } from "../health/health.ts";
 import { replicaNodes } from "../health/survey.ts";
-import type { Problem } from "../health/types.ts";
+import type { Problem } from "../health_types.ts";
 
 /** An answer. */
 export interface Health {

@@ -1,6 +1,6 @@
 /** Plays the situations of `table.ts`, each in a cluster of its own. */
 import assert from "node:assert/strict";
-import type { ClusterHealth } from "../../../src/status/health/types.ts";
+import type { ClusterHealth } from "../../../src/status/health_types.ts";
 import { shellLine } from "../../../src/status/shell_line.ts";
 import { sh } from "../../shell.ts";
 import { type Cluster, withCluster } from "../cluster.ts";

@@ -3,7 +3,7 @@
  * remedies that it finds. It knows no situation and no problem code.
  */
 import assert from "node:assert/strict";
-import type { Problem, Remedy, Step } from "../../../src/status/health/types.ts";
+import type { Problem, Remedy, Step } from "../../../src/status/health_types.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import type { Outcome } from "../network.ts";
 

@@ -1,7 +1,7 @@
 /** Broken situations: how each is caused, what every node must report, and the physical repair. */
 import assert from "node:assert/strict";
 import { createKeyFile } from "../../../src/config/secrets/key_file.ts";
-import type { Step, Verdict } from "../../../src/status/health/types.ts";
+import type { Step, Verdict } from "../../../src/status/health_types.ts";
 import { sh } from "../../shell.ts";
 import type { Cluster, ClusterOptions } from "../cluster.ts";
 import type { Inbox } from "../inbox.ts";

@@ -1,6 +1,6 @@
 /** Each node with the groups that it runs, and the state of each resource. */
 import { count } from "../../amounts.ts";
-import type { ClusterHealth } from "../../health/types.ts";
+import type { ClusterHealth } from "../../health_types.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, resourcesOn, toneOf } from "./model.ts";

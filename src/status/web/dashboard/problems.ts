@@ -1,6 +1,6 @@
 /** The verdict, and each problem with the commands that resolve it. */
 import { count } from "../../amounts.ts";
-import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health/types.ts";
+import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health_types.ts";
 import { type Element, element } from "../tree.ts";
 import type { Dashboard, Tone } from "./model.ts";
 import { badge, clockText, quiet, spanText, time } from "./parts.ts";
