@@ -382,6 +382,8 @@ export class Agent {
   #dispatch(event: Parameters<ClusterShell["dispatch"]>[0]): void {
     if (this.#failed) return;
     try {
+      // Reasons name resources, and leave the node in unencrypted heartbeats and in votes.
+      if ("reason" in event || event.type === "unready") event = this.#init.secrets.hide(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
       this.#pushes.look(this.#shell.state);
       this.#network.look(this.#shell.state);

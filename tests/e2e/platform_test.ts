@@ -1,13 +1,13 @@
 /** Real agents on a kernel that forbids io_uring, with a script whose arguments are secret. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
-import { e2eTest, must } from "./network.ts";
+import { e2eTest, must, run } from "./network.ts";
 import { say } from "./restarts.ts";
 
 const SCRIPT = `#!/bin/sh
 cd "$BASCULE_RUNTIME_DIR"
 case $3 in
-  start) touch up; echo started >>starts ;;
+  start) [ -e broken ] && exit 1; touch up; echo started >>starts ;;
   stop) rm -f up ;;
   status) [ -e up ] && echo running || echo stopped ;;
 esac
@@ -67,6 +67,13 @@ e2eTest(
       const { resources } = (await alpha.group())!;
       assert.equal(resources[1]!.id, "heartbeat:Db::admin::my hunter2", "the released id");
 
+      // The reason for a ban names the resource, and the other nodes receive and store it.
+      Deno.writeTextFileSync(`${alpha.directory}/run/broken`, "");
+      Deno.removeSync(`${alpha.directory}/run/up`);
+      await cluster.waitForOwner(cluster.beta);
+      const ban = async () => (await cluster.witness.group())?.failed?.alpha;
+      await cluster.until("the witness reports the ban", async () => await ban() !== undefined);
+
       const urls = ["", "page.json", "v1/status", "metrics"].map((it) =>
         `http://127.0.0.1:6940/${it}`
       );
@@ -75,7 +82,11 @@ e2eTest(
         await say(alpha, "report"),
         JSON.stringify(alpha.journal()),
         alpha.log,
+        (await ban())!,
+        JSON.stringify((await cluster.witness.status())!.health),
       ];
+      const stored = await run(["grep", "-rl", "hunter2", cluster.witness.state]);
+      assert.deepEqual([stored.code, stored.stdout], [1, ""]);
       for (const text of texts) {
         assert.match(text, /heartbeat:Db#1/);
         assert.doesNotMatch(text, /hunter2/);
