@@ -2,10 +2,15 @@
 import assert from "node:assert/strict";
 import { History } from "../../src/status/web/dashboard/history.ts";
 import { replicationOf, resourcesOn } from "../../src/status/web/dashboard/model.ts";
+import { picture } from "../../src/status/web/dashboard/picture.ts";
+import { groupsByNode } from "../../src/status/web/dashboard/groups.ts";
+import { healthOf } from "../../src/status/health/health.ts";
+import { statusLines } from "../../src/cli/inspect/status_table.ts";
+import { toHtml } from "../../src/status/web/tree.ts";
 import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
 import { type NodeReport, reportOf } from "../../src/status/web/node_report.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { DOCUMENT, exchangeOf } from "./fixtures.ts";
+import { DOCUMENT, exchangeOf, HEALTHY } from "./fixtures.ts";
 
 const REPORT = reportOf(DOCUMENT, 0);
 
@@ -74,4 +79,21 @@ Deno.test("the resource states of a node with another configuration are not show
   const [node, group] = [DOCUMENT.nodes[1]!, DOCUMENT.groups[0]!];
   assert.deepEqual(resourcesOn(dashboard, node, group), ["running", "suspended"]);
   assert.equal(resourcesOn(dashboard, { ...node, sameConfig: false }, group), null);
+});
+
+Deno.test("a link that the reporting node does not have is not shown as down", () => {
+  const links = [{ address: "udp://a:1", up: true }, { address: "udp://b:1", up: false }];
+  const shown = (own: number) => {
+    const nodes = HEALTHY.nodes.map((node) => ({
+      ...node,
+      links: node.name === "witness" ? links.slice(0, own) : links,
+    }));
+    const document = { ...HEALTHY, node: "witness", nodes };
+    const dashboard = dashboardOf(document, []);
+    const sections = [picture(dashboard, []), groupsByNode(dashboard, healthOf(document))];
+    return [...sections.map(toHtml), statusLines(document).join("\n")];
+  };
+  for (const text of shown(1)) assert.doesNotMatch(text, /link error|1 of 2/);
+  for (const text of shown(2)) assert.match(text, /link error|1 of 2/);
+  assert.match(shown(1)[0]!, /not measured/);
 });

@@ -15,6 +15,7 @@ import { isOnBattery } from "../../cluster/power/supply.ts";
 import { formatTable } from "../base/output.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { progressLines } from "../../status/progress.ts";
+import { sharedLinks } from "../../status/shared_links.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
@@ -35,7 +36,10 @@ export function statusLines(document: StatusDocument): string[] {
     ...watchdogLines(document).flatMap((line) => wrapped(line)),
     ...upsLines(document).flatMap((line) => wrapped(line)),
     ...health.problems.flatMap(problemLines),
-    ...section(["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)], nodes.map(nodeRow)),
+    ...section(
+      ["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)],
+      nodes.map((each) => nodeRow({ ...each, links: sharedLinks(document, each) })),
+    ),
     ...section(
       ["GROUP", "OWNER", "STATE", "CAN FAIL OVER"],
       groups.map((group) => groupRow(group, health.failover)),

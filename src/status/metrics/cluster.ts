@@ -1,4 +1,5 @@
 /** The metrics of the cluster as a whole, of its nodes and of their heartbeat links. */
+import { sharedLinks } from "../shared_links.ts";
 import type { LinkStatus, NodeStatus, StatusDocument } from "../types.ts";
 import { AGENT, counter, gauge, type Metrics, type Scope, seconds } from "./metric.ts";
 
@@ -15,12 +16,11 @@ const NODES: Scope<NodeStatus> = {
 /** A link that the scraped node does not have is omitted, because it would always be down. */
 const LINKS: Scope<LinkStatus> = {
   labels: ["peer", "link", "address"],
-  items: ({ node, nodes }) => {
-    const own = nodes.find(({ name }) => name === node)?.links.length;
-    return nodes.filter(({ name }) => name !== node).flatMap(({ name, links }) =>
-      links.slice(0, own).map((link, index) => [[name, `${index}`, link.address], link] as const)
-    );
-  },
+  items: (document) =>
+    document.nodes.filter(({ name }) => name !== document.node).flatMap((peer) =>
+      sharedLinks(document, peer)
+        .map((link, index) => [[peer.name, `${index}`, link.address], link] as const)
+    ),
 };
 
 /** The metrics of the agent, the quorum, the nodes and the links. */

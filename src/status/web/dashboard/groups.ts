@@ -1,6 +1,7 @@
 /** Each node with the groups that it runs, and the state of each resource. */
 import { count } from "../../amounts.ts";
 import type { ClusterHealth } from "../../health_types.ts";
+import { sharedLinks } from "../../shared_links.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, resourcesOn, toneOf } from "./model.ts";
@@ -29,6 +30,7 @@ function nodeItem(dashboard: Dashboard, health: ClusterHealth, node: NodeStatus)
     if (group.owner === node.name) return [groupItem(dashboard, health, group, states)];
     return states === null ? [] : [remainsItem(group, states)];
   });
+  const facts = nodeFacts({ ...node, links: sharedLinks(dashboard.document, node) });
   return element(
     "article",
     { "data-key": node.name },
@@ -38,7 +40,7 @@ function nodeItem(dashboard: Dashboard, health: ClusterHealth, node: NodeStatus)
       nodeTitle(dashboard, node),
       " ",
       badge(node.state, toneOf(node.state)),
-      element("span", { class: "quiet" }, ` ${nodeFacts(node).join(", ")}`),
+      element("span", { class: "quiet" }, ` ${facts.join(", ")}`),
     ),
     ...groups,
   );

@@ -3,6 +3,7 @@
  * to which every node has one connection, and replication is an arrow above them.
  */
 import { count } from "../../amounts.ts";
+import { sharedLinks } from "../../shared_links.ts";
 import type { LinkStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, type Replication, type Tone, toneOf } from "./model.ts";
@@ -103,13 +104,16 @@ function nodeBox({ document }: Dashboard, node: NodeStatus, x: number, y: number
   );
 }
 
-function network({ document: { nodes } }: Dashboard, index: number, top: number): Element {
+function network({ document }: Dashboard, index: number, top: number): Element {
+  const { nodes } = document;
   const y = top + (index + 1) * NETWORK_ROW;
-  const connections = nodes.flatMap(({ links }, column) => {
+  const connections = nodes.flatMap((node, column) => {
+    const { links } = node;
     const link = links[index];
     // Later networks connect further left, so that no line crosses a label.
     const x = middleOf(column) - BOX.width / 2 + 12 + (links.length - 1 - index) * 14;
-    return link === undefined ? [] : [connection(link, x, top, y)];
+    if (link === undefined) return [];
+    return [connection(link, lookOf(sharedLinks(document, node)[index]), x, top, y)];
   });
   return shape(
     "g",
@@ -120,19 +124,29 @@ function network({ document: { nodes } }: Dashboard, index: number, top: number)
   );
 }
 
-function connection(link: LinkStatus, x: number, top: number, y: number): Element {
-  const { address, up, narrow, loss = 0, roundTripMs } = link;
+/** The classes and the label of a connection. */
+type Look = readonly [classes: string, label: string];
+
+/** `link` is undefined if the answering node is not on that network. */
+function lookOf(link: LinkStatus | undefined): Look {
+  if (link === undefined) return ["plain", "not measured"];
+  const { up, narrow, loss = 0, roundTripMs } = link;
+  if (!up) return ["error broken", "down"];
   const isLossy = loss >= 0.01;
-  const tone = !up ? "error" : isLossy || narrow ? "warning" : "good";
   const trip = roundTripMs === undefined ? "up" : millisecondsText(roundTripMs);
   const fault = narrow ? "MTU mismatch" : isLossy ? `${Math.round(100 * loss)} % loss` : null;
+  return fault === null ? ["good", trip] : ["warning", fault];
+}
+
+function connection({ address }: LinkStatus, look: Look, x: number, top: number, y: number) {
+  const [classes, label] = look;
   return shape(
     "g",
-    { class: `link ${tone}${up ? "" : " broken"}` },
+    { class: `link ${classes}` },
     shape("title", {}, address),
     shape("path", { d: `M${x} ${top}V${y}`, class: "line" }),
     shape("circle", { cx: x, cy: y, r: 4 }),
-    shape("text", { x: x + 7, y: y - 7 }, up ? fault ?? trip : "down"),
+    shape("text", { x: x + 7, y: y - 7 }, label),
   );
 }
 
