@@ -289,3 +289,7 @@ Deno.test("a replica that a starting agent has not opened yet is not an alarm", 
   }
   assert.equal(alarms({ opening: true }, volume({ failure: "I/O error" })), 1);
 });
+
+Deno.test("a node that has all votes but no quorum yet does not contradict itself", () => {
+  assert.match(first(quorum({ have: false })).summary, /all nodes, but has not established quorum/);
+});

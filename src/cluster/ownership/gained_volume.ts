@@ -41,7 +41,11 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
         `${volume.name}`;
     }
     const replica = facts.replicas[volume.name];
-    if (replica === undefined || replica.replicaId === "") {
+    if (replica === undefined) {
+      return `${node} has not opened its replica of volume ${volume.name}. If the replica does ` +
+        `not exist yet, run "bascule volume create ${volume.name}" on ${node}`;
+    }
+    if (replica.replicaId === "") {
       return `The replica of volume ${volume.name} on ${node} has no metadata. Run "bascule ` +
         `volume create ${volume.name}" on ${node}`;
     }

@@ -38,7 +38,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
 function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const { name, owner, state, reason, why, failed = {} } = group;
   const { node, starting } = survey.document;
-  const [where, cause] = [owner === null ? "" : ` on ${owner}`, reason ? `: ${reason}` : ""];
+  const where = owner === null ? "" : ` on ${owner}`;
   const down = { consequence: `Clients of ${name} are not served`, stops: [name] };
   if (isStoppedByOperator(group)) {
     return problem("group-stopped", "group", name, {
@@ -57,7 +57,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   if (isMoving || ABOUT_TO_START.includes(why?.rule ?? "")) {
     const summary = isMoving
       ? `Group ${name} is ${state === "taking" ? "being taken over" : state}${where}`
-      : `Group ${name} is about to start${cause}`;
+      : followedBy(`Group ${name} is about to start`, reason);
     return problem("group-in-transition", "group", name, { ...down, summary });
   }
   if (state === "failed" && Object.keys(failed).length > 0) {
@@ -68,14 +68,22 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
       remedies: [cleanup(name, Object.keys(failed))],
     });
   }
-  const is = state === "unknown" ? `may or may not be running${where}` : "is not running";
+  const unknown = owner === null
+    ? `The state of group ${name} is unknown`
+    : `Group ${name} last ran on ${owner}, and its state is unknown`;
+  const condition = state === "unknown" ? unknown : `Group ${name} is not running`;
   return problem("group-down", "group", name, {
     ...down,
-    summary: `Group ${name} ${is}${cause}`,
+    summary: followedBy(condition, reason),
     consequence: [down.consequence, ...survey.newestData([name])].join(". "),
     remedies: waysToStart(survey, group),
     planned: starting || isEmptied(survey, group),
   });
+}
+
+/** A reason that begins with a capital letter is a sentence of its own. */
+function followedBy(condition: string, reason: string | null | undefined): string {
+  return reason ? `${condition}${/^[A-Z][a-z]* /.test(reason) ? "." : ":"} ${reason}` : condition;
 }
 
 /** Whether an administrator has shut down or emptied every node that could run the group. */

@@ -115,6 +115,10 @@ function lostQuorum(survey: Survey): Problem {
     });
   }
   const cause = quorum.problem ?? (names === "" ? undefined : `it cannot reach ${names}`);
+  if (cause === undefined && quorum.votes === quorum.expected) {
+    const summary = `${node} has reached all nodes, but has not established quorum yet`;
+    return problem("no-quorum", "cluster", cluster, { ...common, summary });
+  }
   return problem("no-quorum", "cluster", cluster, {
     ...common,
     summary: `${node} has no quorum (${quorum.votes} of ${quorum.expected} votes)` +
