@@ -27,7 +27,7 @@ WARNING resync-running (planned)
 
 NODE     STATE    ROLE     LINKS
 node1    online   data     1 of 1 up
-node2    late     data     1 of 2 up
+node2    late     data     1 of 1 up
 witness  offline  witness  0 of 0 up
 
 GROUP  OWNER  STATE    CAN FAIL OVER
