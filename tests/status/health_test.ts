@@ -293,3 +293,15 @@ Deno.test("a replica that a starting agent has not opened yet is not an alarm", 
 Deno.test("a node that has all votes but no quorum yet does not contradict itself", () => {
   assert.match(first(quorum({ have: false })).summary, /all nodes, but has not established quorum/);
 });
+
+Deno.test("a group is not down because its former active node still has it suspended", () => {
+  const findings = [
+    { code: "group-frozen", name: "web", detail: "" },
+    { code: "volume-frozen", name: "data", detail: "" },
+  ];
+  assert.equal(ids(node({ node2: { findings } })), "OK");
+});
+
+Deno.test("a takeover names the node that takes the group, not the one that had it", () => {
+  assert.match(first(group({ state: "taking", owner: "node2" })).summary, /taken over by node1/);
+});

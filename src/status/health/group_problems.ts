@@ -56,7 +56,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const isMoving = ["taking", "starting", "stopping"].includes(state);
   if (isMoving || ABOUT_TO_START.includes(why?.rule ?? "")) {
     const summary = isMoving
-      ? `Group ${name} is ${state === "taking" ? "being taken over" : state}${where}`
+      ? `Group ${name} is ${state === "taking" ? `being taken over by ${node}` : state + where}`
       : followedBy(`Group ${name} is about to start`, reason);
     return problem("group-in-transition", "group", name, { ...down, summary });
   }

@@ -126,9 +126,10 @@ export class Survey {
     });
   }
 
-  /** Whether a group is serving its clients. */
-  isServing({ name, state }: GroupStatus): boolean {
-    return state === "running" && this.reports("group-frozen", name).length === 0;
+  /** Whether a group is serving its clients. A former active node may still report it as frozen. */
+  isServing({ name, state, owner }: GroupStatus): boolean {
+    return state === "running" &&
+      !this.reports("group-frozen", name).some(({ node }) => node === owner);
   }
 
   /** The names of the groups that should be serving but are not. */

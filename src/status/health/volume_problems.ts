@@ -252,7 +252,9 @@ function suspensions(survey: Survey, volume: VolumeStatus): Problem[] {
     })
   );
   // A group that is not serving has a problem of its own, which includes its volumes.
-  const frozen = !isServing ? [] : survey.reports("volume-frozen", name).slice(0, 1);
+  // A former active node that has not learned of the failover has no clients.
+  const frozen = survey.reports("volume-frozen", name)
+    .filter(({ node }) => isServing && node === group?.owner);
   return [
     ...full,
     ...frozen.map(({ node }) =>
