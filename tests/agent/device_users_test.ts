@@ -33,7 +33,7 @@ await deviceTest("ext4", "who goes on to use a device is named", async (loop) =>
     whenUnused(loop.device, neverComplain),
     // Namespaces that others make on this machine meanwhile have the mount, too.
     new RegExp(
-      `^Error: ${loop.device} is still open: it is mounted on ${loop.path}(, pid \\d+.*)?$`,
+      `^Error: ${loop.device} is still open: it is mounted on ${loop.path}(, process \\d+.*)?$`,
     ),
   );
 });
