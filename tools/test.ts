@@ -23,6 +23,15 @@ const MOST_CORES = 4;
 /** After a process has ended, how long its children may keep its output open, in milliseconds. */
 const OUTPUT_PATIENCE = 5000;
 
+/**
+ * Gives a test process its own mount namespace. Many tests create private mount namespaces, which
+ * would otherwise copy the mounts of concurrent tests and keep their devices in use after an unmount.
+ */
+const OWN_MOUNTS = ["unshare", "--mount", "--propagation", "private"];
+/** Without the privilege to create the namespace, the tests cannot mount anything either. */
+const CAN_UNSHARE =
+  new Deno.Command("sh", { args: ["-c", '"$@" true', "sh", ...OWN_MOUNTS] }).outputSync().success;
+
 /** The processes that have not ended yet, with their output so far. */
 const running = new Map<Deno.ChildProcess, { text: string }>();
 
@@ -33,10 +42,10 @@ function print(text: string): void {
 
 function start({ files, computes }: Job): Deno.ChildProcess {
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
-  const priority = computes ? ["nice", "-n", "5"] : [];
+  const wrappers = [...computes ? ["nice", "-n", "5"] : [], ...CAN_UNSHARE ? OWN_MOUNTS : []];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
-    args: ["-c", 'exec "$@" 2>&1', "sh", ...priority, ...DENO_TEST, ...paths],
+    args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...paths],
     cwd: ROOT,
     stdin: "null",
     stdout: "piped",
