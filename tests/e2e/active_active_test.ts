@@ -9,7 +9,7 @@ const SERVER = "Deno.serve({ port: +Deno.args[0] }, () => new Response(process.e
 
 /** Namespaces have neither devices nor units: in their place a server says on which node it runs. */
 function groupsOfManual(): string {
-  const { text } = blocksOf("docs/services.md").find(({ language }) => language === "toml")!;
+  const { text } = blocksOf("docs/services.md").find(({ text }) => text.includes("[groups.mail]"))!;
   return text.slice(text.indexOf("[groups.")).replaceAll("node1", "alpha").replaceAll(
     "node2",
     "beta",

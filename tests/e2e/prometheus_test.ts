@@ -1,6 +1,7 @@
 /** A real Prometheus scrapes a cluster, evaluates the alerting rules and answers the dashboard. */
 import assert from "node:assert/strict";
 import { METRICS } from "../../src/status/metrics/text.ts";
+import { NUT, Nut } from "../power/nut.ts";
 import { QUERIES } from "../status/grafana.ts";
 import { CLIENT_ADDRESS, type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
@@ -15,6 +16,9 @@ rate_max = "1MiB"
 [status]
 listen = "0.0.0.0:6940"
 allow = ["${CLIENT_ADDRESS}"]
+[power]
+ups = "rack@${CLIENT_ADDRESS}"
+action = "wait"
 [groups.web]
 `;
 
@@ -41,6 +45,8 @@ async function healthyCluster({ alpha }: Cluster, prometheus: Prometheus): Promi
     ...HEALTHY,
     times(12, "bascule_link_round_trip_seconds > 0"),
     times(3, 'bascule_problems{code="link-down"} == 0'),
+    "min(bascule_ups_charge_ratio) == 1",
+    "max(bascule_ups_on_battery) == 0",
     times(2, "bascule_volume_up_to_date == 1"),
     times(2, "bascule_volume_up_to_date"),
     times(2, 'bascule_volume_connection_state{state="Connected"} == 1'),
@@ -130,10 +136,12 @@ async function dashboard(prometheus: Prometheus): Promise<void> {
 
 e2eTest(
   "Prometheus sees a link fail, maintenance, standby, a restart, a failover and a resync",
-  ["prometheus", "curl"],
+  ["prometheus", "curl", ...NUT],
   () =>
     withCluster({ resources: [APP] }, async (cluster) => {
       cluster.reconfigure(["[groups.web]\n", TABLES]);
+      await using ups = new Nut(CLIENT_ADDRESS, 3493, cluster.network.on("client", []));
+      await ups.start();
       const prometheus = await Prometheus.start(cluster);
       await cluster.start();
       for (const step of [healthyCluster, linkDown, plannedWork, resourceRestart, failover]) {
