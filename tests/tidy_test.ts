@@ -273,6 +273,12 @@ Deno.test("foreign functions are called in src/os only", () => {
   assertNone(callers, "Deno.dlopen belongs in src/os");
 });
 
+Deno.test("no exported variable can be reassigned", () => {
+  const sources = FILES.filter((path) => path.startsWith("src/") && path.endsWith(".ts"));
+  const found = sources.filter((path) => /^export let /m.test(textOf(path)));
+  assertNone(found, "the executable copies imported values (tools/compile/chunks.ts)");
+});
+
 Deno.test("files are small and named for what they are", () => {
   const lengths = new Map(
     FILES.filter((path) => /\.(ts|js|c|h|sh|html|css|toml)$|\/run$/.test(path))

@@ -6,18 +6,14 @@
  *
  * @module
  */
-import { object, or } from "@optique/core/constructs";
-import { runParserSync } from "@optique/core/facade";
-import { formatMessage, type Message, message } from "@optique/core/message";
-import { map } from "@optique/core/modifiers";
-import { commands } from "./commands.ts";
-import { CommandError, EXIT, PLUGIN_EXIT } from "./base/exit.ts";
-import { globalOptions } from "./base/options.ts";
-import { printError, printLine } from "./base/output.ts";
-import { VERSION } from "./inspect/version.ts";
+import { parseSync } from "@optique/core/parser";
+import { CommandError, EXIT } from "./base/exit.ts";
+import { grammarOf, type Work } from "./base/grammar.ts";
+import { printError } from "./base/output.ts";
+import { loadCommands } from "./commands.ts";
 
-const BRIEF: Message =
-  message`High availability for two or three Linux machines: failover and replicated storage.`;
+/** The words that `usage.ts` interprets. */
+const USAGE_WORDS = ["-h", "--help", "help", "--version", "completions"];
 
 /**
  * Runs the command line `args` (without the program's name) and resolves to the exit code: 0 done,
@@ -25,7 +21,8 @@ const BRIEF: Message =
  */
 export async function runCli(args: readonly string[]): Promise<number> {
   try {
-    return await parse(args)();
+    const work = await parse(args);
+    return await work();
   } catch (error) {
     if (error instanceof CommandError) {
       printError(error.message);
@@ -37,50 +34,9 @@ export async function runCli(args: readonly string[]): Promise<number> {
   }
 }
 
-/** The whole grammar; its value is the work to do. */
-const program = map(
-  object({
-    globals: globalOptions,
-    command: or(...commands),
-  }),
-  ({ globals, command }) => () => command.action(globals),
-);
-
-/** The work that a command line asks for; for help and for mistakes, to return their exit code. */
-function parse(args: readonly string[]): () => Promise<number> {
-  const end = (exitCode: number) => () => Promise.resolve(exitCode);
-  return runParserSync<typeof program, () => Promise<number>, () => Promise<number>>(
-    program,
-    "bascule",
-    args,
-    {
-      brief: BRIEF,
-      // Every command with all its options would fill screens.
-      usageLine: [{ type: "argument", metavar: "COMMAND" }],
-      description: message`Run "bascule COMMAND --help" for the details and options of a command.`,
-      maxWidth: helpWidth(),
-      help: { command: true, option: { names: ["-h", "--help"] }, onShow: () => end(EXIT.done) },
-      version: { value: VERSION, option: true, onShow: () => end(EXIT.done) },
-      completion: { command: { names: ["completions"] }, onShow: end },
-      showDefault: true,
-      aboveError: "none",
-      stdout: (text) => printLine(text.replace(/ +$/gm, "")),
-      stderr: () => {},
-      onError: (_, error) => {
-        printError(`bascule: ${oneLine(error)} See "bascule --help".`);
-        // A monitoring system would take the usual code 2 for a critical state of the cluster.
-        return end(args.includes("--nagios") ? PLUGIN_EXIT.UNKNOWN : EXIT.usage);
-      },
-    },
-  );
-}
-
-function oneLine(error: Message): string {
-  return formatMessage(error).replace(/\s*\n\s*/g, " ");
-}
-
-/** Columns of the terminal; where there is none, what mail and pagers show well. */
-function helpWidth(): number {
-  const columns = Deno.stdout.isTerminal() ? Deno.consoleSize().columns : 100;
-  return Math.max(60, columns);
+/** A valid command line needs only the command that it names. */
+async function parse(args: readonly string[]): Promise<Work> {
+  const named = args.some((word) => USAGE_WORDS.includes(word)) ? [] : await loadCommands(args);
+  const result = named.length === 0 ? undefined : parseSync(grammarOf(named), args);
+  return result?.success ? result.value : await (await import("./usage.ts")).parseWithHelp(args);
 }

@@ -1,107 +1,74 @@
 /**
- * The list of all commands, in the order in which the help shows them.
+ * The list of all commands, in the order in which the help shows them. Each command is loaded on
+ * demand, because loading all of them takes several times as long as running `bascule health`.
  *
  * @module
  */
 
 import { message } from "@optique/core/message";
-import { confirmOffCommand, volumePromoteCommand } from "./operate/by_hand.ts";
-import { checkCommand } from "./check/check.ts";
 import { type Command, commandFamily } from "./base/command.ts";
-import { configKeyCommand } from "./config/config_key.ts";
-import { configPushCommand } from "./config/config_push.ts";
-import { configRotateKeyCommand } from "./config/config_rotate_key.ts";
-import { configReceiveCommand } from "./copy/receive.ts";
-import { demoCommand } from "./demo.ts";
-import { drillCommand } from "./operate/drill.ts";
-import { eventsCommand } from "./inspect/events.ts";
-import { explainCommand } from "./inspect/explain.ts";
-import { healthCommand } from "./inspect/health.ts";
-import { fenceCommand } from "./operate/fence.ts";
-import { importCommand } from "./import/import.ts";
-import { initCommand } from "./init/init.ts";
-import { logsCommand } from "./inspect/logs.ts";
-import { maintenanceCommand } from "./operate/maintenance.ts";
-import { notifyTestCommand } from "./operate/notify.ts";
-import {
-  cleanupCommand,
-  moveCommand,
-  standbyCommand,
-  startCommand,
-  stopCommand,
-  unmoveCommand,
-  unstandbyCommand,
-} from "./operate/operator.ts";
-import { quorumForceCommand } from "./operate/quorum_force.ts";
-import { reportCommand } from "./inspect/report.ts";
-import { restartCommand } from "./operate/restart.ts";
-import { runCommand } from "./run.ts";
-import { shutdownCommand } from "./operate/shutdown.ts";
-import { simulateCommand } from "./simulate/simulate.ts";
-import { statusCommand } from "./inspect/status.ts";
-import { updateCommand } from "./update/update.ts";
-import { versionCommand } from "./inspect/version.ts";
-import {
-  volumeAcceptCommand,
-  volumeConnectCommand,
-  volumeDiscardCommand,
-  volumeDisconnectCommand,
-  volumeVerifyCommand,
-} from "./volume/volume_operate.ts";
-import { volumeCreateCommand, volumeStatusCommand } from "./volume/volume.ts";
-import { volumeFormatCommand, volumeFsckCommand } from "./volume/volume_file_system.ts";
-import { volumeResizeCommand } from "./volume/volume_resize.ts";
 
-/** What the program can do. */
-export const commands: readonly Command[] = [
-  initCommand,
-  runCommand,
-  restartCommand,
-  checkCommand,
-  statusCommand,
-  healthCommand,
-  explainCommand,
-  eventsCommand,
-  logsCommand,
-  reportCommand,
-  standbyCommand,
-  unstandbyCommand,
-  moveCommand,
-  unmoveCommand,
-  stopCommand,
-  startCommand,
-  drillCommand,
-  updateCommand,
-  shutdownCommand,
-  cleanupCommand,
-  fenceCommand,
-  confirmOffCommand,
-  commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [
-    quorumForceCommand,
-  ]),
-  maintenanceCommand,
-  commandFamily("notify", message`Test the notification channels.`, [notifyTestCommand]),
-  commandFamily("config", message`Apply the configuration file and manage the cluster key.`, [
-    configKeyCommand,
-    configRotateKeyCommand,
-    configPushCommand,
-    configReceiveCommand,
-  ]),
-  commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [
-    volumeCreateCommand,
-    volumeFormatCommand,
-    volumeFsckCommand,
-    volumeResizeCommand,
-    volumeStatusCommand,
-    volumeVerifyCommand,
-    volumeConnectCommand,
-    volumeDisconnectCommand,
-    volumeDiscardCommand,
-    volumeAcceptCommand,
-    volumePromoteCommand,
-  ]),
-  importCommand,
-  simulateCommand,
-  demoCommand,
-  versionCommand,
-];
+const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
+  "init": async () => (await import("./init/init.ts")).initCommand,
+  "run": async () => (await import("./run.ts")).runCommand,
+  "restart": async () => (await import("./operate/restart.ts")).restartCommand,
+  "check": async () => (await import("./check/check.ts")).checkCommand,
+  "status": async () => (await import("./inspect/status.ts")).statusCommand,
+  "health": async () => (await import("./inspect/health.ts")).healthCommand,
+  "explain": async () => (await import("./inspect/explain.ts")).explainCommand,
+  "events": async () => (await import("./inspect/events.ts")).eventsCommand,
+  "logs": async () => (await import("./inspect/logs.ts")).logsCommand,
+  "report": async () => (await import("./inspect/report.ts")).reportCommand,
+  "standby": async () => (await import("./operate/operator.ts")).standbyCommand,
+  "unstandby": async () => (await import("./operate/operator.ts")).unstandbyCommand,
+  "move": async () => (await import("./operate/operator.ts")).moveCommand,
+  "unmove": async () => (await import("./operate/operator.ts")).unmoveCommand,
+  "stop": async () => (await import("./operate/operator.ts")).stopCommand,
+  "start": async () => (await import("./operate/operator.ts")).startCommand,
+  "drill": async () => (await import("./operate/drill.ts")).drillCommand,
+  "update": async () => (await import("./update/update.ts")).updateCommand,
+  "shutdown": async () => (await import("./operate/shutdown.ts")).shutdownCommand,
+  "cleanup": async () => (await import("./operate/operator.ts")).cleanupCommand,
+  "fence": async () => (await import("./operate/fence.ts")).fenceCommand,
+  "confirm-off": async () => (await import("./operate/by_hand.ts")).confirmOffCommand,
+  "quorum": async () =>
+    commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [
+      (await import("./operate/quorum_force.ts")).quorumForceCommand,
+    ]),
+  "maintenance": async () => (await import("./operate/maintenance.ts")).maintenanceCommand,
+  "notify": async () =>
+    commandFamily("notify", message`Test the notification channels.`, [
+      (await import("./operate/notify.ts")).notifyTestCommand,
+    ]),
+  "config": async () =>
+    commandFamily("config", message`Apply the configuration file and manage the cluster key.`, [
+      (await import("./config/config_key.ts")).configKeyCommand,
+      (await import("./config/config_rotate_key.ts")).configRotateKeyCommand,
+      (await import("./config/config_push.ts")).configPushCommand,
+      (await import("./copy/receive.ts")).configReceiveCommand,
+    ]),
+  "volume": async () =>
+    commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [
+      (await import("./volume/volume.ts")).volumeCreateCommand,
+      (await import("./volume/volume_file_system.ts")).volumeFormatCommand,
+      (await import("./volume/volume_file_system.ts")).volumeFsckCommand,
+      (await import("./volume/volume_resize.ts")).volumeResizeCommand,
+      (await import("./volume/volume.ts")).volumeStatusCommand,
+      (await import("./volume/volume_operate.ts")).volumeVerifyCommand,
+      (await import("./volume/volume_operate.ts")).volumeConnectCommand,
+      (await import("./volume/volume_operate.ts")).volumeDisconnectCommand,
+      (await import("./volume/volume_operate.ts")).volumeDiscardCommand,
+      (await import("./volume/volume_operate.ts")).volumeAcceptCommand,
+      (await import("./operate/by_hand.ts")).volumePromoteCommand,
+    ]),
+  "import": async () => (await import("./import/import.ts")).importCommand,
+  "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
+  "demo": async () => (await import("./demo.ts")).demoCommand,
+  "version": async () => (await import("./inspect/version.ts")).versionCommand,
+};
+
+/** Loads the commands whose names are among `words`, or all commands. */
+export function loadCommands(words: readonly string[] = Object.keys(LOADERS)): Promise<Command[]> {
+  const named = Object.entries(LOADERS).filter(([name]) => words.includes(name));
+  return Promise.all(named.map(([, load]) => load()));
+}

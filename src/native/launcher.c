@@ -1,11 +1,11 @@
 /*
  * The first part of the single-file executable dist/bascule:
  *
- *     this launcher | the deno executable | the bundled program | trailer
+ *     this launcher | the deno executable | the program's chunks | its main module | trailer
  *
  * The launcher maps the deno executable from its own file, and the dynamic loader, as the kernel
- * would for execve(2). It copies the small bundle into a sealed memory file and jumps to the loader
- * with the arguments that make deno run the bundle. As a result, nothing is unpacked to disk at
+ * would for execve(2). It copies the main module into a sealed memory file and jumps to the loader
+ * with the arguments that make deno run that module. As a result, nothing is unpacked to disk at
  * startup, all agents on a machine share the page cache, and no external copy of the program is
  * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
  * the command as it was typed.

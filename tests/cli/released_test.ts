@@ -1,10 +1,12 @@
 /** The commands, options and configuration keys of released commits stay valid. */
 import assert from "node:assert/strict";
 import type { Usage } from "@optique/core/usage";
-import { commands } from "../../src/cli/commands.ts";
+import { loadCommands } from "../../src/cli/commands.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { configOf } from "../config/sample.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
+
+const commands = await loadCommands();
 
 /** Provided by the parser library, and not by an entry of `commands`. */
 const BUILT_IN = /^(help|completions)( |$)/;
@@ -49,3 +51,11 @@ for (const release of RELEASES) {
     assert.ok(groups.length > 0 && volumes.length > 0);
   });
 }
+
+// Breaks when a command is listed under a wrong name, so that it loads all the others as well.
+Deno.test("the name of a command loads only that command", async () => {
+  const nameOf = ({ usage }: (typeof commands)[number]) => (usage[0] as { name: string }).name;
+  for (const name of commands.map(nameOf)) {
+    assert.deepEqual((await loadCommands(["-c", "file", name])).map(nameOf), [name]);
+  }
+});

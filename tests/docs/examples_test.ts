@@ -4,11 +4,13 @@ import { object, or } from "@optique/core/constructs";
 import { formatMessage } from "@optique/core/message";
 import { parseSync } from "@optique/core/parser";
 import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
-import { commands } from "../../src/cli/commands.ts";
+import { loadCommands } from "../../src/cli/commands.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { textOf } from "../../tools/source_tree.ts";
 import { blocksOf, PAGES } from "./pages.ts";
+
+const commands = await loadCommands();
 
 const blocksIn = (wanted: string) =>
   PAGES.flatMap(blocksOf).filter(({ language }) => language === wanted);

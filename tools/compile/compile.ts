@@ -10,14 +10,9 @@
  *
  * @module
  */
-import { bundle } from "./bundle.ts";
+import { bundle, selfContained } from "./bundle.ts";
 import { currentSurroundings, findDenort, type Surroundings } from "./denort.ts";
-import {
-  compileLauncher,
-  DENO_ENVIRONMENT,
-  joinParts,
-  writeExecutable,
-} from "./executable_file.ts";
+import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
 
 /** Longest that `deno compile` may take, in milliseconds. */
 const DENO_COMPILE_DEADLINE = 120_000;
@@ -60,7 +55,7 @@ export async function compile(options: CompileOptions): Promise<"deno compile" |
     return "deno compile";
   }
   const deno = await readDeno();
-  const program = await bundle(root, entry, Object.keys(DENO_ENVIRONMENT));
+  const program = await bundle(root, entry);
   await writeExecutable(output, joinParts({ launcher, deno, program }));
   say(`${output}: launcher, deno ${Deno.version.deno} and program in one file`);
   return "launcher";
@@ -71,7 +66,7 @@ async function denoCompile(options: CompileOptions): Promise<string | undefined>
   const folder = await Deno.makeTempDir({ prefix: "bascule-compile-" });
   try {
     const script = `${folder}/bascule.js`;
-    await Deno.writeTextFile(script, await bundle(options.root, options.entry, []));
+    await Deno.writeTextFile(script, selfContained(await bundle(options.root, options.entry)));
     const made = `${folder}/bascule`;
     const { success, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["compile", "--quiet", "--allow-all", "--no-config", "--output", made, script],

@@ -1,9 +1,11 @@
 /**
- * The layout of the single-file executable: the launcher, Deno, the bundle and a trailer.
- * src/native/launcher.c reads the same layout.
+ * The layout of the single-file executable: the launcher, Deno, the chunks of the program, the main
+ * module that loads them, and a trailer. src/native/launcher.c reads the same layout.
  *
  * @module
  */
+import type { Bundle } from "./bundle.ts";
+import { loaderOf } from "./chunks.ts";
 
 const OPTIONS_BYTES = 1024;
 const TRAILER_BYTES = 4 * 8 + 2 * OPTIONS_BYTES + 8 + 16;
@@ -29,11 +31,11 @@ const DENO_OPTIONS = [
 ];
 
 /**
- * Set for deno alone; the bundle's first lines put back what the user had. Deno shall ask no server
+ * Set for deno alone; the main module's first lines put back what the user had. Deno shall ask no server
  * for newer versions of itself, read no package.json, put no `node` on the PATH of what the agent
  * starts, and keep its caches in memory: a path below a device can never be created.
  */
-export const DENO_ENVIRONMENT: Readonly<Record<string, string>> = {
+const DENO_ENVIRONMENT: Readonly<Record<string, string>> = {
   DENO_NO_UPDATE_CHECK: "1",
   DENO_NO_PACKAGE_JSON: "1",
   DENO_DISABLE_NODE_SHIM: "1",
@@ -41,6 +43,37 @@ export const DENO_ENVIRONMENT: Readonly<Record<string, string>> = {
   // On a terminal it would name each cache that it cannot create, with every command.
   DENO_LOG: "error,deno::cache=off",
 };
+
+/**
+ * Restores the user's environment, which the kernel still shows, so that child processes do not see the
+ * variables that the launcher has set for Deno. Workers share the environment of the main thread.
+ */
+const RESTORE_ENVIRONMENT = `if (typeof WorkerGlobalScope === "undefined") {
+  const before = Deno.readTextFileSync("/proc/self/environ").split("\\0");
+  for (const name of ${JSON.stringify(Object.keys(DENO_ENVIRONMENT))}) {
+    const given = before.find((variable) => variable.startsWith(name + "="));
+    if (given === undefined) Deno.env.delete(name);
+    else Deno.env.set(name, given.slice(name.length + 1));
+  }
+}
+`;
+
+/** /proc/self/exe remains the running file after an upgrade has replaced or removed its path. */
+const READ_CHUNK = `(name) => {
+  const [offset, size] = places[name];
+  const bytes = new Uint8Array(size);
+  const file = Deno.openSync("/proc/self/exe");
+  try {
+    file.seekSync(offset, Deno.SeekMode.Start);
+    for (let done = 0, count; done < size; done += count) {
+      count = file.readSync(bytes.subarray(done));
+      if (!count) throw new Error("the executable file is damaged or truncated; reinstall bascule");
+    }
+  } finally {
+    file.close();
+  }
+  return new TextDecoder().decode(bytes);
+}`;
 
 const COMPILER_FLAGS = [
   "-O2",
@@ -116,32 +149,41 @@ export interface Parts {
   readonly launcher: Uint8Array;
   /** The deno executable, an ELF file. */
   readonly deno: Uint8Array;
-  /** One ES module, self-contained. */
-  readonly program: string;
+  readonly program: Bundle;
 }
 
 /** Joins the parts, in the order in which they are to be written. */
 export function joinParts({ launcher, deno, program }: Parts): Uint8Array[] {
-  const code = new TextEncoder().encode(program);
   const beforeDeno = padding(launcher.length);
   const denoOffset = launcher.length + beforeDeno.length;
-  const bundleOffset = denoOffset + deno.length;
+  let moduleOffset = denoOffset + deno.length;
+  const places: Record<string, [offset: number, size: number]> = {};
+  const chunks = [...program.chunks].map(([name, script]) => {
+    const bytes = new TextEncoder().encode(script);
+    places[name] = [moduleOffset, bytes.length];
+    moduleOffset += bytes.length;
+    return bytes;
+  });
+  const code = new TextEncoder().encode(
+    `${RESTORE_ENVIRONMENT}const places = ${JSON.stringify(places)};\n` +
+      loaderOf(program.entry, READ_CHUNK),
+  );
 
   const trailer = new Uint8Array(TRAILER_BYTES);
   const view = new DataView(trailer.buffer);
   view.setBigUint64(0, BigInt(denoOffset), true);
   view.setBigUint64(8, BigInt(deno.length), true);
-  view.setBigUint64(16, BigInt(bundleOffset), true);
+  view.setBigUint64(16, BigInt(moduleOffset), true);
   view.setBigUint64(24, BigInt(code.length), true);
   trailer.set(wordField(DENO_OPTIONS), 32);
   trailer.set(
     wordField(Object.entries(DENO_ENVIRONMENT).map(([name, value]) => `${name}=${value}`)),
     32 + OPTIONS_BYTES,
   );
-  const size = bundleOffset + code.length + TRAILER_BYTES;
+  const size = moduleOffset + code.length + TRAILER_BYTES;
   view.setBigUint64(32 + 2 * OPTIONS_BYTES, BigInt(size), true);
   trailer.set(new TextEncoder().encode(MAGIC), TRAILER_BYTES - MAGIC.length);
-  return [launcher, beforeDeno, deno, code, trailer];
+  return [launcher, beforeDeno, deno, ...chunks, code, trailer];
 }
 
 /** Writes `parts` to an executable file, whole or not at all: a running older one is not disturbed. */

@@ -9,7 +9,9 @@ import { getDocPageSync } from "@optique/core/parser";
 import { formatUsage, formatUsageTerm } from "@optique/core/usage";
 import { EXIT } from "../../src/cli/base/exit.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
-import { commands } from "../../src/cli/commands.ts";
+import { loadCommands } from "../../src/cli/commands.ts";
+
+const commands = await loadCommands();
 
 /** An option, an argument or an exit code, with its description. */
 export type Item = readonly [term: string, text: string];

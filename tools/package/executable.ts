@@ -1,7 +1,7 @@
 /** Builds the executable of a package, for this machine's architecture or by cross-compiling. */
 import { Buffer } from "node:buffer";
 import { bundle } from "../compile/bundle.ts";
-import { compileLauncher, DENO_ENVIRONMENT, joinParts } from "../compile/executable_file.ts";
+import { compileLauncher, joinParts } from "../compile/executable_file.ts";
 import { ROOT } from "../source_tree.ts";
 import { outputOf } from "./programs.ts";
 
@@ -30,7 +30,7 @@ export async function executableFor(architecture: Architecture): Promise<Uint8Ar
   const runtime = architecture === NATIVE
     ? { launcher: await compileLauncher(), deno: await Deno.readFile(Deno.execPath()) }
     : await foreignRuntime(architecture);
-  const program = await bundle(ROOT, `${ROOT}/main.ts`, Object.keys(DENO_ENVIRONMENT));
+  const program = await bundle(ROOT, `${ROOT}/main.ts`);
   return Buffer.concat(joinParts({ ...runtime, program }));
 }
 
