@@ -178,3 +178,27 @@ Deno.test("only the nodes that a channel names send on it", () => {
   bench.run(4000);
   assert.deepEqual(bench.inbox.map(({ by, node }) => [by, node]), [["b", "w"]]);
 });
+
+// Breaks when an agent that missed a clean shutdown raises an alarm about it.
+Deno.test("a shutdown is no alarm on a restarted agent while another node remembers it", () => {
+  const about = (code: string, more = {}) =>
+    problem(`${code}:w`, { code, subject: { kind: "node", name: "w" }, ...more });
+  const bench = new Bench();
+  bench.crash("w");
+  bench.see(["a"], about("node-stopped", { planned: true }));
+  bench.start("b");
+  bench.see(["b"], about("node-unreachable"));
+  bench.run(INITDEAD + 5 * DELAY);
+  bench.start("w");
+  for (const node of ["a", "b"]) {
+    bench.see([node]);
+    bench.run(2 * BEAT);
+  }
+  bench.run(5 * DELAY);
+  assert.deepEqual(bench.told, []);
+
+  bench.crash("w");
+  bench.see(["a", "b"], about("node-unreachable"));
+  bench.run(5 * DELAY);
+  assert.deepEqual(bench.told, ["problem node-unreachable"]);
+});

@@ -13,7 +13,7 @@
  * @module
  */
 import type { Move } from "../failovers/types.ts";
-import type { ClusterHealth, Severity } from "../health_types.ts";
+import type { ClusterHealth, Problem, Severity } from "../health_types.ts";
 import { Courier, type Surroundings } from "./courier.ts";
 import { digestOf, isAlarm, type Item, Ledger } from "./ledger.ts";
 import {
@@ -24,7 +24,7 @@ import {
   resolvedNotice,
 } from "./notices.ts";
 import { type Peer, Peers } from "./peers.ts";
-import { Sightings } from "./sightings.ts";
+import { Sightings, topicOf } from "./sightings.ts";
 import {
   type Entry,
   type Gossip,
@@ -105,7 +105,7 @@ export class Notifier {
   step(seen: Observation, { now, wall }: Time): Delivery[] {
     const { cluster, node, delay } = this.settings;
     const author = { cluster, node, verdict: seen.verdict, wall };
-    this.#sightings.update(seen.problems, now, delay);
+    this.#sightings.update(this.#withShutdowns(seen.problems, now), now, delay);
     this.#unwellSince = seen.verdict === "OK" ? null : this.#unwellSince ?? now;
     for (const move of seen.moves) this.#reportMove(move, author, now);
     if (this.#isStarting(now)) return [];
@@ -137,6 +137,19 @@ export class Notifier {
   /** Nodes boot at different speeds, and the stored ledger may be out of date. */
   #isStarting(now: number): boolean {
     return !this.#peers.allHeard && now - this.#startedAt < this.settings.initdead;
+  }
+
+  /** An agent that started after a node was shut down cannot tell that from a failure. Others can. */
+  #withShutdowns(problems: readonly Problem[], now: number): Problem[] {
+    const isShutDown = (node: string) =>
+      this.#peers.reachable(now).some(({ gossip }) =>
+        gossip?.sees.includes(topicOf(`node-stopped:${node}`))
+      );
+    return problems.map((each) =>
+      each.code === "node-unreachable" && isShutDown(each.subject.name)
+        ? { ...each, planned: true }
+        : each
+    );
   }
 
   #reportMove(move: Move, author: Author, now: number): void {

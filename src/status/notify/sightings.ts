@@ -75,7 +75,8 @@ export class Sightings {
   }
 }
 
-function topicOf(id: string): string {
+/** Returns the digest that stands for a problem in heartbeats and in the ledger. */
+export function topicOf(id: string): string {
   return digestOf(`problem ${id}`);
 }
 
