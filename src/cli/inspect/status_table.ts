@@ -149,9 +149,10 @@ function volumeRows(volume: VolumeStatus): string[][] {
   return peers.map((
     peer,
     index,
-  ) => [...(index === 0 ? own : ["", "", "", ""]), ...peerCells(peer)]);
+  ) => [...(index === 0 ? own : ["", "", "", ""]), ...peerCells(peer, role !== "Unknown")]);
 }
 
-function peerCells({ node, disk, outOfSyncBytes }: PeerStatus): string[] {
-  return [node, disk, formatBytes(outOfSyncBytes)];
+/** Only a node with an open replica counts the bytes that are out of sync. */
+function peerCells({ node, disk, outOfSyncBytes }: PeerStatus, isCounted: boolean): string[] {
+  return [node, disk, isCounted ? formatBytes(outOfSyncBytes) : "-"];
 }
