@@ -109,8 +109,15 @@ async function tabTo(page: Page, selector: string): Promise<void> {
 async function worksByKeyboard(page: Page): Promise<void> {
   assert.equal(await page.evaluate("navigator.clipboard"), undefined);
   await tabTo(page, ".command button");
+  // The confirmation disappears after 3 s, so the page records it.
+  await page.evaluate(`new MutationObserver(([{ target }]) => {
+    if (target.checkVisibility()) target.dataset.shown ??= target.textContent;
+  }).observe(document.getElementById("copied"), { childList: true })`);
   await page.keyboard.press("Enter");
-  await shown(page, "#copied", "Command copied");
+  assert.equal(
+    await page.locator("#copied[data-shown]").getAttribute("data-shown"),
+    "Command copied",
+  );
   await page.evaluate("document.body.appendChild(document.createElement('textarea')).focus()");
   await page.keyboard.press("Control+V");
   assert.equal(await page.locator("textarea").inputValue(), COMMAND);

@@ -10,7 +10,7 @@ e2eTest(
   () =>
     withCluster({}, async (cluster) => {
       const { alpha, beta, witness } = cluster;
-      const inbox = new Inbox(cluster, "3s");
+      const inbox = new Inbox(cluster, "5s");
       inbox.cut(alpha);
       inbox.cut(beta);
       await cluster.start();
@@ -19,6 +19,11 @@ e2eTest(
       alpha.start();
       await cluster.waitInSync(beta);
       assert.equal((await witness.bascule("restart")).code, 0);
+      // The new agent records a failover only if it has seen the group running before.
+      await cluster.until("every node reports OK", async () => {
+        const documents = await Promise.all(cluster.nodes.map((node) => node.status()));
+        return documents.every((document) => document?.health?.verdict === "OK");
+      });
 
       await beta.powerCut();
       const outage = ["failover", "problem node-unreachable:beta"];

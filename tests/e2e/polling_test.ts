@@ -27,6 +27,10 @@ e2eTest(
       const { alpha, nodes, network } = cluster;
       cluster.reconfigure(["[groups.web]\n", STATUS]);
       await cluster.start();
+      await cluster.until(
+        "every status port is open",
+        () => nodes.every(({ log }) => log.includes("The status port is listening")),
+      );
       const epoch = await cluster.epoch(alpha);
       const before = nodes.map((node) => node.journal().length);
 

@@ -9,7 +9,7 @@ export interface Received {
 export class Recipient {
   readonly requests: Received[] = [];
   answer: (request: Received) => Response | Promise<Response> = () => new Response("ok");
-  readonly directory = Deno.makeTempDirSync();
+  readonly directory: string;
   readonly #closing = Promise.withResolvers<void>();
   readonly #server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
@@ -24,6 +24,10 @@ export class Recipient {
       return await this.answer(received);
     },
   );
+
+  constructor(where?: Deno.MakeTempOptions) {
+    this.directory = Deno.makeTempDirSync(where);
+  }
 
   get url(): string {
     return `http://127.0.0.1:${this.#server.addr.port}`;

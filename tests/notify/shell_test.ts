@@ -10,6 +10,9 @@ import { makeConfig } from "../cluster/configs.ts";
 import { problem } from "./bench.ts";
 import { Recipient } from "./recipient.ts";
 
+/** `close` waits only a second for the ledger to be stored, which is too short for a busy disk. */
+const IN_MEMORY = { dir: "/dev/shm", prefix: "bascule-" };
+
 function start(recipient: Recipient, kind: WebhookChannel["kind"], ...problems: Problem[]) {
   const base = makeConfig({});
   const { url, directory } = recipient;
@@ -38,7 +41,7 @@ async function until(holds: () => boolean): Promise<void> {
 }
 
 Deno.test("a failure is logged once and retried, and so is the recovery", async () => {
-  await using recipient = new Recipient();
+  await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => new Response("", { status: recipient.requests.length < 3 ? 503 : 200 });
   const { notifications, notes } = start(recipient, "webhook", problem("disk"));
   await until(() => notes.length === 2);
@@ -49,7 +52,7 @@ Deno.test("a failure is logged once and retried, and so is the recovery", async 
 });
 
 Deno.test("an agent does not wait for a hanging channel, and its successor sends", async () => {
-  await using recipient = new Recipient();
+  await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => recipient.closing.then(() => new Response());
   const first = start(recipient, "webhook", problem("disk"));
   await until(() => recipient.requests.length === 1);
@@ -63,7 +66,7 @@ Deno.test("an agent does not wait for a hanging channel, and its successor sends
 });
 
 Deno.test("an open problem is repeated to Alertmanager", async () => {
-  await using recipient = new Recipient();
+  await using recipient = new Recipient(IN_MEMORY);
   const { notifications } = start(recipient, "alertmanager", problem("disk"));
   await until(() => recipient.requests.length === 2);
   await notifications.close();
@@ -71,7 +74,7 @@ Deno.test("an open problem is repeated to Alertmanager", async () => {
 });
 
 Deno.test("entries travel in a copy of the heartbeat, and only while a ledger differs", async () => {
-  await using recipient = new Recipient();
+  await using recipient = new Recipient(IN_MEMORY);
   const { notifications } = start(recipient, "webhook", problem("disk"));
   const heartbeat = (node: string, notices?: unknown) =>
     ({ node, incarnation: 1, seq: 1, body: { type: "HEARTBEAT", notices } }) as Frame;

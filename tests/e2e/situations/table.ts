@@ -44,7 +44,9 @@ export interface Situation {
 
 const ALL = "alpha beta witness";
 const MIB = 1 << 20;
-const SERVICE = `{ kind = "process", name = "serve", command = ["ETC/serve"], restarts = 0 }`;
+/** Without the health check, a broken service that is slow to exit would count as a failover. */
+const SERVICE = `{ kind = "process", name = "serve", command = ["ETC/serve"], restarts = 0, ` +
+  `health = ["test", "!", "-e", "ETC/../broken"] }`;
 
 /** Returns manual work that is done only if a step asks for it on this node. */
 function when(
@@ -237,11 +239,11 @@ export const SITUATIONS: readonly Situation[] = [{
 }, {
   name: "a resync is interrupted",
   configure: (cluster) =>
-    cluster.reconfigure(["[groups.web]", `[volumes.data.resync]\nrate_max = "4MiB"\n[groups.web]`]),
+    cluster.reconfigure(["[groups.web]", `[volumes.data.resync]\nrate_max = "1MiB"\n[groups.web]`]),
   async cause(cluster) {
     const { alpha, beta, witness } = cluster;
     await beta.stop();
-    await write(alpha, 0xaa, 16);
+    await write(alpha, 0xaa, 12);
     beta.start();
     await cluster.until("even the witness reports the resync", async () => {
       const { verdict, problems } = (await witness.status())!.health!;
