@@ -20,6 +20,9 @@ class Model {
   interruptAt = Infinity;
   exitCode = (_node: string) => 0;
   downFor = 3;
+  /** The node on which the group cannot start. */
+  broken = "";
+  failed: Record<string, string> = {};
   progress = { began: "", done: [], current: null };
 
   constructor(readonly self: string) {}
@@ -67,12 +70,23 @@ class Model {
         role: name === "witness" ? name : "data",
         state: state(name),
       })),
-      groups: [{ name: "web", owner: this.owner }],
+      groups: [{
+        name: "web",
+        owner: this.owner,
+        failed: this.failed,
+        candidates: ["node1", "node2"].map((node) => ({
+          node,
+          against: this.failed[node] ?? null,
+        })),
+      }],
       health: {
         problems: [
           ...NODES.filter((node) => state(node) !== "online").map((node) =>
             problem(state(node), "node", node)
           ),
+          ...this.owner === ""
+            ? [{ ...problem("group-down", "group", "web"), stops: ["web"] }]
+            : [],
           ...this.resync > 0 ? [problem("resync-running", "volume", "data")] : [],
         ],
       },
@@ -87,6 +101,7 @@ class Model {
   #disturb(what: string, node: string): void {
     this.#assertSpare(node);
     assert.notEqual(this.owner, node);
+    assert.ok(node === "witness" || this.standby.has(node), `${node} could take the group`);
     this.log.push(`${what} ${node}`);
   }
 
@@ -94,12 +109,16 @@ class Model {
     const ports = {
       status: () => this.down.has(this.self) ? null : this.#status(),
       standby: (node: string, on: boolean) => {
+        if (!on) this.owner ||= node;
         if (!on) return void this.standby.delete(node);
         this.#assertSpare(node);
         this.standby.add(node);
         if (this.owner !== node) return;
         this.owner = node === "node1" ? "node2" : "node1";
         this.log.push(`switchover ${node}`);
+        if (this.owner === this.broken) {
+          [this.owner, this.failed] = ["", { [this.broken]: "exit 1" }];
+        }
       },
       run: (node: string) => (this.#disturb("run", node), this.exitCode(node)),
       bootId: (node: string) => this.down.has(node) ? null : `${this.boots.get(node)}`,
@@ -151,6 +170,20 @@ Deno.test("a command that fails stops the update before the switchover, and is t
   model.exitCode = () => 0;
   await model.finish();
   assert.deepEqual(model.log, ORDER.toSpliced(2, 0, "run node2"));
+});
+
+Deno.test("a group that fails on the updated node returns to the node that is not updated", async () => {
+  // Breaks when standby mode keeps the group away from the only node that can run it.
+  for (const ownerAfterRepair of ["node1", "node2"]) {
+    const model = new Model("witness");
+    model.broken = "node2";
+    assert.equal(await model.run(), "rebooting");
+    await assert.rejects(model.run(), /node1 has left standby mode.* failed on node2: exit 1/);
+    assert.deepEqual([model.owner, model.log], ["node1", ORDER.slice(0, 5)]);
+    Object.assign(model, { broken: "", failed: {}, owner: ownerAfterRepair });
+    await model.finish();
+    assert.deepEqual([model.owner, model.log.slice(-2)], ["node2", ORDER.slice(-2)]);
+  }
 });
 
 Deno.test("an update that was started over is continued without starting over again", () => {

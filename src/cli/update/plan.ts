@@ -6,7 +6,7 @@
  */
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
-import type { StatusDocument } from "../../status/types.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 
 /** The part that a node has in the cluster. Nodes are updated in this order. */
 export const ROLES = ["witness", "passive node", "active node"] as const;
@@ -38,6 +38,19 @@ export function obstacles(status: StatusDocument, excused: string | null): Probl
   return reportedHealth(status).problems.filter(({ code, severity, subject, stops }) => {
     if (severity === "info" || code === "group-stopped") return false;
     return stops !== undefined || subject.kind !== "node" || subject.name !== excused;
+  });
+}
+
+/** A group that is down while `node` is in standby mode, because its other nodes have failed. */
+export function strandedGroup(status: StatusDocument, node: string): GroupStatus | undefined {
+  const stateOf = (node: string) => status.nodes.find(({ name }) => name === node)?.state;
+  if (!status.quorum.have || stateOf(node) !== "standby") return undefined;
+  const down = obstacles(status, node).flatMap(({ stops = [] }) => stops);
+  return status.groups.find(({ name, candidates = [], failed = {} }) => {
+    const usable = candidates.filter(({ node, against }) =>
+      stateOf(node) !== "offline" && (against === null || !Object.hasOwn(failed, node))
+    );
+    return down.includes(name) && usable.length === 1 && usable[0]!.node === node;
   });
 }
 

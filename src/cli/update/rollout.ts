@@ -7,8 +7,15 @@
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
-import { arePassing, obstacles, remainingNodes } from "./plan.ts";
+import { arePassing, obstacles, remainingNodes, strandedGroup } from "./plan.ts";
 import type { Current, Progress } from "./progress_file.ts";
+
+/** Milliseconds between two reports of a wait that differ only in a countdown or a percentage. */
+const REPORT_INTERVAL = 10_000;
+const FIGURES = /\b\d+/g;
+
+/** The update has stopped and has ended the standby mode of a node, because a group needs it. */
+export class NodeNeeded extends CommandError {}
 
 /** What an update acts on. */
 export interface RolloutPorts {
@@ -56,7 +63,8 @@ export class Rollout {
   /**
    * Resolves to `rebooting` if the local node is about to reboot.
    *
-   * @throws {CommandError} at the first doubt; the node that was being updated stays in standby mode
+   * @throws {CommandError} at the first doubt; the node that was being updated stays in standby mode,
+   * unless the error is a {@linkcode NodeNeeded}
    */
   async run(): Promise<"complete" | "rebooting"> {
     for (;;) {
@@ -131,10 +139,13 @@ export class Rollout {
     if (state === "standby") await this.#ports.standby(node, false);
   }
 
-  /** An administrator may have ended standby mode while the update was stopped. */
+  /** Standby mode may have ended while the update was stopped. */
   async #awaitIdle(node: string): Promise<void> {
-    const { groups } = await this.#awaitHealth(node);
-    if (!groups.some(({ owner }) => owner === node)) return;
+    const { groups, nodes } = await this.#awaitHealth(node);
+    const isEligible = nodes.some(({ name, role, state }) =>
+      name === node && role !== "witness" && state === "online"
+    );
+    if (!isEligible && !groups.some(({ owner }) => owner === node)) return;
     this.#ports.say(`${node}: entering standby mode.`);
     await this.#ports.standby(node, true);
     const { groups: after } = await this.#awaitHealth(node);
@@ -145,19 +156,38 @@ export class Rollout {
   /** Waits until the cluster is fully redundant, apart from the node `excused`. */
   async #awaitHealth(excused: string | null): Promise<StatusDocument> {
     const ports = this.#ports;
-    let [said, since] = ["", ports.now()];
+    let [said, saidAt, since] = ["", 0, ports.now()];
     for (;; await ports.pause()) {
       const status = await ports.status();
       const problems = status === null ? null : obstacles(status, excused);
       if (problems?.length === 0) return status!;
+      if (status !== null && excused !== null) await this.#stopIfNeeded(status, excused);
       const text = summaryOf(problems, this.#settings.self);
-      if (text !== said) ports.say(`Waiting: ${said = text}`);
+      const isNews = text.replace(FIGURES, "") !== said.replace(FIGURES, "");
+      if (isNews || text !== said && ports.now() - saidAt >= REPORT_INTERVAL) {
+        [said, saidAt] = [text, ports.now()];
+        ports.say(`Waiting: ${text}`);
+      }
       if (problems !== null && arePassing(problems)) since = ports.now();
       if (ports.now() - since < this.#settings.timeout) continue;
       throw new CommandError(
         `the cluster has not become healthy in time: ${text.replace(/\.$/, "")}`,
       );
     }
+  }
+
+  /** An update that breaks a service shows only at the switchover to the first updated node. */
+  async #stopIfNeeded(status: StatusDocument, node: string): Promise<void> {
+    const group = strandedGroup(status, node);
+    if (group === undefined) return;
+    await this.#ports.standby(node, false);
+    const failures = Object.entries(group.failed ?? {}).map(([on, why]) =>
+      `. The group failed on ${on}: ${why}. After the repair, run "bascule cleanup ${group.name}"`
+    );
+    throw new NodeNeeded(
+      `no other node can run group ${group.name}, so ${node} has left standby mode to take it over` +
+        failures.join(""),
+    );
   }
 
   async #until(failure: string, probe: () => Promise<boolean>): Promise<void> {

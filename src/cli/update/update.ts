@@ -24,7 +24,7 @@ import { confirm, yesOption } from "../operate/by_hand.ts";
 import { Machines } from "./machines.ts";
 import { arePassing, obstacles, remainingNodes } from "./plan.ts";
 import { type Progress, ProgressFile } from "./progress_file.ts";
-import { Rollout, type RolloutPorts } from "./rollout.ts";
+import { NodeNeeded, Rollout, type RolloutPorts } from "./rollout.ts";
 
 /** Milliseconds between two looks at the cluster or at a rebooting node. */
 const POLL = 500;
@@ -135,7 +135,7 @@ export function howToContinue(self: string, startOver: boolean): string {
 
 function stopped(error: CommandError, progress: Progress | null, again: string): CommandError {
   const { node, step } = progress?.current ?? {};
-  const state = node === undefined
+  const state = node === undefined || error instanceof NodeNeeded
     ? ""
     : ` at the step "${step}" of ${node}. A data node stays in standby mode meanwhile`;
   return new CommandError(
