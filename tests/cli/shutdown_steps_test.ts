@@ -60,3 +60,10 @@ Deno.test("a shutdown warns of a group that cannot move, a lost quorum and an un
   assert.match(shutdownSteps(degraded, true, "stop", true).at(-1), /node2 is unreachable/);
   assert.doesNotMatch(shutdownSteps(status(), false, "stop", true).join(), /WARNING/);
 });
+
+Deno.test("a shutdown in maintenance mode warns that the groups will not start again", () => {
+  for (const all of [true, false]) {
+    const steps = shutdownSteps({ ...status(), maintenance: true }, all, "reboot", true);
+    assert.match(steps.at(-1), /^WARNING: .* "bascule maintenance off"/);
+  }
+});

@@ -50,7 +50,17 @@ export function shutdownSteps(
       `${VERBS[action]} ${node.name} (${["passive node", "active node", "witness"][rank(node)]}).`
     ),
   ];
-  return [...steps.map((step, index) => `${index + 1}. ${step}`), ...warnings(status, all)];
+  const maintenance = status.maintenance && groups.length > 0
+    ? [
+      "WARNING: maintenance mode stays on, so the stopped groups do not start again until you " +
+      'run "bascule maintenance off" on any node.',
+    ]
+    : [];
+  return [
+    ...steps.map((step, index) => `${index + 1}. ${step}`),
+    ...warnings(status, all),
+    ...maintenance,
+  ];
 }
 
 function groupStep(status: StatusDocument, group: GroupStatus, all: boolean): string {
