@@ -39,7 +39,7 @@ e2eTest(
         await cluster.until("beta is off", () => !bmcs.isOn("beta"));
         await cluster.until(
           "alpha is alone",
-          async () => (await alpha.status()).quorum.solo === "alpha",
+          async () => (await alpha.status())?.quorum.solo === "alpha",
         );
         await cluster.waitForOwner(alpha);
         await network.heal("alpha", ["beta"]);
@@ -50,8 +50,11 @@ e2eTest(
           "the dead device is a problem",
           async () => (await codes(alpha)).includes("fence-unavailable"),
         );
-        const [{ ready, reason }] = (await alpha.status()).health.failover;
-        assert.deepEqual([ready, reason], [false, "beta could not fence alpha"]);
+        // On a busy machine, the problem can also be a slow reply of the other device.
+        await cluster.until("the dead device prevents a failover", async () => {
+          const { ready, reason } = (await alpha.status())?.health.failover[0] ?? {};
+          return ready === false && reason === "beta could not fence alpha";
+        });
         const unconfirmed = await beta.bascule("fence", "alpha");
         assert.match(unconfirmed.stdout, /WARNING: these groups cannot run without alpha: \w+/);
         await alpha.powerCut();
@@ -97,8 +100,9 @@ e2eTest(
           await network.cut("alpha", ["beta", "witness"]);
           await cluster.waitForOwner(beta);
           assert.deepEqual([bmcs.isOn("alpha"), await network.pids("alpha")], [false, []]);
-          const rules = beta.journal().map(({ rule }) => rule);
-          assert.deepEqual(rules.filter((rule) => /^(fence-confirmed|start)$/.test(rule)), [
+          const rules = () => beta.journal().map(({ rule }) => rule);
+          await cluster.until("the start is in the event log", () => rules().includes("start"));
+          assert.deepEqual(rules().filter((rule) => /^(fence-confirmed|start)$/.test(rule)), [
             "fence-confirmed",
             "start",
           ]);

@@ -42,13 +42,16 @@ e2eTest(
         await summaryOf(witness, "on-battery"),
         `UPS rack@${CLIENT_ADDRESS} of alpha is on battery: 80 % charge, 20 min 00 s left.`,
       );
-      assert.match(beta.log, /moved from alpha to beta because alpha is on battery/);
+      await cluster.until("beta logs the reason for the move", () =>
+        /moved from alpha to beta because alpha is on battery/.test(beta.log));
 
       second.set("OB DISCHRG", 15, 600);
       for (const node of [alpha, beta]) {
-        const waits = () => node.journal().some(({ rule }) => rule === "awaiting-mains");
+        const waits = () =>
+          node.journal().some(({ rule }) => rule === "awaiting-mains");
         await cluster.until(`${node.name} waits for the mains`, waits);
-        assert.match((await node.bascule("status")).stderr, /is waiting for mains power on UPS/);
+        await cluster.until(`status on ${node.name} reports the wait`, async () =>
+          /is waiting for mains power on UPS/.test((await node.bascule("status")).stderr));
         assert.doesNotMatch(node.log, /cret/);
       }
       assert.ok(await cluster.sameData());
@@ -60,7 +63,8 @@ e2eTest(
       await first.stop("upsd");
       await cluster.until(
         "the missing upsd is a warning",
-        async () => /^alpha cannot read UPS/.test(await summaryOf(witness, "ups-unreadable")),
+        async () =>
+          /^alpha cannot read UPS/.test(await summaryOf(witness, "ups-unreadable")),
       );
     }),
 );

@@ -15,6 +15,8 @@ e2eTest(
         "the witness knows that both replicas are in sync",
         async () => (await witness.volume())?.upToDate.length === 2,
       );
+      await cluster.until("alpha knows that beta can take over", async () =>
+        (await alpha.status())?.health?.failover[0]?.ready === true);
       assert.equal(
         await say(witness, "shutdown", "--all", "--dry-run"),
         [
@@ -29,7 +31,8 @@ e2eTest(
 
       assert.match(await say(beta, "shutdown", "--all", "--yes"), /The agent on beta has stopped/);
       for (const node of cluster.nodes) {
-        const isEmpty = async () => (await cluster.network.pids(node.name)).length === 0;
+        const isEmpty = async () =>
+          (await cluster.network.pids(node.name)).length === 0;
         await cluster.until(`nothing runs on ${node.name}`, isEmpty);
         assert.equal(await node.stop(), 0);
         const rules = node.journal().map(({ rule }) => rule);

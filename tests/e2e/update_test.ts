@@ -16,7 +16,7 @@ e2eTest(
       }
       await cluster.start();
       await cluster.until("all is healthy", async () =>
-        (await alpha.status()).health.verdict === "OK");
+        (await alpha.status())?.health.verdict === "OK");
       const command = `cd ${directory}; tee -a order <etc/name; test ! -e etc/broken`;
       const update = (...more: string[]) =>
         alpha.bascule("update", "--run", command, ssh, ...more);
@@ -34,7 +34,7 @@ e2eTest(
       assert.match(failed.stderr, /exited with code 1 on beta\.\n.* the step "run" of beta/);
       await cluster.waitForOwner(alpha);
       const second = await witness.bascule("update", "--run", "true", ssh, "--yes");
-      assert.match(second.stderr, /nothing was changed:\n.*beta is in standby/);
+      assert.match(second.stderr, /nothing was changed:\n.*beta is in standby/s);
 
       Deno.removeSync(`${beta.directory}/etc/broken`);
       const { code, stdout, stderr } = await update("--yes");
