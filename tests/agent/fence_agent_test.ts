@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { probeDevice, runAgent } from "../../src/agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../src/agent/fencing/fence_methods.ts";
 import { agentProblems, exposedFiles } from "../../src/cli/check/fence_agents.ts";
+import type { FenceAgent, FenceMethod } from "../../src/config/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { testWith } from "../needs.ts";
 
 const DUMMY = "/usr/sbin/fence_dummy";
 const call = { node: "b", signal: new AbortController().signal };
 
-const device = (parameters, more = {}) => ({
+const device = (parameters: FenceAgent["parameters"], more = {}): FenceAgent => ({
   agent: DUMMY,
   parameters,
   parameterFiles: {},
@@ -39,7 +40,7 @@ function outlet(folder: string, name: string, more = {}) {
   return { device: device({ status_file: file }, more), power: () => Deno.readTextFileSync(file) };
 }
 
-function fence(...methods) {
+function fence(...methods: FenceMethod[]) {
   const config = makeConfig();
   const nodes = config.nodes.map((node) => ({ ...node, fence: methods }));
   return fenceNode({ ...config, nodes }, "a", call);
@@ -124,7 +125,7 @@ test("an agent without the action status is monitored, and one that hangs has fa
 });
 
 test("check finds unknown and missing parameters, and agents that leave the node running", async () => {
-  const problems = async (name: string, parameters) =>
+  const problems = async (name: string, parameters: FenceAgent["parameters"]) =>
     (await agentProblems(device(parameters, { agent: name }), "b")).join();
   const ipmi = "/usr/sbin/fence_ipmilan";
   assert.equal(await problems(ipmi, { ip: "192.0.2.1", lanplus: "true" }), "");

@@ -78,6 +78,7 @@ Deno.test("closing kills a running command and answers nothing", async () => {
   const runner = new FenceRunner({ ...base, nodes }, "a", {
     event: () => answers++,
     note: () => runs.resolve(),
+    lastHeard: () => null,
   });
   runner.fence("b", 1);
   await runs.promise;

@@ -145,7 +145,7 @@ Deno.test("a move that falls between two looks at the status is not reported as 
 Deno.test("a drill takes groups with colocation constraints along, and waits for them", () => {
   const ties = { placed: ["web", "app"], partners: ["web", "app"], rivals: [] };
   const against = "is not the node of group app (together_with)";
-  const candidates = [GROUP.candidates[0], { ...GROUP.candidates[1], against }];
+  const candidates = [GROUP.candidates![0]!, { ...GROUP.candidates![1]!, against }];
   const web = { ...GROUP, ties, candidates };
   const withApp = (change: object) => ({
     ...SOUND,

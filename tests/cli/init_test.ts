@@ -38,16 +38,16 @@ Deno.test("answers become a configuration, in each quorum mode", () => {
   ];
   assert.deepEqual(
     configWith({ ...alone, fenceAgents }).nodes[1]!.fence
-      .map(({ agent, parameters, parameterFiles }) => [agent, parameters, parameterFiles]),
+      .filter((method) => "agent" in method).map((
+        { agent, parameters, parameterFiles },
+      ) => [agent, parameters, parameterFiles]),
     [
       ["/usr/sbin/fence_ipmilan", { ip: "192.0.2.7" }, { password: "/etc/x" }],
       ["/usr/sbin/fence_apc", { plug: "a=b" }, {}],
     ],
   );
-  assert.deepEqual(configWith({ ...alone, fence: "/off" }).nodes[1]!.fence[0]!.command, [
-    "/off",
-    "b",
-  ]);
+  const method = configWith({ ...alone, fence: "/off" }).nodes[1]!.fence[0]!;
+  assert.deepEqual("command" in method && method.command, ["/off", "b"]);
   assert.equal(configWith({ ...alone, servers: [...GOOD.servers, "c=192.0.2.4"] }).nodes.length, 3);
 });
 

@@ -1,8 +1,9 @@
 /** The steps and warnings that `bascule shutdown` prints. */
 import assert from "node:assert/strict";
 import { shutdownSteps } from "../../src/cli/operate/shutdown_steps.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
 
-function status({ offline = "", upToDate = ["node1", "node2"], volume = {}, against = null } = {}) {
+function status({ offline = "", upToDate = ["node1", "node2"], volume = {}, against = "" } = {}) {
   return {
     node: "node1",
     quorum: { mode: "majority", votes: offline === "" ? 3 : 2, expected: 3 },
@@ -15,7 +16,7 @@ function status({ offline = "", upToDate = ["node1", "node2"], volume = {}, agai
       name: "web",
       owner: "node1",
       resources: [{ id: "volume:data" }, { id: "mount:/srv" }],
-      candidates: [{ node: "node1", against: null }, { node: "node2", against }],
+      candidates: [{ node: "node1", against: null }, { node: "node2", against: against || null }],
     }],
     volumes: [{
       name: "data",
@@ -25,7 +26,7 @@ function status({ offline = "", upToDate = ["node1", "node2"], volume = {}, agai
       peers: [{ node: "node2", disk: "Inconsistent" }],
       ...volume,
     }],
-  };
+  } as unknown as StatusDocument;
 }
 
 Deno.test("a cluster shutdown waits for a resync, and stops the witness last", () => {
@@ -48,7 +49,10 @@ Deno.test("a shutdown does not wait for a replica that cannot catch up", () => {
       { volume: { peers: [{ node: "node2", disk: "Diskless" }] } },
     ]
   ) {
-    assert.match(shutdownSteps(status({ upToDate, ...cause }), true, "stop", true)[0], /^1\. Stop/);
+    assert.match(
+      shutdownSteps(status({ upToDate, ...cause }), true, "stop", true)[0]!,
+      /^1\. Stop/,
+    );
   }
 });
 
@@ -57,13 +61,13 @@ Deno.test("a shutdown warns of a group that cannot move, a lost quorum and an un
   const own = shutdownSteps(degraded, false, "reboot", true).join("\n");
   assert.match(own, /no other node can run it now, because node2 is unreachable/);
   assert.match(own, /only 1 of 3 votes remain/);
-  assert.match(shutdownSteps(degraded, true, "stop", true).at(-1), /node2 is unreachable/);
+  assert.match(shutdownSteps(degraded, true, "stop", true).at(-1)!, /node2 is unreachable/);
   assert.doesNotMatch(shutdownSteps(status(), false, "stop", true).join(), /WARNING/);
 });
 
 Deno.test("a shutdown in maintenance mode warns that the groups will not start again", () => {
   for (const all of [true, false]) {
     const steps = shutdownSteps({ ...status(), maintenance: true }, all, "reboot", true);
-    assert.match(steps.at(-1), /^WARNING: .* "bascule maintenance off"/);
+    assert.match(steps.at(-1)!, /^WARNING: .* "bascule maintenance off"/);
   }
 });

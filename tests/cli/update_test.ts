@@ -1,5 +1,6 @@
 /** The steps of `bascule update` on a model of a cluster, interrupted at every point. */
 import assert from "node:assert/strict";
+import type { Progress } from "../../src/cli/update/progress_file.ts";
 import { Rollout } from "../../src/cli/update/rollout.ts";
 import { howToContinue } from "../../src/cli/update/update.ts";
 
@@ -23,7 +24,7 @@ class Model {
   /** The node on which the group cannot start. */
   broken = "";
   failed: Record<string, string> = {};
-  progress = { began: "", done: [], current: null };
+  progress: Progress = { began: "", done: [], current: null };
 
   constructor(readonly self: string) {}
 
@@ -124,15 +125,15 @@ class Model {
       bootId: (node: string) => this.down.has(node) ? null : `${this.boots.get(node)}`,
       reboot: (node: string) => {
         this.#disturb("reboot", node);
-        this.boots.set(node, this.boots.get(node) + 1);
+        this.boots.set(node, this.boots.get(node)! + 1);
         this.down.set(node, this.downFor);
       },
-      save: (progress) => this.progress = progress,
+      save: (progress: Progress) => this.progress = progress,
       pause: () => this.#tick(),
     };
-    const counted = Object.entries(ports).map(([name, port]) => [name, (...args) => {
+    const counted = Object.entries(ports).map(([name, port]) => [name, (...args: unknown[]) => {
       if (++this.calls === this.interruptAt) throw new Interrupted();
-      return port(...args);
+      return Reflect.apply(port, undefined, args);
     }]);
     return { ...Object.fromEntries(counted), say() {}, now: () => this.time };
   }

@@ -34,7 +34,7 @@ function shared(config = fenced(), options = {}): { world: World; fences: string
   };
   world.watch = () => {
     for (const [name, { state }] of world.nodes) {
-      const phase = state?.groups.get("web").phase;
+      const phase = state?.groups.get("web")?.phase;
       if (phase === "starting" || phase === "running") holders.add(name);
       if (phase === "releasing" || state === null && targets.delete(name)) holders.delete(name);
     }
@@ -52,7 +52,7 @@ Deno.test("a crashed owner is fenced once, and only its groups with requires_fen
   world.run(2.5 * DEADTIME);
   assert.deepEqual([world.owner("web"), world.owner("app")], [null, "b"]);
   assert.match(reason(world, "b"), /requires fencing/);
-  assert.equal(world.view("b").quorum.fence.state, "pending");
+  assert.equal(world.view("b").quorum.fence?.state, "pending");
   world.run(2 * DEADTIME);
   assert.deepEqual([world.owner("web"), logged(world, "fence")], ["b", 1]);
   assert.equal(world.view("b").quorum.fence, undefined);
@@ -61,13 +61,13 @@ Deno.test("a crashed owner is fenced once, and only its groups with requires_fen
 Deno.test("a fence that fails is retried, and confirm-off takes its place", () => {
   const world = started(fenced());
   world.fenceDevice = () => FENCE_FAILS;
-  assert.match(execute(world, "b", { type: "confirmOff", node: "a" }), /still sending heartbeats/);
+  assert.match(execute(world, "b", { type: "confirmOff", node: "a" })!, /still sending heartbeats/);
   world.crash("a");
   world.run(10 * DEADTIME);
   assert.equal(world.owner(), null);
   assert.ok(logged(world, "fence-failed") >= 2);
-  assert.equal(world.view("b").quorum.fence.node, "a");
-  assert.match(execute(world, "w", { type: "confirmOff", node: "a" }), /no group on w is waiting/);
+  assert.equal(world.view("b").quorum.fence?.node, "a");
+  assert.match(execute(world, "w", { type: "confirmOff", node: "a" })!, /no group on w is waiting/);
   assert.equal(execute(world, "b", { type: "confirmOff", node: "a" }), null);
   assert.ok(runsAndStays(world, ["web"], DEADTIME));
 });
@@ -109,7 +109,7 @@ Deno.test("a slow restart in place fences no node, even if only the witness hear
     const { world, fences } = shared(fenced(), { guards: true });
     world.cut("a", cut);
     world.run(2 * DEADTIME);
-    restartInPlace(world.node("a").agent, () => {});
+    restartInPlace(world.node("a").agent!, () => {});
     world.until("the agent has ended", () => world.node("a").agent === null, 3 * DEADTIME);
     world.run(2.5 * DEADTIME);
     world.start("a");
@@ -123,12 +123,12 @@ Deno.test("an owner whose stop failed is fenced, but not if the quorum needs its
     const { world, fences } = shared();
     if (!hasWitness) world.crash("w");
     world.run(2 * DEADTIME);
-    const group = world.node("a").state.groups.get("web");
+    const group = world.node("a").state!.groups.get("web")!;
     submit(world, "a", { type: "move", group: "web", to: "b" });
-    const check = world.watch;
+    const check = world.watch!;
     world.watch = () => {
       if (group.phase === "stopping") {
-        world.node("a").agent.dispatch({ type: "stopped", group: "web", epoch: 1, clean: false });
+        world.node("a").agent!.dispatch({ type: "stopped", group: "web", epoch: 1, clean: false });
       }
       check();
     };

@@ -27,7 +27,8 @@ function lastRecord(world: World, node: string): GroupRecord {
   const accepted = world.node(node).voterLog.findLast((entry) =>
     entry.kind === "accept" && entry.register === "group:web"
   );
-  return accepted.proposal.value;
+  assert.ok(accepted?.kind === "accept");
+  return accepted.proposal.value as GroupRecord;
 }
 
 function orders(names: readonly string[]): string[][] {
@@ -44,7 +45,7 @@ function stepsOf(begin: () => World): number[] {
   let seen = "";
   world.watch = () => {
     const key = [...world.nodes.values()].map(({ voterLog, state }) =>
-      `${voterLog.length} ${state?.phase} ${state?.groups.get("web").phase}`
+      `${voterLog.length} ${state?.phase} ${state?.groups.get("web")?.phase}`
     ).join();
     if (key !== seen) times.add(world.now - began + 1e-6);
     seen = key;
@@ -73,7 +74,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
         for (const rule of ["fence", "shrink", "lease-lost"]) assert.equal(logged(world, rule), 0);
         assert.equal(logged(world, "start"), 1);
         const { owner, volumes } = lastRecord(world, "a");
-        assert.deepEqual([owner, volumes["data"].upToDate.length], [null, 2]);
+        assert.deepEqual([owner, volumes["data"]!.upToDate.length], [null, 2]);
         for (const name of order) {
           world.start(name);
           world.run(1.5 * DEADTIME);
@@ -121,7 +122,7 @@ Deno.test("no group fails over when a node hears of the shutdown late or through
         assert.equal(execute(world, asked, ALL), null);
         assert.deepEqual(awaitEnd(world).length, 3);
         assert.equal(logged(world, "take"), 0, `${asked} ${late} ${deafTo}`);
-        assert.equal(lastRecord(world, "a").volumes["data"].upToDate.length, 2);
+        assert.equal(lastRecord(world, "a").volumes["data"]!.upToDate.length, 2);
       }
     }
   }
@@ -135,19 +136,20 @@ Deno.test("a node that has already rebooted does not follow the plan a second ti
   world.start("b");
   awaitEnd(world, ["a", "w"]);
   world.run(2 * DEADTIME);
-  assert.equal(world.node("b").state.shutdown, null);
+  assert.equal(world.node("b").state!.shutdown, null);
 });
 
 Deno.test("the command names a node of an earlier version, which keeps running", () => {
   const world = started(makeConfig(), {
-    wire: ({ body: { shutdown, ...body }, ...frame }, _, to) => ({
-      ...frame,
-      body: to === "b" || shutdown === undefined ? body : { ...body, shutdown },
-    }),
+    wire: (frame, _, to) => {
+      if (to !== "b" || frame.body.type !== "HEARTBEAT") return frame;
+      const { shutdown: _plan, ...body } = frame.body;
+      return { ...frame, body };
+    },
   });
-  assert.match(execute(world, "a", ALL), /b did not follow .* "systemctl stop bascule" on b$/);
+  assert.match(execute(world, "a", ALL)!, /b did not follow .* "systemctl stop bascule" on b$/);
   awaitEnd(world, ["a", "w"]);
-  assert.equal(world.node("b").state.shutdown, null);
+  assert.equal(world.node("b").state!.shutdown, null);
 });
 
 Deno.test("without --all, only the node stops and its group moves", () => {
@@ -155,7 +157,7 @@ Deno.test("without --all, only the node stops and its group moves", () => {
   assert.equal(execute(world, "a", { ...ALL, all: false }), null);
   awaitEnd(world, ["a"]);
   assert.ok(runsAndStays(world, ["web"], DEADTIME));
-  assert.deepEqual([world.owner(), world.node("w").state.shutdown], ["b", null]);
+  assert.deepEqual([world.owner(), world.node("w").state!.shutdown], ["b", null]);
 });
 
 Deno.test("a node without a quorum shuts down too", () => {
@@ -173,9 +175,9 @@ Deno.test("a group stops only after the groups that depend on it have stopped on
     world.run(2 * DEADTIME);
     assert.deepEqual([world.owner("web"), world.owner("app")], ["a", "b"]);
     submit(world, asked, ALL);
-    const phase = (node: string, group: string) => world.node(node).state?.groups.get(group).phase;
+    const phase = (node: string, group: string) => world.node(node).state?.groups.get(group)?.phase;
     world.watch = () => {
-      if (["running", "stopping"].includes(phase("b", "app"))) {
+      if (["running", "stopping"].includes(phase("b", "app") ?? "")) {
         assert.equal(phase("a", "web"), "running");
       }
     };

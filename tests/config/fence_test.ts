@@ -25,13 +25,13 @@ Deno.test("configuration: a fence agent has defaults, and a method may have seve
     monitorInterval: 300_000,
   };
   const first = { parameters: { plug: "3", ssh: "true" }, action: "reboot" };
-  assert.deepEqual(nodes[0].fence, [{
+  assert.deepEqual(nodes[0]!.fence, [{
     devices: [{ agent: "/usr/sbin/fence_apc", ...defaults, ...first }, {
       agent: "/opt/pdu",
       ...defaults,
     }],
   }]);
-  assert.deepEqual([groups[0].requiresFence, problemsOf(text)], [true, []]);
+  assert.deepEqual([groups[0]!.requiresFence, problemsOf(text)], [true, []]);
 });
 
 Deno.test("configuration: mistakes in a fence agent are explained", () => {

@@ -52,7 +52,8 @@ Deno.test("the program takes every command line in the manual's prose", () => {
   );
   assert.ok(lines.length >= 150, `${lines.length} lines`);
   // Prose may leave out what a command requires.
-  const isWrong = ({ line }) => ["", " web", " --run true"].every((rest) => mistakeIn(line + rest));
+  const isWrong = ({ line }: { line: string }) =>
+    ["", " web", " --run true"].every((rest) => mistakeIn(line + rest));
   assert.deepEqual(lines.filter(isWrong), []);
 });
 

@@ -7,7 +7,7 @@ import type { Node } from "./node.ts";
 import { say } from "./restarts.ts";
 
 const codes = async (node: Node) =>
-  (await node.status())?.health.problems.filter(({ severity }) => severity !== "info")
+  (await node.status())?.health?.problems.filter(({ severity }) => severity !== "info")
     .map(({ code }) => code) ?? ["no answer"];
 
 async function powerOn(cluster: Cluster, bmcs: Bmcs, node: Node): Promise<void> {
@@ -52,7 +52,7 @@ e2eTest(
         );
         // On a busy machine, the problem can also be a slow reply of the other device.
         await cluster.until("the dead device prevents a failover", async () => {
-          const { ready, reason } = (await alpha.status())?.health.failover[0] ?? {};
+          const { ready, reason } = (await alpha.status())?.health?.failover[0] ?? {};
           return ready === false && reason === "beta could not fence alpha";
         });
         const unconfirmed = await beta.bascule("fence", "alpha");
@@ -62,7 +62,7 @@ e2eTest(
           "the fence fails",
           async () => (await codes(beta)).includes("fencing-failed"),
         );
-        assert.notEqual((await beta.group()).owner, "beta");
+        assert.notEqual((await beta.group())!.owner, "beta");
 
         await bmcs.start("alpha");
         await cluster.waitForOwner(beta);

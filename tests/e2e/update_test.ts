@@ -16,7 +16,7 @@ e2eTest(
       }
       await cluster.start();
       await cluster.until("all is healthy", async () =>
-        (await alpha.status())?.health.verdict === "OK");
+        (await alpha.status())?.health?.verdict === "OK");
       const command = `cd ${directory}; tee -a order <etc/name; test ! -e etc/broken`;
       const update = (...more: string[]) =>
         alpha.bascule("update", "--run", command, ssh, ...more);
@@ -40,8 +40,8 @@ e2eTest(
       const { code, stdout, stderr } = await update("--yes");
       assert.equal(code, 0, stdout + stderr);
       assert.deepEqual(order(), ["witness", "beta", "beta", "alpha"]);
-      const { health, groups: [{ owner, epoch }] } = await alpha.status();
-      assert.deepEqual([health.verdict, owner, epoch], ["OK", "beta", 2]);
+      const { health, groups: [web] } = (await alpha.status())!;
+      assert.deepEqual([health?.verdict, web?.owner, web?.epoch], ["OK", "beta", 2]);
       assert.doesNotMatch((await update("--dry-run")).stdout, /already updated/);
     }),
 );

@@ -3,7 +3,7 @@
  * nothing is left to chance, and everything that an observer sees becomes a line.
  */
 import type { Note } from "../../src/cluster/protocol/messages.ts";
-import type { Config } from "../../src/config/types.ts";
+import { type Config, devicesOf } from "../../src/config/types.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";
 import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
@@ -96,7 +96,7 @@ class Switches extends Fences {
       ? "the fence device reports an error"
       : "the fence device does not respond";
     const methods = this.#stage.config.nodes.find(({ name }) => name === node)!.fence;
-    const timeout = methods.reduce((sum, method) => sum + method.timeout, 0);
+    const timeout = methods.flatMap(devicesOf).reduce((sum, device) => sum + device.timeout, 0);
     this.#stage.schedule.after(state === "hangs" ? timeout : SWITCHING, () => {
       const target = this.#stage.machine(node);
       if (confirmed && target.agent !== null) target.kill(true);
