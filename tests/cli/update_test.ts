@@ -23,13 +23,15 @@ class Model {
   downFor = 3;
   /** The node on which the group cannot start. */
   broken = "";
+  /** The number of looks after which the group fails on node2. */
+  lifetime = Infinity;
   failed: Record<string, string> = {};
   progress: Progress = { began: "", done: [], current: null };
 
   constructor(readonly self: string) {}
 
   run(): Promise<string> {
-    const settings = { self: this.self, reboot: true, timeout: 10 };
+    const settings = { self: this.self, reboot: true, timeout: 10, watch: 5 };
     return new Rollout(this.#ports(), settings, this.progress).run();
   }
 
@@ -47,6 +49,9 @@ class Model {
 
   #tick(): void {
     this.time++;
+    if (this.owner === "node2" && --this.lifetime === 0) {
+      [this.owner, this.failed] = ["", { node2: "exit 1" }];
+    }
     this.resync = Math.max(0, this.resync - 1);
     for (const [node, left] of this.down) {
       if (left > 1) this.down.set(node, left - 1);
@@ -204,4 +209,14 @@ Deno.test("a node that has become active while the update was stopped is emptied
   model.progress = { began: "", done: ["witness"], current: { node: "node1", step: "run" } };
   await model.finish();
   assert.deepEqual(model.log.slice(0, 2), ["switchover node1", "run node1"]);
+});
+
+// Breaks when the last node with working software is updated as well.
+Deno.test("a group that fails soon after the switchover returns to the unchanged node", async () => {
+  const model = new Model("witness");
+  model.progress = { ...model.progress, done: ["witness"] };
+  model.lifetime = 4;
+  await assert.rejects(model.run(), /node1 has left standby mode.*failed on node2/);
+  assert.equal(model.owner, "node1");
+  assert.ok(!model.log.includes("run node1"), model.log.join());
 });

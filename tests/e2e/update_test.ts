@@ -19,8 +19,9 @@ e2eTest(
         (await alpha.status())?.health?.verdict === "OK");
       const command = `cd ${directory}; tee -a order <etc/name; test ! -e etc/broken`;
       const update = (...more: string[]) =>
-        alpha.bascule("update", "--run", command, ssh, ...more);
-      const order = () => Deno.readTextFileSync(`${directory}/order`).trim().split("\n");
+        alpha.bascule("update", "--run", command, "--watch=1s", ssh, ...more);
+      const order = () =>
+        Deno.readTextFileSync(`${directory}/order`).trim().split("\n");
 
       assert.equal(
         (await update("--dry-run")).stdout,
@@ -39,6 +40,7 @@ e2eTest(
       Deno.removeSync(`${beta.directory}/etc/broken`);
       const { code, stdout, stderr } = await update("--yes");
       assert.equal(code, 0, stdout + stderr);
+      assert.match(stdout, /Watching the groups on beta for 1 s/);
       assert.deepEqual(order(), ["witness", "beta", "beta", "alpha"]);
       const { health, groups: [web] } = (await alpha.status())!;
       assert.deepEqual([health?.verdict, web?.owner, web?.epoch], ["OK", "beta", 2]);

@@ -46,6 +46,8 @@ export interface RolloutSettings {
   readonly reboot: boolean;
   /** Milliseconds for a reboot, and for the cluster to become healthy. */
   readonly timeout: number;
+  /** Milliseconds for which groups on updated nodes are watched before the next node is changed. */
+  readonly watch: number;
 }
 
 /** One run of `bascule update`. */
@@ -104,6 +106,7 @@ export class Rollout {
 
   async #runCommand(node: string): Promise<void> {
     await this.#awaitIdle(node);
+    await this.#watchUpdated(node);
     this.#ports.say(`${node}: running the command.`);
     const code = await this.#ports.run(node);
     if (code !== 0) throw new CommandError(`the command exited with code ${code} on ${node}`);
@@ -111,6 +114,21 @@ export class Rollout {
     const bootId = await this.#ports.bootId(node);
     if (bootId === null) throw new CommandError(`${node} is not reachable with ssh any more`);
     this.#record({ node, step: "reboot", bootId });
+  }
+
+  /** A service may fail some time after its start, and `node` may be the last one with the old software. */
+  async #watchUpdated(node: string): Promise<void> {
+    const [ports, { watch }] = [this.#ports, this.#settings];
+    const { groups } = await this.#awaitHealth(node);
+    const updated = this.#progress.done.filter((each) =>
+      groups.some(({ owner }) => owner === each)
+    );
+    if (watch === 0 || updated.length === 0) return;
+    ports.say(`Watching the groups on ${updated.join(" and ")} for ${watch / 1000} s.`);
+    for (const end = ports.now() + watch; ports.now() < end;) {
+      await ports.pause();
+      await this.#awaitIdle(node);
+    }
   }
 
   async #reboot(node: string, before: string | undefined): Promise<boolean> {

@@ -33,6 +33,7 @@ interface UpdateOptions extends GlobalOptions, SshOptions {
   readonly run: string;
   readonly reboot: boolean;
   readonly timeout: string | undefined;
+  readonly watch: string | undefined;
   readonly startOver: boolean;
   readonly dryRun: boolean;
   readonly yes: boolean | undefined;
@@ -58,6 +59,10 @@ export const updateCommand = defineCommand(
       description:
         message`How long to wait for a reboot, or for the cluster to become healthy. A running resync is not limited. The default is 15m.`,
     })),
+    watch: optional(option("--watch", string({ metavar: "DURATION" }), {
+      description:
+        message`How long to watch the groups after the switchover, before the formerly active node is updated. The default is 30s.`,
+    })),
     startOver: option("--start-over", {
       description: message`Forget an unfinished update, and update every node again.`,
     }),
@@ -70,8 +75,8 @@ export const updateCommand = defineCommand(
 
 /** Exit code 0 when every node is updated, and 3 when the local node is rebooting. */
 export async function runUpdate(options: UpdateOptions): Promise<number> {
-  const timeout = parseDuration(options.timeout ?? "15m");
-  if ("error" in timeout) throw new CommandError(`--timeout: ${timeout.error}`, EXIT.usage);
+  const timeout = durationOf("--timeout", options.timeout ?? "15m");
+  const watch = durationOf("--watch", options.watch ?? "30s");
   const config = openConfig(options);
   const self = localNode(config, options).name;
   using file = new ProgressFile(config.paths.state);
@@ -84,7 +89,7 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   describe(await ports.status(), progress, options);
   if (options.dryRun) return EXIT.done;
   confirm("Update these nodes?", options.yes === true);
-  const settings = { self, reboot: options.reboot, timeout: timeout.value };
+  const settings = { self, reboot: options.reboot, timeout, watch };
   const again = howToContinue(self, options.startOver);
   const outcome = await new Rollout(ports, settings, progress).run().catch((error) => {
     throw error instanceof CommandError ? stopped(error, file.read(), again) : error;
@@ -96,6 +101,12 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   file.remove();
   printLine("Every node has been updated, and the cluster is fully redundant.");
   return EXIT.done;
+}
+
+function durationOf(option: string, text: string): number {
+  const duration = parseDuration(text);
+  if ("error" in duration) throw new CommandError(`${option}: ${duration.error}`, EXIT.usage);
+  return duration.value;
 }
 
 /** Refuses to begin unless the cluster is healthy and ssh reaches every node. */
