@@ -70,6 +70,11 @@ export class Guest {
     }
   }
 
+  /** How often it has booted since power-on. A command that is sent during a reboot is lost. */
+  get boots(): number {
+    return this.#running.boots;
+  }
+
   /** The file of this machine that is its /dev/vdc. */
   get disk(): string {
     return this.#hardware.disks[0]!;

@@ -87,9 +87,21 @@ function qemu(hardware: Hardware): string[] {
   ];
 }
 
+/**
+ * Each system call in User-mode Linux switches between two processes of the host, which is much faster
+ * if both run on the same processor. The guests are spread over the processors by their addresses.
+ */
+function processorOf({ cards }: Hardware): number {
+  const [, mask] = /^Cpus_allowed:\s*(\S+)/m.exec(Deno.readTextFileSync("/proc/self/status"))!;
+  const bits = [...BigInt(`0x${mask!.replaceAll(",", "")}`).toString(2)].reverse();
+  const allowed = bits.flatMap((bit, processor) => bit === "1" ? [processor] : []);
+  return allowed[parseInt(cards[0]!.address.split(".")[3]!) % allowed.length]!;
+}
+
 function userMode(hardware: Hardware): string[] {
   const { memoryMiB, cards, image, programs, disks, directory } = hardware;
   return [
+    ...["taskset", "--cpu-list", `${processorOf(hardware)}`],
     // Its memory is a file there.
     ...["env", "TMPDIR=/dev/shm", ...image.userMode ?? [USER_MODE]],
     ...[`mem=${memoryMiB}M`, `uml_dir=${directory}`],

@@ -29,7 +29,7 @@ import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
 const PATIENCE = 600_000;
 const MIB = 1 << 20;
-const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip".split(" ");
+const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip taskset".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
 const GUARDIAN = 'read -r _; rm -rf "$1"';
 

@@ -19,6 +19,7 @@ export class Machine {
   readonly #booted = Promise.withResolvers<void>();
   #isOff = false;
   #count = 0;
+  #boots = 0;
 
   /** Switches it on. What `command` writes to standard error goes into the file `console`. */
   constructor(command: readonly string[], console: string) {
@@ -29,6 +30,11 @@ export class Machine {
     }).spawn();
     this.#commands = this.#process.stdin.getWriter();
     this.#answering = this.#hearAnswers();
+  }
+
+  /** How often the guest has finished booting. A reboot does not end the process. */
+  get boots(): number {
+    return this.#boots;
   }
 
   /** Runs a script of bash in the guest. */
@@ -63,6 +69,7 @@ export class Machine {
       fields = [...fields.slice(0, -1), ...(fields.at(-1) + text).split("\0")];
       while (fields.length > 4) {
         const [id = "", code, stdout = "", stderr = ""] = fields.splice(0, 4);
+        if (!this.#asked.has(id)) this.#boots++;
         this.#booted.resolve();
         this.#asked.get(id)?.resolve({ code: Number(code), stdout, stderr });
         this.#asked.delete(id);

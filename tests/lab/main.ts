@@ -19,6 +19,7 @@ import { FILE_SYSTEMS } from "./trials/file_systems.ts";
 import { guidesOn } from "./trials/guides.ts";
 import { installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
+import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { POWER } from "./trials/power.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
@@ -38,6 +39,7 @@ const trialsOn = (debian: Debian) => [
   ...ARM_WITNESSES,
   ...kindsOn(debian),
   installationOn(debian),
+  lifeCycleOn(debian),
   ...guidesOn(debian),
 ];
 const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !== undefined);

@@ -58,4 +58,4 @@ chroot "$root" systemctl enable lab-commands.service
 # LVM's own units stay, as do udev and logind, because they act on the devices and processes of groups.
 chroot "$root" systemctl enable lvm2-monitor.service lvm2-lvmpolld.socket blk-availability.service dm-event.socket
 chroot "$root" systemctl mask getty.target modprobe@.service
-mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$output/root.img" 3G
+mke2fs -q -F -t ext4 -m 0 -E lazy_itable_init=0 -d "$root" "$output/root.img" "$(($(du -sm "$root" | cut -f 1) + 1024))M"

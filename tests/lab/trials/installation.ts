@@ -10,6 +10,10 @@ import { secondsOf, type Trial } from "../trial.ts";
 /** A slow guest may not answer the first attempt in time, and the message then says to try again. */
 export const PUSH = Array(4).fill("bascule config push --copy").join(" || ");
 
+/** A guest on a busy host stalls for longer than the deadtime that `bascule init` writes. */
+export const RELAX_TIMEOUTS = `sed -i 's/^deadtime.*/deadtime = "40s"/; ` +
+  `s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml`;
+
 /** The manual's addresses and disk, and the lab's. */
 const HERE = [
   ["192.0.2.3", VIRTUAL_ADDRESS],
@@ -17,11 +21,7 @@ const HERE = [
   ["192.0.2.", "10.89.0."],
   ["198.51.100.", "10.89.1."],
   ["/dev/vg0/data", "/dev/vdc"],
-  // The one line more: an emulated machine stands still for longer than the deadtime that init writes.
-  [
-    "bascule config push --copy",
-    `sed -i 's/^deadtime.*/deadtime = "40s"/; s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml\n${PUSH}`,
-  ],
+  ["bascule config push --copy", `${RELAX_TIMEOUTS}\n${PUSH}`],
 ] as const;
 
 /** Lets root log in from node1 to the other nodes, and disables the systemd watchdog of the agent. */
