@@ -166,7 +166,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const many = [..."abcdefghij"].map((letter) => `many@${letter.repeat(220)}.service`);
     unit("many@", SLEEPS, "[Unit]", "PartOf=web.service");
     unit("bound", SLEEPS, "[Unit]", "BindsTo=web.service", "Wants=nested.service");
-    unit("nested", SLEEPS, "[Unit]", "PartOf=bound.service");
+    unit("nested", SLEEPS, "[Unit]", "PartOf=bound.service", "Wants=needy.service told.service");
+    unit("needy", SLEEPS, "[Unit]", "Requires=web.service", "PropagatesStopTo=told.service");
+    unit("told", SLEEPS);
     script("/run/web", "sleep 1000 & echo $! >/run/worker; exec sleep 1000");
     const wants = `Wants=bound.service ${many.join(" ")}`;
     const web = unit("web", "ExecStart=/run/web", "KillMode=process", "[Unit]", wants);
@@ -176,7 +178,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       await group.start();
       (await Deno.connect({ transport: "unix", path: "/run/port" })).close();
       const worker = await numberIn("/run/worker");
-      const units = ["web", "bound", "nested", ...many];
+      const units = ["web", "bound", "nested", "needy", "told", ...many];
       const mainPids = async () => (await showProperty("MainPID", units, never())).map(Number);
       await eventually("all run", async () => !(await mainPids()).includes(0));
       const pids = [worker, ...await mainPids()];

@@ -33,6 +33,12 @@ export interface UnitState {
   readonly ConsistsOf: string;
   /** The same for BindsTo=. */
   readonly BoundBy: string;
+  /** The same for Requires=. */
+  readonly RequiredBy: string;
+  readonly PropagatesStopTo: string;
+  readonly Wants: string;
+  readonly Requires: string;
+  readonly Upholds: string;
   /** Units that it starts on demand, if it is a socket, timer or path unit. */
   readonly Triggers: string;
   /** Units that start it on demand, such as a socket. */
@@ -62,6 +68,11 @@ const NOTHING: UnitState = {
   Job: "",
   ConsistsOf: "",
   BoundBy: "",
+  RequiredBy: "",
+  PropagatesStopTo: "",
+  Wants: "",
+  Requires: "",
+  Upholds: "",
   Triggers: "",
   TriggeredBy: "",
   After: "",
@@ -115,14 +126,19 @@ export function isDown({ ActiveState }: UnitState): boolean {
 
 /**
  * The parts of a unit: the units that stop with it, the service that it starts on demand, and the
- * parts of those.
+ * parts of those. A unit that merely requires it counts only if it is also started with it, because
+ * it could otherwise be any service or target of the machine.
  */
 export async function showParts(unit: UnitState, signal: AbortSignal): Promise<UnitState[]> {
   const found = new Map([[unit.Id, unit]]);
+  const [started, dependent] = [new Set<string>(), new Set<string>()];
   // The loop also visits the entries that it adds.
-  for (const { ConsistsOf, BoundBy, Triggers } of found.values()) {
-    const triggered = unitsIn(Triggers).filter((name) => name.endsWith(".service"));
-    for (const name of [...unitsIn(ConsistsOf), ...unitsIn(BoundBy), ...triggered]) {
+  for (const each of found.values()) {
+    for (const name of unitsIn(`${each.Wants} ${each.Requires} ${each.Upholds}`)) started.add(name);
+    for (const name of unitsIn(each.RequiredBy)) dependent.add(name);
+    const stopped = unitsIn(`${each.ConsistsOf} ${each.BoundBy} ${each.PropagatesStopTo}`);
+    const triggered = unitsIn(each.Triggers).filter((name) => name.endsWith(".service"));
+    for (const name of [...stopped, ...triggered, ...started.intersection(dependent)]) {
       if (!found.has(name)) found.set(name, await showUnit(name, signal));
     }
   }
