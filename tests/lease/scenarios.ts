@@ -10,8 +10,10 @@ import { existsSync } from "node:fs";
 import type { ResourceConfig, SystemdResource } from "../../src/config/types.ts";
 import { listAddresses } from "../../src/os/net/netlink.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
+import type { Health } from "../../src/resource/kind.ts";
 import { SystemdKind } from "../../src/resource/kinds/systemd.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
+import { ManagedUnits } from "../../src/resource/systemd/managed_units.ts";
 import { showProperty, showUnit } from "../../src/resource/systemd/systemctl.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, never, numberIn, testContext, TIMES } from "../resource/fixtures.ts";
@@ -201,6 +203,19 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
         ControlGroup: "",
       });
     }
+  },
+
+  async "a daemon-reexec during a start or a health check is no failure"() {
+    script("/run/slow", "echo 1 >/run/starting; until [ -e /run/go-on ]; do sleep 0.05; done");
+    const web = { ...unit("web", SLEEPS, "ExecStartPre=/run/slow"), monitorTimeout: 30_000 };
+    await Promise.all([
+      new SystemdKind(web, testContext()).start(never()),
+      numberIn("/run/starting").then(() => shell("systemctl daemon-reexec; touch /run/go-on")),
+    ]);
+    const answers: Health[] = [{ state: "stopped" }, { state: "running" }];
+    const status = () => Promise.resolve(answers.shift()!);
+    const { state } = await new ManagedUnits(web, testContext()).checkScript(status, never());
+    assert.equal(state, "running");
   },
 
   async "without cgroup v2 a unit is frozen, thawed and ended"() {

@@ -57,7 +57,7 @@ export abstract class AskingScriptKind extends ScriptKind {
 
   override monitor(signal: AbortSignal): Promise<Health> {
     if (!this.#units.exist) return super.monitor(signal);
-    return this.#units.check((limit) => super.monitor(limit), signal);
+    return this.#units.checkScript((limit) => super.monitor(limit), signal);
   }
 
   /** Without a stop the next start would take it for running. */

@@ -119,6 +119,19 @@ export class ManagedUnits {
     }
   }
 
+  /** The same for an init script, which reports a failure if it cannot connect to systemd. */
+  checkScript(
+    status: (signal: AbortSignal) => Promise<Health>,
+    signal: AbortSignal,
+  ): Promise<Health> {
+    return this.check(async (limit) => {
+      const health = await status(limit);
+      if (health.state === "running" || !this.#mainLives()) return health;
+      await systemctl(["show", "--property=Version"], limit);
+      return await status(limit);
+    }, signal);
+  }
+
   #mainLives(): boolean {
     return this.#main === "none" || (this.#main !== "exited" && isRunning(this.#main));
   }

@@ -1,12 +1,17 @@
 /** Controls systemd through the systemctl command. */
 
 import { type CommandResult, runCommand } from "../process/child.ts";
-import { within } from "../process/process_group.ts";
+import { pause, within } from "../process/process_group.ts";
 
 /** How long a question that is no operation of its own may take, in milliseconds. */
 const ASIDE_PATIENCE = 3_000;
 /** A list of units is one line, and must not be cut. */
 const LONGEST_LINE = 2 ** 22;
+/** What systemctl reports during a daemon-reexec, on systemd's own socket or through D-Bus. */
+const DISCONNECTED =
+  /Failed to connect to .*bus|Connection reset by peer|endpoint is not connected|Broken pipe|(recipient|peer) disconnected/;
+/** The pause before a command is repeated, in milliseconds. */
+const RECONNECT_INTERVAL = 100;
 
 /** What systemd knows of a unit: values of the properties of the same names. */
 export interface UnitState {
@@ -81,26 +86,37 @@ const NOTHING: UnitState = {
   ControlGroup: "",
 };
 
-/** Runs `systemctl` to its end. Rejects when it is aborted, or when this machine has no systemd. */
-export function systemctl(
+/**
+ * Runs `systemctl` to its end, and repeats it if systemd has closed the connection. Rejects when it
+ * is aborted, or when this machine has no systemd.
+ */
+export async function systemctl(
   args: readonly string[],
   signal: AbortSignal,
   onLine: (line: string) => void = () => {},
 ): Promise<CommandResult> {
   if (!hasSystemd()) {
-    return Promise.reject(
-      new Error('systemd is not running. Use a "process", "command" or "lsb" resource instead'),
-    );
+    throw new Error('systemd is not running. Use a "process", "command" or "lsb" resource instead');
   }
   const command = ["systemctl", "--no-pager", "--no-ask-password", ...args];
-  return runCommand({
-    command,
-    title: command.join(" "),
-    // The signal limits the wait. systemctl's own limit of 25 s is shorter than a slow reload.
-    environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0", SYSTEMD_BUS_TIMEOUT: "1h" },
-    longestLine: LONGEST_LINE,
-    onLine,
-  }, signal);
+  for (;;) {
+    const lines: string[] = [];
+    const result = await runCommand({
+      command,
+      title: command.join(" "),
+      // The signal limits the wait. systemctl's own limit of 25 s is shorter than a slow reload.
+      environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0", SYSTEMD_BUS_TIMEOUT: "1h" },
+      longestLine: LONGEST_LINE,
+      onLine: (line) => lines.push(line),
+    }, signal);
+    // Users other than root depend on D-Bus, which may be missing permanently.
+    if (result.code === 0 || Deno.uid() !== 0 || !DISCONNECTED.test(result.text)) {
+      for (const line of lines) onLine(line);
+      return result;
+    }
+    await pause(RECONNECT_INTERVAL, signal);
+    if (signal.aborted) throw new Error(result.text);
+  }
 }
 
 /** How a unit is. A unit that does not exist has the LoadState `not-found`. */
