@@ -20,6 +20,8 @@ export type UnitPlace = Readonly<Record<"Id" | "LoadState" | "Slice" | "ControlG
 export interface Reach {
   /** Resolves when the lease holds. Rejects when the signal is aborted. */
   admit(signal: AbortSignal): Promise<void>;
+  /** Whether the lease is missing now, or was after this time of CLOCK_BOOTTIME. */
+  lapsedSince(time: number): boolean;
   /** For a child that starts something; undefined: there is no guard. */
   enclosure(): Enclosure | undefined;
   /** A unit runs for the resource of this id, or is about to. */

@@ -218,6 +218,25 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(state, "running");
   },
 
+  async "a part that could not restart without a lease starts when the lease returns"() {
+    unit("part", SLEEPS, "Restart=always", "RestartSec=0", "[Unit]", "PartOf=web.service");
+    unit("idle", SLEEPS, "[Unit]", "PartOf=web.service");
+    const web = unit("web", SLEEPS, "[Unit]", "Wants=part.service", "After=idle.service");
+    const group = new GuardedGroup(DIR, [{ ...web, monitorInterval: 200, monitorTimeout: 30_000 }]);
+    await group.start();
+    const [main, part] = [await mainPid("web"), await mainPid("part")];
+    group.lease(false);
+    await eventually("it is frozen", () => standsStill(part));
+    // WatchdogSec= does the same to a frozen service.
+    Deno.kill(part, "SIGKILL");
+    await eventually("its restart is refused, or frozen", async () => {
+      return /^(dead|condition)$/.test((await showUnit("part", never())).SubState);
+    });
+    group.lease(true);
+    await eventually("it is back", async () => await mainPid("part") > 0);
+    assert.deepEqual([await mainPid("web"), await mainPid("idle")], [main, 0]);
+  },
+
   async "without cgroup v2 a unit is frozen, thawed and ended"() {
     const hidden = `unshare --mount sh -c 'umount -l /sys/fs/cgroup && exec "$@"' -`;
     const agent = await startAgent([unit("web", SLEEPS, "Restart=always")], hidden);

@@ -8,6 +8,7 @@ const SCENARIOS = [
   "a slow daemon-reload is no failure while the main process lives",
   "the cluster restarts a unit in place of systemd, and only while it runs the unit",
   "a daemon-reexec during a start or a health check is no failure",
+  "a part that could not restart without a lease starts when the lease returns",
   "at a shutdown the units stop in reverse order",
   "daemons that are started through su end with the lease",
   "the addresses of scripts are removed and restored with the lease",

@@ -8,6 +8,7 @@ import { endFound } from "../process/marked.ts";
 import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
 import { pause, within } from "../process/process_group.ts";
 import { removeStartBlock } from "./drop_in.ts";
+import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
 import { isShuttingDown, prepareShutdownOrder, type ShutdownOrder } from "./shutdown_order.ts";
 
@@ -19,6 +20,7 @@ export class ManagedUnits {
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #units = new Set<string>();
+  readonly #refused: RefusedStarts;
   #order: ShutdownOrder | null = null;
   /** The main process that systemd reported last. */
   #main: ProcessIdentity | "none" | "exited" = "none";
@@ -27,6 +29,7 @@ export class ManagedUnits {
   constructor(config: ResourceBase, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
+    this.#refused = new RefusedStarts(context);
   }
 
   /** Whether the resource has a unit at the moment. */
@@ -101,6 +104,9 @@ export class ManagedUnits {
     try {
       const late = pause(SHARES.check * this.#config.monitorTimeout, either).then(() => null);
       const early = await Promise.race([health.catch(() => null), late]);
+      if (early?.state === "running") {
+        await Promise.race([this.#refused.repeat(this.#units, either).catch(() => {}), late]);
+      }
       if (early !== null || !this.#mainLives() || await this.#answers(either)) {
         this.#isSilent = false;
         return await health;
@@ -155,6 +161,7 @@ export class ManagedUnits {
     const units = states.map((state) => {
       const unit = state.Id;
       this.#units.add(unit);
+      this.#refused.reset(unit);
       removeStartBlock(unit);
       this.#context.guard?.addUnit(id, state);
       // The cluster would not notice the failure of a part, so systemd still restarts it.

@@ -22,6 +22,9 @@ export interface UnitState {
   readonly SubState: string;
   readonly UnitFileState: string;
   readonly Result: string;
+  /** Also "no" if no start has been attempted, in which case the timestamp is 0. */
+  readonly AssertResult: string;
+  readonly AssertTimestampMonotonic: string;
   readonly ExecMainCode: string;
   readonly ExecMainStatus: string;
   readonly MainPID: string;
@@ -62,6 +65,8 @@ const NOTHING: UnitState = {
   SubState: "",
   UnitFileState: "",
   Result: "",
+  AssertResult: "",
+  AssertTimestampMonotonic: "0",
   ExecMainCode: "",
   ExecMainStatus: "",
   MainPID: "0",
