@@ -1,6 +1,7 @@
 /** Every kind of change of the voters, with the permanent failure of one node at each of its steps. */
 import assert from "node:assert/strict";
 import { isFilled } from "../../src/cluster/register/blank_voters.ts";
+import { acceptedCluster } from "../../src/cluster/register/own_voter.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 import { DEADTIME } from "./configs.ts";
 import {
@@ -170,3 +171,23 @@ for (const [name, kind] of Object.entries(KINDS)) {
     }
   });
 }
+
+// Breaks when a node keeps asking the two former voters, because it still hears the one that is deaf.
+Deno.test("an era gets its voters back: its first voter stops receiving at any step", () => {
+  const kind = KINDS["an era gets its voters back"]!;
+  for (let step = stepsOf(kind).steps; step > 0; step--) {
+    const world = kind.begin();
+    const due = acceptedValues(world) + step;
+    world.watch = () => {
+      if (acceptedValues(world) < due) return;
+      world.watch = null;
+      for (const node of ["b", "w"]) world.cuts.add(`${node}>a`);
+    };
+    world.until("a is deaf", () => world.watch === null, 17 * DEADTIME);
+    world.run(HOLD + 3 * DEADTIME);
+    const { era = 0, voters: accepted } = acceptedCluster(world.node("b").state!.acceptor)!;
+    if (era > 0 && accepted.length === 3) assert.equal(voters(world, "b"), "abw", `step ${step}`);
+    const { have, problem = "" } = world.view("b").quorum;
+    if (have && world.owner() !== "b") assert.match(problem, /cannot be read without a/, `${step}`);
+  }
+});

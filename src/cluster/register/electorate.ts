@@ -1,7 +1,7 @@
 /** Determines the voters of an operation, and whether enough of them are reachable. */
 import type { ClusterRecord, RegisterName, Voter } from "../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
-import { isVoting, type Peer } from "../state/peer_state.ts";
+import { answers, isVoting, type Peer } from "../state/peer_state.ts";
 import type { Electorate } from "../state/register_state.ts";
 import { hasListened } from "./listening.ts";
 import { acceptedCluster } from "./own_voter.ts";
@@ -60,12 +60,25 @@ export function saidVoterId(state: ClusterState, node: string): string | null {
   return peer && isVoting(peer) ? peer.heartbeat?.voterId ?? null : null;
 }
 
-/** Whether enough of the voters are heard for an operation to have a chance. */
-export function canReach(state: ClusterState, { voters, needed }: Electorate): boolean {
+/** Whether the heartbeats of a voter arrive, with its listed id. */
+export function isHeard(state: ClusterState, { node, voterId }: Voter): boolean {
+  return saidVoterId(state, node) === voterId;
+}
+
+/** Whether a voter is heard, and also receives the messages of this node. */
+export function canAnswer(state: ClusterState, voter: Voter): boolean {
+  const peer = state.membership.peers.get(voter.node);
+  return isHeard(state, voter) && (!peer || answers(peer, state.timing));
+}
+
+/** Whether enough of the voters answer for an operation to have a chance. */
+export function canReach(
+  state: ClusterState,
+  { voters, needed }: Electorate,
+  counts = canAnswer,
+): boolean {
   if (needed === 1 && !hasListened(state)) return false;
-  let heard = 0;
-  for (const { node, voterId } of voters) if (saidVoterId(state, node) === voterId) heard++;
-  return heard >= needed;
+  return voters.filter((voter) => counts(state, voter)).length >= needed;
 }
 
 /** Among nodes that all need everybody, the first in file order goes first. */

@@ -4,7 +4,7 @@
  */
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { holders } from "./blank_voters.ts";
-import { canReach, saidVoterId } from "./electorate.ts";
+import { canAnswer, canReach } from "./electorate.ts";
 import { isPast } from "./era.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone } from "./pair_quorum.ts";
@@ -36,7 +36,8 @@ export function isEraIncomplete(state: ClusterState): boolean {
 export function unreadableGroup(state: ClusterState): string | null {
   const voters = knownCluster(state)?.voters ?? [];
   if (!hasQuorum(state) || silentVoters(state).length === 0) return null;
-  if (holders(state, voters) >= majorityOf(voters.length)) return null;
+  const answering = voters.filter((voter) => canAnswer(state, voter));
+  if (holders(state, answering) >= majorityOf(voters.length)) return null;
   for (const [name, group] of state.groups) {
     if (state.registers.get(group.register)!.failures > 1) return name;
   }
@@ -45,7 +46,7 @@ export function unreadableGroup(state: ClusterState): string | null {
 
 function silentVoters(state: ClusterState): string[] {
   return (acceptedCluster(state.acceptor)?.voters ?? [])
-    .filter(({ node, voterId }) => saidVoterId(state, node) !== voterId)
+    .filter((voter) => !canAnswer(state, voter))
     .map(({ node }) => node);
 }
 

@@ -15,6 +15,7 @@ import {
   canReach,
   electorateFor,
   everybody,
+  isHeard,
   isMyTurn,
   saidVoterId,
 } from "../register/electorate.ts";
@@ -44,7 +45,8 @@ export function driveRead(state: ClusterState, register: Register): void {
   }
   if (!needsRead(register) || !isFree(state, register)) return;
   const electorate = electorateFor(state, register.name);
-  if (!electorate || !canReach(state, electorate)) return;
+  // A voter that has just returned may answer before its heartbeats show that it receives again.
+  if (!electorate || !canReach(state, electorate, isHeard)) return;
   if (electorate.votersVersion === 0 && !isMyTurn(state)) return;
   if (register.name === "cluster" && register.failures > 0) repeatOwnList(state);
   startRead(state, register, electorate);
