@@ -135,3 +135,13 @@ Deno.test("a failed resource is reported as the cause on every node", () => {
     world.expectMove(["a", "b", "w"], "failover", /^it failed on a: nginx exited with code 1$/);
   }
 });
+
+Deno.test("a planned move is no failover for a witness that learns of the release late", () => {
+  // Breaks when a switchover of many groups, whose votes queue up, is notified as a failure.
+  const world = new Observed(1);
+  world.command({ type: "standby", node: "a", on: true });
+  const register = world.node("w").state!.registers.get("group:web")!;
+  Object.assign(register, { doubt: true, notBefore: world.node("w").state!.now + 2 * DEADTIME });
+  world.movesTo("b");
+  world.expectMove(["w"], "switchover", /standby mode/);
+});

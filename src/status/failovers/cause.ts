@@ -72,6 +72,8 @@ function isSeized(state: ClusterState, group: Group, from: Tenure): boolean {
   // A voter may accept the take before its own timer has declared the lease expired.
   const { takes, value } = state.acceptor.accepted.get(group.register)?.proposal ?? {};
   if (takes?.epoch === from.epoch && value && "owner" in value && value.owner !== null) return true;
+  // The grants also end with a release, which the voter may accept long before it is known to be chosen.
+  if (value && "owner" in value && (value.owner === null || value.epoch > from.epoch)) return false;
   const record = knownGroup(state, group);
   return from.node !== state.self.node && record?.epoch === from.epoch && record.owner !== null &&
     ownerLostSince(state, group, record) !== null;
