@@ -25,6 +25,7 @@
 #include "guarded.h"
 
 #define PRIORITY 11             /* above the agent's, which may spin */
+#define SEARCH_PRIORITY 1       /* below the agent's, and above every ordinary process */
 /* In milliseconds. */
 #define KILL_PATIENCE 1000      /* who lives then waits for I/O, and runs no instruction any more */
 #define SYSTEMCTL_PATIENCE 10000
@@ -44,9 +45,33 @@ static int set_frozen(enum entry kind, const char *value) {
     return done && !refused;
 }
 
-/* Gives the number of processes. One may fork while the search has not come to it. */
+/* Whether the last search found nothing outside the frozen cgroup. */
+static int is_contained;
+
+/* A real-time priority, or 0 for ordinary scheduling. */
+static void set_priority(int priority) {
+    CALL(sched_setscheduler, 0, (priority ? SCHED_FIFO : SCHED_NORMAL) | SCHED_RESET_ON_FORK, &priority);
+}
+
+static int has_several_processors(void) {
+    uint64_t masks[16] = {0};
+    int count = 0;
+    CALL(sched_getaffinity, 0, sizeof masks, masks);
+    for (int i = 0; i < 16; i++) count += (masks[i] != 0) + ((masks[i] & (masks[i] - 1)) != 0);
+    return count > 1;
+}
+
+/*
+ * Returns the number of processes. One may fork while the search has not come to it.
+ *
+ * The leases of all groups usually expire together, and each guard then reads all of /proc. Where the
+ * kernel has already frozen the group, the search therefore gives way to the guards that have not
+ * frozen theirs yet, and to the agent, which may still renew the leases. Once a search has found
+ * nothing outside the frozen cgroup, the rest of the work is not urgent at all.
+ */
 static long freeze(void) {
     if (LOAD(frozen_at) == 0) {
+        is_contained = 0;
         STORE(frozen_at, now());
         STORE(freezes, LOAD(freezes) + 1);
     }
@@ -54,9 +79,14 @@ static long freeze(void) {
     block_starts(1);
     take_script_addresses();
     long count = 0, before, rounds = 10;
+    /* On a single processor, an agent that spins would keep a lower priority from running. */
+    int gives_way = is_cgroup_frozen && next_entry(UNIT, NULL) == NULL && has_several_processors();
+    CALL(sched_yield, 0);
     do {
+        if (gives_way) set_priority(is_contained ? 0 : SEARCH_PRIORITY);
         before = count;
         count = search(OWN | OF_UNIT, SIGSTOP, 1);
+        is_contained = gives_way && are_all_in_freezer();
     } while (count != before && --rounds > 0);
     return count;
 }
@@ -67,7 +97,7 @@ static void thaw(void) {
     block_starts(0);
     set_frozen(CGROUP, "0");
     set_frozen(OLD_UNIT_CGROUP, "0");
-    search(OWN | OF_UNIT, SIGCONT, 1);
+    if (!is_contained) search(OWN | OF_UNIT, SIGCONT, 1);
     found->count = 0;
     STORE(frozen_at, 0);
 }
@@ -89,7 +119,7 @@ static void fire(int is_orphan) {
     if (is_orphan) remove_addresses();
     STORE(killed, freeze());
     /* Only the processes found so far are killed, so that systemd can run ExecStopPost=. */
-    search(OF_UNIT, SIGKILL, 0);
+    if (!is_contained) search(OF_UNIT, SIGKILL, 0);
     set_frozen(OLD_UNIT_CGROUP, "0");
     long systemctl = request_stop();
     /* Twice nobody: in the middle of an exec a process shows no environment. */
@@ -114,7 +144,7 @@ static void stand_apart(void) {
     }
     put("/proc/self", "oom_score_adj", "-1000");
     CALL(mlockall, MCL_CURRENT);
-    CALL(sched_setscheduler, 0, SCHED_FIFO | SCHED_RESET_ON_FORK, &(int){PRIORITY});
+    set_priority(PRIORITY);
 }
 
 enum { AGENT, TIMER, WAKE };
@@ -174,6 +204,7 @@ __attribute__((noreturn)) static void guard(const char *path) {
             /* The search is repeated at growing intervals, and as soon as a unit has a new process. */
             if (!frozen_at || time >= next_search || has_unfrozen_unit()) {
                 freeze();
+                set_priority(PRIORITY);
                 next_search = now() + 10 + earlier(time - LOAD(frozen_at), 1000);
             }
             next = earlier(due, next_search);

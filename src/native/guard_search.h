@@ -147,3 +147,10 @@ static long search(uint32_t among, int signal, int anew) {
     CALL(close, proc);
     return count + send_to_descendants(among, signal);
 }
+
+/* Whether every process that the last search found is in the group's frozen cgroup. */
+static int are_all_in_freezer(void) {
+    for (const struct process *each = found->all; each < found->all + found->count; each++)
+        if (each->whose && !each->is_reaper && !(each->whose & IN_FREEZER)) return 0;
+    return found->count < MAX_PROCESSES;
+}
