@@ -36,8 +36,10 @@ export class ScriptArguments {
     return this;
   }
 
-  /** A copy of a string or of JSON data without the arguments. */
+  /** Returns a string or JSON data without the arguments. The original is not changed. */
   hide<T>(value: T): T {
+    // Searching the serialized data is much faster than copying it.
+    if (!JSON.stringify([value]).includes("heartbeat:")) return value;
     return mapStrings(value, (text) => this.#hideInText(text));
   }
 

@@ -16,6 +16,9 @@ import { BackingFiles } from "./backing_files.ts";
 /** Milliseconds between two evaluations while nothing happens, and after an event. */
 const PAUSES = { idle: 1000, event: 50 } as const;
 
+/** The pause after an event is at least this many times as long as the last evaluation took. */
+const REST = 10;
+
 /** Receives every evaluation, whether or not anything has changed. */
 export type HealthListener = (health: ClusterHealth, document: StatusDocument) => void;
 
@@ -40,6 +43,8 @@ export class HealthWatch {
   #stopped = new Set<string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isHurried = false;
+  /** The duration of the last evaluation in milliseconds, which grows with the number of groups. */
+  #took = 0;
   #closed = false;
   #log: (note: Note) => void = () => {};
   /** The last failure of an evaluation that was logged. */
@@ -80,7 +85,7 @@ export class HealthWatch {
   hurry(): void {
     if (this.#isHurried) return;
     this.#isHurried = true;
-    this.#schedule(PAUSES.event);
+    this.#schedule(Math.min(Math.max(PAUSES.event, REST * this.#took), PAUSES.idle / 4));
   }
 
   /** Ends the evaluations. */
@@ -101,9 +106,11 @@ export class HealthWatch {
     this.#schedule(PAUSES.idle);
     void this.#files.look().then((changed) => changed && this.hurry());
     try {
+      const began = performance.now();
       const document = this.status();
       this.#ports.announce(forHeartbeat(findingsOf(document)));
       for (const listener of this.#listeners) listener(document.health, document);
+      this.#took = performance.now() - began;
     } catch (error) {
       // A bug in the reporting must not end the agent, least of all on every node at once.
       if (String(error) === this.#failure) return;

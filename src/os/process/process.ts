@@ -17,6 +17,7 @@
 import { bootId } from "../clock.ts";
 import { ERRNO, type ErrnoName } from "../errno.ts";
 import { check, lastErrno, libc, OsError } from "../libc.ts";
+import { inTurn, shared } from "./turns.ts";
 
 /** The signals that the agent itself sends, by number (the same on both architectures). */
 export const SIGNAL = {
@@ -187,11 +188,7 @@ export async function withDescendants(
   ancestors: readonly ProcessIdentity[],
 ): Promise<ProcessIdentity[]> {
   if (ancestors.length === 0) return [];
-  const children = new Map<number, number[]>();
-  for await (const pid of eachOther()) {
-    const parent = statOf(pid)?.parent;
-    if (parent !== undefined) children.set(parent, [...children.get(parent) ?? [], pid]);
-  }
+  const children = await surveyChildren();
   const found = new Map(ancestors.map((identity) => [identity.pid, identity]));
   // What is added while the map is walked is walked, too.
   for (const ancestor of found.keys()) {
@@ -203,16 +200,37 @@ export async function withDescendants(
   return [...found.values()];
 }
 
-/** So many processes are looked at in one go, which takes some milliseconds: a machine may have thousands. */
-const LOOKS_AT_ONCE = 50;
+/** So many processes are read in one turn, because a machine may have thousands. */
+const READS_PER_TURN = 25;
 
-/** Pids of all processes but this one, with pauses. */
-async function* eachOther(): AsyncGenerator<number> {
-  for (const [index, pid] of allPids().entries()) {
-    if (index % LOOKS_AT_ONCE === LOOKS_AT_ONCE - 1) await new Promise((go) => setTimeout(go));
-    if (pid !== Deno.pid) yield pid;
+/** Reads something about every other process. A process for which `read` has no result is left out. */
+async function survey<T>(read: (pid: number) => T | undefined): Promise<Map<number, T>> {
+  const found = new Map<number, T>();
+  const pids = allPids().filter((pid) => pid !== Deno.pid);
+  while (pids.length > 0) {
+    await inTurn(() => {
+      for (const pid of pids.splice(0, READS_PER_TURN)) {
+        const value = read(pid);
+        if (value !== undefined) found.set(pid, value);
+      }
+    });
+  }
+  return found;
+}
+
+function environmentOf(pid: number): string | undefined {
+  try {
+    return new TextDecoder().decode(Deno.readFileSync(`/proc/${pid}/environ`));
+  } catch {
+    return undefined; // The process has exited, or belongs to another user.
   }
 }
+
+const surveyEnvironments = shared(() => survey(environmentOf));
+const surveyChildren = shared(async () => {
+  const parents = await survey((pid) => statOf(pid)?.parent);
+  return Map.groupBy(parents.keys(), (pid) => parents.get(pid)!);
+});
 
 /** What a variable has to be: this, or what passes a test. */
 export type Mark = string | ((value: string, pid: number) => boolean);
@@ -226,22 +244,23 @@ export async function findMarked(
 ): Promise<ProcessIdentity[]> {
   const marks = Object.entries(variables).map(([name, wanted]) => ({ start: `${name}=`, wanted }));
   const found: ProcessIdentity[] = [];
-  for await (const pid of eachOther()) {
-    let environment: string;
-    try {
-      environment = new TextDecoder().decode(Deno.readFileSync(`/proc/${pid}/environ`));
-    } catch {
-      continue; // it has ended, or belongs to someone else
-    }
-    if (!marks.every(({ start }) => environment.includes(start))) continue;
-    const words = environment.split("\0");
-    const isMarked = marks.every(({ start, wanted }) => {
-      const value = words.find((word) => word.startsWith(start))?.slice(start.length);
+  const isMarked = (pid: number, environment: string) =>
+    marks.every(({ start, wanted }) =>
+      environment.includes(typeof wanted === "string" ? start + wanted : start)
+    ) && marks.every(({ start, wanted }) => {
+      const word = environment.split("\0").find((word) => word.startsWith(start));
+      const value = word?.slice(start.length);
       if (value === undefined || typeof wanted === "string") return value === wanted;
       return wanted(value, pid);
     });
-    const identity = isMarked ? identityOf(pid) : undefined;
-    if (identity !== undefined && isRunning(identity)) found.push(identity);
-  }
+  const environments = await surveyEnvironments();
+  await inTurn(() => {
+    for (const [pid, environment] of environments) {
+      const identity = isMarked(pid, environment) ? identityOf(pid) : undefined;
+      if (identity === undefined || !isRunning(identity)) continue;
+      // The pid may have been reused since the survey. During an exec, the environment is empty.
+      if (isMarked(pid, environmentOf(pid) || environment)) found.push(identity);
+    }
+  });
   return found;
 }

@@ -20,10 +20,11 @@ const PRIORITY = 10;
  * when this is not permitted; then everything stays as it was.
  */
 export function runInRealTime(): string | null {
-  const parameter = new Int32Array([PRIORITY]);
   const policy = SCHED_RR | SCHED_RESET_ON_FORK;
-  // Threads that work for the main one, at garbage collection above all, must not keep it waiting.
+  // Threads that work for the main one, at garbage collection above all, must not keep it waiting. Their
+  // priority is lower, because at the same priority a compilation would delay it by a whole time slice.
   for (const { name } of Deno.readDirSync("/proc/self/task")) {
+    const parameter = new Int32Array([Number(name) === Deno.pid ? PRIORITY : PRIORITY - 1]);
     if (libc.sched_setscheduler(Number(name), policy, parameter) >= 0) continue;
     const errno = errnoName(lastErrno());
     // A thread that ended meanwhile needs nothing.

@@ -2,6 +2,7 @@
 
 import type { ResourceConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { GroupGuard } from "./group_guard.ts";
 
@@ -20,7 +21,7 @@ export async function startGuarded(
   const began = boottimeMs();
   let failed = true;
   try {
-    await guard.admit(signal);
+    await inTurn(() => guard.admit(signal));
     await resource.start(signal);
     failed = signal.aborted;
   } finally {

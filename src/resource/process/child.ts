@@ -5,11 +5,13 @@ import {
   endAsAnyOther,
   groupMembers,
   identityOf,
+  isRunning,
   isThere,
   killGroup,
 } from "../../os/process/process.ts";
 import type { ProcessIdentity, Signal } from "../../os/process/process.ts";
 import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import { findAccount, mayEnter, withGroups } from "./account.ts";
 import type { Enclosure } from "../reach.ts";
 import { forEachLine } from "./output/lines.ts";
@@ -123,9 +125,14 @@ export class Child {
     return members;
   }
 
+  /** Listing the members reads all of /proc, which is unnecessary while their leader runs. */
+  get #hasLeader(): boolean {
+    return this.identity !== undefined && isRunning(this.identity);
+  }
+
   /** Sends a signal to the whole group. */
   signal(signal: Signal): void {
-    if (this.members().length > 0) killGroup(this.pid, signal);
+    if (this.#hasLeader || this.members().length > 0) killGroup(this.pid, signal);
   }
 
   /** Resolves to true once the group is gone, to false when the signal is aborted first. */
@@ -140,7 +147,7 @@ export class Child {
       if (told !== null) waits.push(told.then(() => void (told = null)));
       await Promise.race(waits);
       look.abort();
-      this.members();
+      await inTurn(() => this.#hasLeader || this.members());
     }
     return true;
   }

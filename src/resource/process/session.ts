@@ -5,6 +5,7 @@
  */
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import { pause } from "./process_group.ts";
 import { findProgram, locateProgram } from "./program.ts";
 
@@ -41,8 +42,10 @@ export async function startSession(
   const path = options.env?.["PATH"] ?? Deno.env.get("PATH") ?? "";
   const file = await locateProgram(program, path, options.cwd?.toString());
   const [setsid = "", ...before] = leader(program.includes("/") ? program : file);
-  const process = new Deno.Command(setsid, { ...options, args: [...before, program, ...args] })
-    .spawn();
+  const process = await inTurn(() =>
+    new Deno.Command(setsid, { ...options, args: [...before, program, ...args] })
+      .spawn()
+  );
   endAsAnyOther(process.pid);
   const limit = performance.now() + LEAD_PATIENCE;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
