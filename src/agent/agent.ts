@@ -12,7 +12,6 @@
  *
  * @module
  */
-import { wakeAt } from "../cluster/cluster.ts";
 import { lineageOf } from "../cluster/groups/facts.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
@@ -417,7 +416,7 @@ export class Agent {
   #wakeLater(): void {
     clearTimeout(this.#wake);
     const { keepalive } = this.#init.config.cluster;
-    const asked = wakeAt(this.#shell.state) - boottimeMs();
+    const asked = this.#shell.wakeAt - boottimeMs();
     // A timer that fires too early would find nothing due.
     const wait = Math.min(Math.ceil(asked), Math.max(TICK_LEAST, keepalive / TICKS));
     this.#wake = setTimeout(() => this.#dispatch({ type: "tick" }), Math.max(0, wait));

@@ -1,12 +1,13 @@
 /**
- * Runs the pure cluster core. Events are passed in one at a time, and the resulting effects are
+ * Runs the pure cluster core. Events are passed in as they arrive, and the resulting effects are
  * carried out in order. Because the order matters, an effect that throws stops the agent instead of
  * being skipped.
  *
  * @module
  */
-import { type ClusterState, step } from "../cluster/cluster.ts";
+import { type ClusterState, step, wakeAt } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
+import { EventQueue } from "../cluster/event_queue.ts";
 import { runsAt } from "../cluster/groups/facts.ts";
 import { isAlive } from "../cluster/state/peer_state.ts";
 import type { ClusterEffect, ClusterEvent } from "../cluster/protocol/events.ts";
@@ -83,15 +84,18 @@ export class ClusterShell {
   readonly failovers = new FailoverObserver();
   readonly #ports: ClusterPorts;
   readonly #now: () => number;
-  readonly #events: ClusterEvent[] = [];
+  readonly #events: EventQueue;
   readonly #effects: EffectQueue;
   #running = false;
+  /** The core's next deadline, or null if a step has run since it was computed. */
+  #deadline: number | null = null;
 
   /** @param now monotonic milliseconds, the clock of all leases on this node */
   constructor(state: ClusterState, ports: ClusterPorts, now: () => number) {
     this.state = state;
     this.#ports = ports;
     this.#now = now;
+    this.#events = new EventQueue(state);
     this.#effects = new EffectQueue(state, {
       carryOut: (effect) => this.#timed(effect),
       persist: (records) => void this.#persist(records),
@@ -114,10 +118,15 @@ export class ClusterShell {
    * also while a vote is on its way to the disk; true when all is carried out.
    */
   dispatch(event: ClusterEvent): boolean {
-    this.#events.push(event);
+    this.#events.add(event, this.#now());
     if (this.#running) return false;
     this.#run();
     return this.#effects.isEmpty;
+  }
+
+  /** The time at which the next tick is needed. */
+  get wakeAt(): number {
+    return Math.min(this.#deadline ??= wakeAt(this.state), this.#events.dueAt);
   }
 
   /** For how long a vote has been on its way to the disk, milliseconds. */
@@ -135,8 +144,9 @@ export class ClusterShell {
     try {
       this.#giveUp();
       this.#effects.drain();
-      for (let next = this.#events.shift(); next; next = this.#events.shift()) {
-        for (const effect of step(this.state, this.#now(), next)) this.#effects.add(effect);
+      for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
+        this.#deadline = null;
+        for (const effect of step(this.state, this.#now(), ...batch)) this.#effects.add(effect);
         this.#effects.drain();
         for (const move of this.failovers.observe(this.state, Date.now())) {
           this.#ports.note(moveNote(move));
@@ -161,7 +171,7 @@ export class ClusterShell {
   async #persist(records: readonly VoterLogRecord[]): Promise<void> {
     try {
       await this.#ports.persist(records);
-      this.#events.push({ type: "voted", took: this.#effects.durable() });
+      this.#events.add({ type: "voted", took: this.#effects.durable() }, this.#now());
       if (!this.#running) this.#run();
     } catch (error) {
       this.#ports.failed(error);

@@ -185,14 +185,14 @@ function createVoters(): ClusterState["voters"] {
 }
 
 /**
- * Takes one event at time `now` (monotonic milliseconds, read afresh for each step) and gives what is
- * to be done, in order. Whatever stands behind a `persist` may only happen once that is durable.
+ * Handles one event, or a batch from `event_queue.ts`, at the monotonic time `now` in milliseconds.
+ * Returns the effects in order. An effect that follows a `persist` must wait until that is durable.
  */
-export function step(state: ClusterState, now: number, event: ClusterEvent): ClusterEffect[] {
+export function step(state: ClusterState, now: number, ...events: ClusterEvent[]): ClusterEffect[] {
   const gap = now - state.now;
   state.now = Math.max(now, state.now);
   if (gap > state.timing.lease) handlePause(state, gap);
-  handleEvent(state, event);
+  for (const event of events) handleEvent(state, event);
   tickMembership(state);
   listen(state, gap);
   // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.

@@ -6,8 +6,8 @@
  * forced stops on this node.
  */
 import type { ClusterEffect } from "./protocol/events.ts";
-import type { Heartbeat, VoterLogRecord } from "./protocol/messages.ts";
-import type { ClusterState } from "./state/cluster_state.ts";
+import type { Heartbeat, RegisterName, VoterLogRecord } from "./protocol/messages.ts";
+import { type ClusterState, groupRegister } from "./state/cluster_state.ts";
 
 /** An effect that is carried out at once when its turn comes. */
 export type PromptEffect = Exclude<ClusterEffect, { type: "persist" }>;
@@ -106,15 +106,22 @@ export class EffectQueue {
   }
 
   /**
-   * Makes votes durable, all that only answers stand between: a slow disk then takes as long for the votes of
-   * all who ask as for one.
+   * Makes as many votes as possible durable with one sync. A vote may precede messages, and effects that
+   * concern other groups. Its answer keeps its place in the queue.
    */
   #write(): void {
     const votes: Extract<ClusterEffect, { type: "persist" }>[] = [];
+    const blocked = new Set<RegisterName>();
     for (const effect of this.#effects) {
-      if (effect.type === "persist") votes.push(effect);
+      if (effect.type === "persist") {
+        if (blocked.has("register" in effect.record ? effect.record.register : "cluster")) break;
+        votes.push(effect);
+      } else if ("group" in effect) blocked.add(groupRegister(effect.group)).add("cluster");
       else if (effect.type !== "send") break;
     }
+    // Further votes must not overtake a waiting heartbeat, or a stream of them would cost the leases.
+    if (this.#late !== null) this.#effects.push(this.#late);
+    this.#late = null;
     this.#writing = { votes: new Set(votes), since: this.#now() };
     this.#ports.persist(votes.map(({ record }) => record));
   }

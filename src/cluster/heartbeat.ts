@@ -1,6 +1,7 @@
 /**
  * Builds the heartbeat that this node sends every `keepalive`, and processes those of its peers.
  */
+import { batchTime } from "./event_queue.ts";
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
@@ -28,8 +29,10 @@ import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
 const HOLD_SPACING = 50;
 
 /** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
-export function heartbeatSpacing({ timing: { keepalive }, urgent, restart }: ClusterState): number {
-  const spacing = urgent ? keepalive / 40 : keepalive;
+export function heartbeatSpacing(state: ClusterState): number {
+  const { timing: { keepalive }, urgent, restart } = state;
+  // A heartbeat lists every group, so one for each piece of news would overload a large cluster.
+  const spacing = urgent ? Math.max(keepalive / 40, 8 * batchTime(state)) : keepalive;
   return restart === null ? spacing : Math.min(spacing, HOLD_SPACING);
 }
 
@@ -161,7 +164,7 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
  */
 function readDelay(state: ClusterState, register: Register): number {
   const { keepalive } = state.timing;
-  const group = [...state.groups.values()].find((each) => each.register === register.name);
+  const group = state.groups.values().find((each) => each.register === register.name);
   if (group && (group.phase !== "idle" || group.left !== null)) return 0;
   const { prefer, candidates } = group?.config ?? { prefer: [], candidates: [] };
   const order = [...new Set([...prefer, ...candidates])];

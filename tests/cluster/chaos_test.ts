@@ -153,6 +153,10 @@ Deno.test("chaos: three data nodes without a volume, two groups, failback now", 
   );
 });
 
+Deno.test("chaos: so many groups that their events share steps", () => {
+  campaign({ groups: Array.from({ length: 15 }, (_, n) => `g${n}`) }, 9, 12);
+});
+
 Deno.test("chaos: five voters", () => {
   campaign({ nodes: ["a", "b", "v", "w", "x"], witnesses: ["v", "w", "x"] }, 15, 12);
 });

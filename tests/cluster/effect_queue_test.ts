@@ -1,6 +1,6 @@
 /** What waits for a vote that a slow disk has not made durable, and what does not. */
 import assert from "node:assert/strict";
-import { createCluster } from "../../src/cluster/cluster.ts";
+import { createCluster, step } from "../../src/cluster/cluster.ts";
 import { EffectQueue } from "../../src/cluster/effect_queue.ts";
 import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
 import type { GroupRecord, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
@@ -109,4 +109,29 @@ Deno.test("an owner gives up a disk that hangs, and who owns nothing waits", () 
   assert.equal(queue.isTooLate, false);
   state.groups.get("web")!.phase = "running";
   assert.equal(queue.isTooLate, true);
+});
+
+Deno.test("a vote shares its sync across the effects of other groups, but not of its own", () => {
+  // Breaks when many groups need a sync each, or a vote outlives a crash that the end of a lease does not.
+  const { written, done, queue, take } = slowDisk();
+  take(vote(1), { ...LEASE, group: "mail" }, vote(2), LEASE, vote(3));
+  assert.deepEqual([written.map(({ length }) => length), done], [[2], []]);
+  queue.durable();
+  queue.drain();
+  assert.deepEqual([written.map(({ length }) => length), done], [[2, 1], ["lease", "lease"]]);
+});
+
+Deno.test("a stream of votes holds a heartbeat back for at most two syncs", () => {
+  // Breaks when the running groups lose their leases while other groups are moving.
+  const { state, done, queue, take } = slowDisk();
+  const heartbeat = step(state, 0, { type: "tick" }).find(({ type }) => type === "send")!;
+  take(vote(1));
+  take(vote(2), heartbeat);
+  queue.durable();
+  queue.drain();
+  take(vote(3));
+  assert.deepEqual(done, [], "it follows the votes before it");
+  queue.durable();
+  queue.drain();
+  assert.deepEqual([done, queue.isEmpty], [["send"], false]);
 });

@@ -61,10 +61,9 @@ export function replicaHealth(
 ): ReplicaHealth {
   const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, changed, pending } = report;
   let { generation } = report;
-  for (const group of state.groups.values()) {
-    const named = knownGroup(state, group)?.volumes[volume]?.generation;
-    if (pending !== null && pending === named) generation = pending;
-  }
+  const isNamed = (group: Group) =>
+    knownGroup(state, group)?.volumes[volume]?.generation === pending;
+  if (pending !== null && state.groups.values().some(isNamed)) generation = pending;
   return {
     replicaId,
     disk,
@@ -79,11 +78,15 @@ export function replicaHealth(
   };
 }
 
-/** All own replicas as others should see them. */
-export function ownReplicas(state: ClusterState): Record<string, ReplicaHealth> {
+/** The local replicas of these volumes, or of all, as other nodes should see them. */
+export function ownReplicas(
+  state: ClusterState,
+  volumes: Iterable<string> = state.replicas.keys(),
+): Record<string, ReplicaHealth> {
   const replicas: Record<string, ReplicaHealth> = {};
-  for (const [volume, report] of state.replicas) {
-    replicas[volume] = replicaHealth(state, volume, report);
+  for (const volume of volumes) {
+    const report = state.replicas.get(volume);
+    if (report !== undefined) replicas[volume] = replicaHealth(state, volume, report);
   }
   return replicas;
 }
@@ -146,7 +149,7 @@ export function gatherFacts(state: ClusterState, group: Group): OwnershipInput {
   return withNodes(state, group, gatherStanding(state, group));
 }
 
-/** What is known of every node as well, which costs more. */
+/** Adds the facts about every node to `standing`. They cost more, and are not always needed. */
 export function withNodes(state: ClusterState, group: Group, standing: Standing): OwnershipInput {
   const standby = knownCluster(state)?.standby ?? [];
   const nodes = state.config.nodes.map(({ name }) => {
@@ -156,7 +159,8 @@ export function withNodes(state: ClusterState, group: Group, standing: Standing)
   });
   // While this node serves the group, its record is the latest.
   const elsewhere = standing.serving ? [] : usesElsewhere(state, group);
-  return { ...standing, nodes, usesElsewhere: elsewhere };
+  // V8 copies a spread object slowly if properties follow it.
+  return Object.assign(standing, { nodes, usesElsewhere: elsewhere });
 }
 
 /** How the group stands, whatever the nodes are like. */
@@ -230,13 +234,13 @@ function nodeFacts(
       standby,
       calmFor: Infinity,
       failed: statedFailure(state, group),
-      ...(state.unfit !== null && { unfit: state.unfit }),
+      unfit: state.unfit ?? undefined,
       reaches: reachOf(group.config.ping, state.reach),
       betterFor: 0,
       powerRisk: powerRisk(state, node),
       sameConfig: true,
       oldFile: state.oldFile.includes(group.config.name),
-      replicas: ownReplicas(state),
+      replicas: ownReplicas(state, group.volumes.map(({ name }) => name)),
     };
   }
   const peer = state.membership.peers.get(node)!;
@@ -250,7 +254,7 @@ function nodeFacts(
     standby,
     calmFor: heldFor(group.calmSince, node, state.now),
     failed: failureOf(peer, group),
-    ...(peer.heartbeat?.unfit !== undefined && { unfit: peer.heartbeat.unfit }),
+    unfit: peer.heartbeat?.unfit,
     reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
     betterFor: heldFor(group.betterSince, node, state.now),
     powerRisk: powerRisk(state, node),
@@ -258,7 +262,7 @@ function nodeFacts(
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
     cutOff: alive && isCutOff(state, peer),
-    ...(isJoining(state, node) && { joining: true }),
+    joining: isJoining(state, node),
     replicas: peer.heartbeat?.replicas ?? {},
   };
 }

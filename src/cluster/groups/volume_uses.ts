@@ -8,13 +8,20 @@ import { ownEra } from "../register/era.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 
-/** Each volume of each record that the own voter holds. */
-function acceptedUses({ acceptor }: ClusterState): VolumeUse[] {
-  return [...acceptor.accepted].flatMap(([register, { proposal: { value } }]) => {
-    if (isClusterRecord(value)) return [];
-    const group = register.slice("group:".length);
-    return Object.keys(value.volumes).map((volume) => ({ volume, group, epoch: value.epoch }));
+/** Each wanted volume of each record that the local voter holds. */
+function acceptedUses(
+  { acceptor }: ClusterState,
+  isWanted = (_volume: string) => true,
+): VolumeUse[] {
+  const uses: VolumeUse[] = [];
+  acceptor.accepted.forEach(({ proposal: { value } }, register) => {
+    if (isClusterRecord(value)) return;
+    for (const volume in value.volumes) {
+      if (!isWanted(volume)) continue;
+      uses.push({ volume, group: register.slice("group:".length), epoch: value.epoch });
+    }
   });
+  return uses;
 }
 
 /** What a heartbeat states: the latest use of each volume that several records name. */
@@ -31,7 +38,7 @@ export function usesElsewhere(state: ClusterState, { config, volumes }: Group): 
   const told = [...state.membership.peers.values()].flatMap(({ heartbeat }) =>
     (heartbeat?.era ?? 0) === ownEra(state) ? heartbeat?.volumeUses ?? [] : []
   );
-  return [...acceptedUses(state), ...told].filter(({ group, volume }) =>
-    group !== config.name && volumes.some(({ name }) => name === volume)
-  );
+  const isOwn = (volume: string) => volumes.some(({ name }) => name === volume);
+  return [...acceptedUses(state, isOwn), ...told]
+    .filter(({ group, volume }) => group !== config.name && isOwn(volume));
 }

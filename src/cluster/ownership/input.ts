@@ -24,7 +24,7 @@ export interface NodeFacts {
   /** Why the group may not run there for now. */
   readonly failed: GroupFailure | null;
   /** Why no group may run there; absent: they may. */
-  readonly unfit?: string;
+  readonly unfit?: string | undefined;
   /** How many of the group's ping targets it reaches; null: not measured yet. */
   readonly reaches: number | null;
   /** Milliseconds since when it has reached more of them than this node. */
@@ -42,7 +42,7 @@ export interface NodeFacts {
   /** A peer that is heard, but has no quorum or receives nothing from this node. */
   readonly cutOff?: boolean;
   /** A peer that is not among the voters: it learns late of a release, or not at all. */
-  readonly joining?: true;
+  readonly joining?: boolean;
   /** Which other group keeps this one off the node, as the end of a sentence about it. */
   readonly tie?: string;
   /** By volume. */

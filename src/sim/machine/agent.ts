@@ -3,6 +3,7 @@
  * daemon. Effects are carried out in order, and the events that they cause are queued.
  */
 import { type ClusterState, createCluster, step, wakeAt } from "../../cluster/cluster.ts";
+import { EventQueue } from "../../cluster/event_queue.ts";
 import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
 import { lineageOf } from "../../cluster/groups/facts.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
@@ -29,7 +30,7 @@ export class Agent {
   readonly groups = new Map<string, GroupShell>();
   /** By name. */
   readonly volumes = new Map<string, VolumeShell>();
-  readonly #queue: ClusterEvent[] = [];
+  readonly #queue: EventQueue;
   readonly #effects: EffectQueue;
   /** Votes on their way to a slow disk. */
   #votes: readonly VoterLogRecord[] = [];
@@ -64,6 +65,7 @@ export class Agent {
       left: machine.guards.left,
       speaks,
     });
+    this.#queue = new EventQueue(this.state);
     this.#effects = new EffectQueue(this.state, {
       carryOut: (effect) => {
         if (effect.type !== "note") machine.effect();
@@ -97,12 +99,12 @@ export class Agent {
   /** Takes an event on the main thread. */
   dispatch(event: ClusterEvent): void {
     if (this.#over) return;
-    this.#queue.push(event);
+    this.#queue.add(event, this.machine.now);
     if (this.#running) return;
     this.#running = true;
-    for (let next = this.#queue.shift(); next; next = this.#queue.shift()) {
+    for (let batch; (batch = this.#queue.take(this.machine.now)) !== null;) {
       if (this.#effects.isTooLate) this.machine.fail("the disk that stores the votes hangs");
-      const effects = step(this.state, this.machine.now, next);
+      const effects = step(this.state, this.machine.now, ...batch);
       for (const effect of effects) {
         this.#effects.add(effect);
         this.#effects.drain();
@@ -157,7 +159,7 @@ export class Agent {
     const { machine } = this;
     const { world, rate } = machine;
     const period = Math.max(10, world.config.cluster.keepalive / TICKS);
-    const asked = Math.max(0, wakeAt(this.state) - machine.now);
+    const asked = Math.max(0, Math.min(wakeAt(this.state), this.#queue.dueAt) - machine.now);
     // Timers fire late, by a little.
     const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
     const at = world.now + wait;
