@@ -1,0 +1,134 @@
+/** Three agents on the loopback interface, with many groups that each run one process. */
+import { pause } from "../../../src/resource/process/process_group.ts";
+import { request } from "../../../src/status/client.ts";
+import type { StatusDocument } from "../../../src/status/types.ts";
+import { output } from "../processes.ts";
+
+/** The number of groups, and whether each has a volume of 1 GiB. */
+export interface Shape {
+  readonly groups: number;
+  readonly hasVolumes: boolean;
+}
+
+const NODES = ["node1", "node2", "witness"] as const;
+type Node = (typeof NODES)[number];
+/** Milliseconds for a start, a move or a failover of all groups. */
+const PATIENCE = 60_000;
+const POLL = 100;
+
+function configuration({ groups, hasVolumes }: Shape, directory: string): string {
+  const nodes = NODES.map((node, index) =>
+    `[nodes.${node}]\nwitness = ${node === "witness"}\nlinks = ["udp://127.0.0.${index + 1}:7000"]`
+  );
+  const tables = Array.from({ length: groups }, (_, n) => {
+    const replicas = [1, 2].map((at) =>
+      `replicas.node${at} = { disk = "${directory}/${at}-${n}.img", ` +
+      `address = "127.0.0.${at}:${7100 + n}" }`
+    );
+    const process = `{ kind = "process", name = "p${n}", command = ["/bin/sleep", "600"] }`;
+    return [
+      ...hasVolumes ? [`[volumes.v${n}]`, 'size = "1GiB"', ...replicas] : [],
+      `[groups.g${n}]\nprefer = ["node1"]`,
+      `resources = [${hasVolumes ? `"volume:v${n}", ` : ""}${process}]`,
+    ].join("\n");
+  });
+  const cluster = `[cluster]\nname = "scale"\nkey_file = "${directory}/key"\n` +
+    'keepalive = "200ms"\ndeadtime = "1s"\nquorum = "majority"';
+  return [cluster, ...nodes, ...tables, ""].join("\n");
+}
+
+/** A cluster of one shape that runs one executable. */
+export class Crowd implements AsyncDisposable {
+  readonly #directory = Deno.makeTempDirSync({ prefix: "bsc-scale-" });
+  readonly #executable: string;
+  readonly #shape: Shape;
+  readonly #agents = new Map<Node, Deno.ChildProcess>();
+
+  constructor(executable: string, shape: Shape) {
+    this.#executable = executable;
+    this.#shape = shape;
+  }
+
+  /** Writes the configuration and the key, and creates the replicas. */
+  async prepare(): Promise<void> {
+    const [directory, shape] = [this.#directory, this.#shape];
+    await Deno.writeTextFile(`${directory}/bascule.toml`, configuration(shape, directory));
+    await output(this.#executable, ["config", "key", `${directory}/key`]);
+    for (let n = 0; shape.hasVolumes && n < shape.groups; n++) {
+      const create = (node: Node) => output("env", this.command(node, "volume", "create", `v${n}`));
+      await Promise.all([create("node1"), create("node2")]);
+    }
+  }
+
+  /** The command line of a command on a node. */
+  command(node: Node, ...words: string[]): string[] {
+    const directory = this.#directory;
+    return [
+      ...[this.#executable, ...words, "-c", `${directory}/bascule.toml`, "--node", node],
+      ...["--state-dir", `${directory}/${node}`, "--runtime-dir", `${directory}/${node}.run`],
+    ];
+  }
+
+  /** Starts the three agents. */
+  start(): void {
+    for (const node of NODES) {
+      const args = ["-c", 'exec "$@" >"$0" 2>&1', this.#log(node), ...this.command(node, "run")];
+      this.#agents.set(node, new Deno.Command("sh", { args, stdin: "null" }).spawn());
+    }
+  }
+
+  /** The process ID of a running agent. */
+  pid(node: Node): number {
+    return this.#agents.get(node)!.pid;
+  }
+
+  /** Kills an agent. Its guards then end its services. */
+  async kill(node: Node): Promise<void> {
+    const agent = this.#agents.get(node);
+    this.#agents.delete(node);
+    try {
+      agent?.kill("SIGKILL");
+    } catch {
+      // The agent has already exited.
+    }
+    await agent?.status;
+  }
+
+  /** Begins or ends the standby mode of a node. */
+  async standby(node: Node, on: boolean): Promise<void> {
+    const command = { type: "standby", node, on };
+    await request(`${this.#directory}/${node}.run`, "POST", "/v1/command", command);
+  }
+
+  /** Waits until all groups run on a node, and each volume has so many replicas in sync. */
+  async runsOn(node: Node, replicas: 1 | 2): Promise<void> {
+    for (const end = performance.now() + PATIENCE;; await pause(POLL)) {
+      const status = await request(`${this.#directory}/${node}.run`, "GET", "/v1/status")
+        .catch(() => null) as StatusDocument | null;
+      const { groups = [], volumes = [] } = status ?? {};
+      const { length } = groups.filter(({ owner, state }) => owner === node && state === "running");
+      const areInSync = volumes.every(({ upToDate }) => upToDate.length >= replicas);
+      if (length === this.#shape.groups && areInSync) return;
+      if (performance.now() < end) continue;
+      throw new Error(`${length} groups run on ${node} after ${PATIENCE / 1000} s`);
+    }
+  }
+
+  /** The number of groups whose lease has expired at an agent or a guard. A killed agent logs none. */
+  suspendedGroups(): number {
+    const logs = NODES.map((node) => Deno.readTextFileSync(this.#log(node)));
+    const events = logs.join("").matchAll(/ (?:lease-lost|guard-froze) .*?\b(g\d+)\b/g);
+    return new Set(events.map(([, group]) => group)).size;
+  }
+
+  /** Kills the agents, and removes their files once the guards have ended the services. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(NODES.map((node) => this.kill(node)));
+    await pause(3000);
+    await Deno.remove(this.#directory, { recursive: true });
+  }
+
+  #log(node: Node): string {
+    return `${this.#directory}/${node}.log`;
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * `deno task bench:scale` measures how the cost of a cluster grows with its groups and volumes.
+ *
+ * For each size, it starts all groups on node1, measures the idle agent and `bascule status`, moves the
+ * groups to node2 with standby mode, and kills the agent of node2. Each executable that `--against`
+ * names is measured directly afterwards in the same way. Every run is reported.
+ *
+ * @module
+ */
+import { parseArgs } from "node:util";
+import { formatTable, printError, printLine } from "../../../src/cli/base/output.ts";
+import { pause } from "../../../src/resource/process/process_group.ts";
+import { ROOT } from "../../source_tree.ts";
+import { output } from "../processes.ts";
+import { inNamespaces, runWith } from "../run.ts";
+import { Crowd, type Shape } from "./crowd.ts";
+
+const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
+  "A size is a number of groups, followed by v if each group has a volume. Default: 1v 20v 50";
+const HEADER = ["size", "executable", "suspended", "start s", "idle %", "MiB", "status ×"]
+  .concat(["move s", "failover s"]);
+
+function settings() {
+  const { values, positionals } = parseArgs({
+    args: Deno.args,
+    allowPositionals: true,
+    options: {
+      against: { type: "string", multiple: true, default: [] },
+      idle: { type: "string", default: "10" },
+    },
+  });
+  const sizes = positionals.length > 0 ? positionals : ["1v", "20v", "50"];
+  const wrong = sizes.find((size) => !/^[1-9]\d{0,2}v?$/.test(size));
+  if (wrong !== undefined) throw new TypeError(`${wrong} is not a size`);
+  const idle = Number(values.idle) * 1000;
+  if (!(idle > 0)) throw new TypeError(`--idle ${values.idle} is not a number of seconds`);
+  const others = values.against.map((path) => Deno.realPathSync(path));
+  return { sizes, idle, executables: [`${ROOT}/dist/bascule`, ...others] };
+}
+
+/** The processor time of all threads of a process, in milliseconds. */
+function processorTime(pid: number): number {
+  const timeOf = ({ name }: Deno.DirEntry) => {
+    try {
+      return parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`)) / 1e6;
+    } catch {
+      return 0; // The thread has ended.
+    }
+  };
+  return Array.from(Deno.readDirSync(`/proc/${pid}/task`), timeOf).reduce((a, b) => a + b);
+}
+
+/** The processor time of ten runs of a command, in seconds. */
+async function costOf(command: readonly string[]): Promise<number> {
+  const script = 'TIMEFORMAT="%U %S"; { time for _ in {1..10}; do "$@" &>/dev/null; done; } 2>&1';
+  const times = await output("env", ["LC_ALL=C", "bash", "-c", `${script}; true`, "-", ...command]);
+  return times.split(" ").reduce((sum, time) => sum + Number(time), 0);
+}
+
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const began = performance.now();
+  await work();
+  return (performance.now() - began) / 1000;
+}
+
+/** Yields the figures in the order of the columns. */
+async function* figuresOf(crowd: Crowd, idle: number): AsyncGenerator<number> {
+  crowd.start();
+  yield await secondsOf(() => crowd.runsOn("node1", 2));
+  await pause(idle);
+  const pid = crowd.pid("node1");
+  const before = processorTime(pid);
+  await pause(idle);
+  yield (processorTime(pid) - before) / idle * 100;
+  yield Number(/^Pss:\s*(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/smaps_rollup`))![1]) /
+    1024;
+  const empty = [Deno.execPath(), "run", "--no-config", "data:text/javascript,"];
+  yield await costOf(crowd.command("node1", "status")) / await costOf(empty);
+  yield await secondsOf(() => crowd.standby("node1", true).then(() => crowd.runsOn("node2", 2)));
+  await crowd.standby("node1", false);
+  await pause(2000);
+  yield await secondsOf(() => crowd.kill("node2").then(() => crowd.runsOn("node1", 1)));
+  // The in-sync sets shrink after the failover, which must not cost a lease either.
+  await pause(2000);
+}
+
+async function measure(size: string, executable: string, idle: number): Promise<string[]> {
+  const shape: Shape = { groups: parseInt(size), hasVolumes: size.endsWith("v") };
+  await using crowd = new Crowd(executable, shape);
+  await crowd.prepare();
+  const cells: string[] = [];
+  try {
+    for await (const figure of figuresOf(crowd, idle)) cells.push(figure.toFixed(1));
+  } catch (error) {
+    printError(`${size}, ${executable}: ${error instanceof Error ? error.message : error}`);
+    cells.push("failed");
+  }
+  return [size, executable.replace(`${ROOT}/`, ""), `${crowd.suspendedGroups()}`, ...cells];
+}
+
+async function main({ sizes, idle, executables }: ReturnType<typeof settings>): Promise<number> {
+  const rows: string[][] = [];
+  for (const size of sizes) {
+    for (const executable of executables) rows.push(await measure(size, executable, idle));
+  }
+  for (const line of formatTable(HEADER, rows)) printLine(line);
+  printLine("suspended: the number of groups that lost their lease on a healthy node");
+  printLine("idle % (of one core) and MiB (PSS): the active agent, without guards and services");
+  printLine("status ×: its processor time, as a multiple of an empty Deno program's");
+  return rows.some((row) => row.includes("failed")) ? 1 : 0;
+}
+
+if (import.meta.main) {
+  Deno.exit(await runWith(settings, USAGE, (how) => inNamespaces(() => main(how))));
+}
