@@ -37,3 +37,19 @@ await deviceTest("ext4", "who goes on to use a device is named", async (loop) =>
     ),
   );
 });
+
+// Breaks when "volume format" fails right after the first start, while udev probes the new device.
+await deviceTest("ext4", "a slow probe by udev is waited for", async ({ device }) => {
+  const script =
+    'printf "(udev-worker)" >/proc/$$/comm; exec 3<"$1"; echo open; (exec sleep 3 3<&-); :';
+  const worker = new Deno.Command("sh", { args: ["-c", script, "sh", device], stdout: "piped" })
+    .spawn();
+  const output = worker.stdout.getReader();
+  try {
+    await output.read();
+    await assert.doesNotReject(whenUnused(device, neverComplain));
+  } finally {
+    await output.cancel();
+    await worker.status;
+  }
+});

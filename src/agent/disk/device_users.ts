@@ -9,6 +9,8 @@ import { readAttribute } from "./block_device.ts";
 export const BUSY_PATIENCE = 25_000;
 /** Who looks at all devices in passing, as udev and LVM do, is waited for so long, in milliseconds. */
 const PASSING_PATIENCE = 2_000;
+/** udev probes a device after every change and always closes it again, but late on a busy machine. */
+const UDEV = /\((udev-worker|systemd-udevd)\)/;
 const RETRY = 100;
 
 /** Takes a line for the log. */
@@ -21,7 +23,8 @@ export async function whenUnused(path: string, complain: Complain): Promise<void
   for (;;) {
     const users = await usersInWords(path, complain);
     if (users === "") break;
-    if (since() > PASSING_PATIENCE) throw new Error(`${path} is still open: ${users}`);
+    const patience = UDEV.test(users) ? BUSY_PATIENCE : PASSING_PATIENCE;
+    if (since() > patience) throw new Error(`${path} is still open: ${users}`);
     await pause(RETRY);
   }
   while (await isClaimed(path)) {
