@@ -200,20 +200,16 @@ export async function withDescendants(
   return [...found.values()];
 }
 
-/** So many processes are read in one turn, because a machine may have thousands. */
-const READS_PER_TURN = 25;
+/** So many processes are read between two pauses, because a machine may have thousands. */
+const READS_AT_ONCE = 50;
 
 /** Reads something about every other process. A process for which `read` has no result is left out. */
 async function survey<T>(read: (pid: number) => T | undefined): Promise<Map<number, T>> {
   const found = new Map<number, T>();
-  const pids = allPids().filter((pid) => pid !== Deno.pid);
-  while (pids.length > 0) {
-    await inTurn(() => {
-      for (const pid of pids.splice(0, READS_PER_TURN)) {
-        const value = read(pid);
-        if (value !== undefined) found.set(pid, value);
-      }
-    });
+  for (const [index, pid] of allPids().entries()) {
+    if (index % READS_AT_ONCE === READS_AT_ONCE - 1) await new Promise((go) => setTimeout(go));
+    const value = pid === Deno.pid ? undefined : read(pid);
+    if (value !== undefined) found.set(pid, value);
   }
   return found;
 }
