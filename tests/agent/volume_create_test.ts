@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
 import { readReplica } from "../../src/agent/disk/volume_inspect.ts";
 import { runCli } from "../../src/cli/cli.ts";
+import { loadCommands } from "../../src/cli/commands.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
@@ -223,6 +224,9 @@ Deno.test(
     assert.throws(() => createReplica(nowhere, "a", HOW), /mkdir -p .*missing/);
   }),
 );
+
+// A library that is loaded during a test counts as a leak.
+await loadCommands(["volume"]);
 
 Deno.test(
   "the command line makes a replica once, and shows it",
