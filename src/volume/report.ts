@@ -21,6 +21,16 @@ export function diskState(context: VolumeContext): DiskState {
   return own.upToDate.includes(own.replicaId) ? "UpToDate" : "Outdated";
 }
 
+/**
+ * States whether the replica has continued without the other one. A replica that serves in place of the
+ * Primary's failed disk does so without a new generation, and only its in-sync set shows it.
+ */
+function statedLead({ superblock, hasPeer }: VolumeContext): Pick<VolumeReport, "aheadOf"> {
+  const { generations, upToDate, replicaId } = superblock.durable;
+  if (generations.bitmap !== "") return { aheadOf: leftBehind(generations) };
+  return hasPeer && upToDate.length === 1 && upToDate[0] === replicaId ? { aheadOf: [] } : {};
+}
+
 /** What is reported beside the context's state. */
 export interface ReportedParts {
   readonly log: ActivityLog;
@@ -54,7 +64,7 @@ export function volumeReport(
     blank: own.blank,
     ...(context.bound && { bound: true }),
     ...(own.mark !== undefined && { mark: own.mark }),
-    ...(own.generations.bitmap !== "" && { aheadOf: leftBehind(own.generations) }),
+    ...statedLead(context),
     ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
     ...(context.parting.givesWay && { givesWay: true }),
     ...(own.changed !== undefined && { changed: own.changed }),

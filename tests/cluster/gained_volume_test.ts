@@ -57,4 +57,5 @@ Deno.test("of two replicas of one generation, the one that went on alone holds a
   const alone = node("b", { ...unclean, aheadOf: ["e".repeat(16)] });
   assert.equal(says(node("a", { disk: "Outdated" }), node("b", unclean)), "wait b");
   assert.equal(says(node("a", unclean), alone), "wait b");
+  assert.match(says(node("a", { aheadOf: [] }), alone), /^wait .*different data/);
 });

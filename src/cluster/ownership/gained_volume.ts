@@ -71,7 +71,10 @@ export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders 
     return { conflict };
   }
   if (carriers.size === 0) return { holds: () => true };
-  if (new Set([...carriers.values()].map(({ generation }) => generation)).size > 1) {
+  const generations = new Set(carriers.values().map(({ generation }) => generation));
+  // A disk that failed just after a resync still claims the lead that it had before.
+  const leaders = [...carriers.values()].filter((each) => each.aheadOf && completeness(each) > 0);
+  if (generations.size > 1 || leaders.length > 1) {
     const nodes = [...carriers.keys()].join(" and ");
     const conflict =
       `The replicas of volume ${name} on ${nodes} contain different data. Run "bascule volume ` +

@@ -142,7 +142,7 @@ export interface ReplicaHealth {
   readonly bound?: boolean;
   /** Grows on all members while they are written to: an old copy of a disk shows by an older one. */
   readonly mark?: number;
-  /** While the other replica is absent: the generations that it may have been left with. */
+  /** Present while the other replica is absent: the earlier generations that it may have. */
   readonly aheadOf?: readonly string[];
   /** Why the disk is Inconsistent, if another program has used it. For display only. */
   readonly changed?: string;
