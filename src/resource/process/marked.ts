@@ -15,7 +15,7 @@ import { endAll, LOOK_INTERVAL, pause, within } from "./process_group.ts";
 import { isReaper } from "./reaper.ts";
 
 /** Which command created a process: any command of the resource, or a start under the guard. */
-type Origin = "any" | "start";
+export type Origin = "any" | "start";
 type Find = () => ProcessIdentity[] | Promise<ProcessIdentity[]>;
 
 /** The time for a daemon that is already exiting, before it is sent SIGTERM. In milliseconds. */
@@ -62,7 +62,8 @@ export async function serviceProcesses(
   origin: Origin = "any",
 ): Promise<ProcessIdentity[]> {
   const all = await withDescendants(await markedProcesses(id, instance, origin));
-  return all.filter(({ pid }) => !isReaper(pid));
+  // A reaper that has exited meanwhile has no name any more, so the order of the checks matters.
+  return all.filter((each) => !isReaper(each.pid) && isRunning(each));
 }
 
 /** KILLs them all with their descendants, and gives the pids that there were. Rejects when one withstands. */

@@ -2,7 +2,7 @@
 
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { ResourceContext } from "../kind.ts";
-import { serviceProcesses } from "./marked.ts";
+import { type Origin, serviceProcesses } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
 /**
@@ -17,12 +17,15 @@ export class OwnProcesses {
   /** A look at all processes takes milliseconds, which no start waits for. */
   #seen: Promise<readonly ProcessIdentity[]>;
   #isSettled = true;
+  /** Under a guard, a status or stop command that runs during a look can be told from the service. */
+  readonly #origin: Origin;
   readonly #mark: StartMark;
   #epoch: number | null;
 
-  constructor(id: string, { instance, runtimeDir }: ResourceContext) {
+  constructor(id: string, { instance, runtimeDir, guard }: ResourceContext) {
     this.#id = id;
     this.#instance = instance;
+    this.#origin = guard === undefined ? "any" : "start";
     this.#mark = new StartMark(id, runtimeDir);
     const left = this.#mark.read();
     this.#epoch = left?.epoch ?? null;
@@ -63,11 +66,11 @@ export class OwnProcesses {
   /** Whether there were some, and none is left. */
   async areGone(): Promise<boolean> {
     const seen = await this.#seen;
-    return seen.length > 0 && !seen.some(isRunning) && (await this.#find()).length === 0;
+    return seen.length > 0 && !seen.some(isRunning) && (await this.#find("any")).length === 0;
   }
 
   #look(): void {
-    const found = this.#find().catch(() => []);
+    const found = this.#find(this.#origin).catch(() => []);
     this.#seen = Promise.all([this.#seen, found]).then((all) => {
       const seen = all.flat();
       if (this.#epoch !== null) this.#mark.write({ epoch: this.#epoch, seen });
@@ -75,8 +78,8 @@ export class OwnProcesses {
     });
   }
 
-  async #find(): Promise<readonly ProcessIdentity[]> {
+  async #find(origin: Origin): Promise<readonly ProcessIdentity[]> {
     if (this.#instance === undefined) return [];
-    return await serviceProcesses(this.#id, this.#instance);
+    return await serviceProcesses(this.#id, this.#instance, origin);
   }
 }
