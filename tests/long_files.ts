@@ -3,7 +3,7 @@
  * has become about two things, and is parted.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/agent/agent.ts": 471,
+  "src/agent/agent.ts": 479,
   "src/agent/dataplane/clients/export_server.ts": 460,
   "src/agent/dataplane/clients/nbd_connection.ts": 510,
   "src/agent/dataplane/data_plane.ts": 480,

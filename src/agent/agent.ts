@@ -52,6 +52,7 @@ import type { Rule } from "../journal/rules.ts";
 import { Requests, serveRequests } from "./requests.ts";
 import { HoldFile } from "./state/hold_file.ts";
 import type { Program } from "./restart/program.ts";
+import { Hooks } from "./notify/hooks.ts";
 
 /** What an agent needs. */
 export interface AgentInit {
@@ -106,6 +107,7 @@ export class Agent {
   readonly #reception: Reception;
   readonly #pushes: PushWatch;
   readonly #files: KnownFiles;
+  readonly #hooks: Hooks;
   #readiness: Readiness | undefined;
   #failed = false;
 
@@ -118,6 +120,7 @@ export class Agent {
     const reporter = { node: node.name, note: this.#note.bind(this) };
     this.#stateWatch = new StateWatch(node.name, config.paths.state, reporter.note);
     this.#files = new KnownFiles(config.paths.state);
+    this.#hooks = new Hooks(config, node.name, init.note);
     this.#pushes = new PushWatch(
       (it) => this.#requests.pushWaits(it, this.#file.state.differences.restart),
     );
@@ -190,6 +193,7 @@ export class Agent {
     for (const past of new SelfFences(config.paths.state).takeBarred()) {
       agent.#dispatch({ type: "failedBefore", ...past });
     }
+    agent.health.subscribe((_health, document) => agent.#hooks.observe(document, agent.#groups));
     void agent.#groups.sweep(agent.#known.promise);
     agent.#readiness = new Readiness(config, node.name, {
       unready: (groups) => agent.#dispatch({ type: "unready", groups }),
@@ -271,6 +275,7 @@ export class Agent {
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),
       ...this.#fences.status,
+      ...this.#hooks.status,
       ...(watchdog && { watchdog }),
       ...(problem !== null && { stateDirectory: problem }),
     };
@@ -372,6 +377,7 @@ export class Agent {
     this.#network.follow(config);
     this.#volumes.follow(config);
     this.#init.alerts.follow(config);
+    this.#hooks.follow(config);
     this.#port.follow(config);
     this.#file.runs(this.#shell.state.pushed);
     this.#groups.follow(config);
@@ -450,6 +456,7 @@ export class Agent {
     this.#failed = true;
     clearTimeout(this.#wake);
     this.health.close();
+    this.#hooks.observe(this.#document(), this.#groups);
     this.#watchdog.close();
     await this.#fences.close();
     this.#network.close();
@@ -461,6 +468,7 @@ export class Agent {
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
     await Promise.all([...parts, this.#exchange].map((part) => part.close()));
     this.#links.close();
+    await this.#hooks.close();
     this.#store.close();
     this.#note("info", "agent-ended", `Agent stopped on ${this.#init.node.name}`);
     this.#ended.resolve(endingOf(this.#shell.state));

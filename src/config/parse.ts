@@ -27,6 +27,7 @@ import { readToml, type TomlTable } from "./syntax/toml.ts";
 import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./types.ts";
 import { readVolumes, type VolumeSet } from "./sections/volumes.ts";
 import { canonical } from "./syntax/canonical.ts";
+import { readHooks } from "./sections/hooks.ts";
 
 /** The configuration if it has no errors, and in any case what there is to say about it. */
 export interface ParsedConfig {
@@ -89,7 +90,7 @@ export function parseConfig(
           "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
       );
     }
-    const optional = readOptional(reader, nodes, volumes, problems);
+    const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
     if (written === undefined) return undefined;
     const slow = slowLine(nodes.nodes, room, written.deadtime);
     if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
@@ -111,16 +112,28 @@ export function parseConfig(
 function readOptional(
   reader: TableReader,
   nodes: NodeSet,
-  { volumes }: VolumeSet,
+  { volumes, declared }: VolumeSet,
+  groups: TomlTable | undefined,
   problems: Problems,
-): Pick<Config, "status" | "notify" | "power"> {
+): Pick<Config, "status" | "notify" | "power" | "hooks"> {
   const statusTable = reader.optional("status", table)?.value;
   const status = statusTable && readStatus(statusTable, volumes, problems);
   const notifyTable = reader.optional("notify", table)?.value;
   const notify = notifyTable && readNotify(notifyTable, nodes, problems);
   const powerTable = reader.optional("power", table)?.value;
   const power = powerTable && readPower(powerTable, [...nodes.declared.keys()], problems);
-  return { ...(status && { status }), ...(notify && { notify }), ...(power && { power }) };
+  const hooksTable = reader.optional("hooks", table)?.value;
+  const hooks = hooksTable === undefined ? [] : readHooks(hooksTable, {
+    nodes: [...nodes.declared.keys()],
+    groups: [...groups?.entries.keys() ?? []],
+    volumes: [...declared.keys()],
+  }, problems);
+  return {
+    ...(status && { status }),
+    ...(notify && { notify }),
+    ...(power && { power }),
+    ...(hooks.length > 0 && { hooks }),
+  };
 }
 
 /** The quorum mode of a section that has mistakes elsewhere. */

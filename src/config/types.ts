@@ -7,6 +7,7 @@
 import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
+import type { HookConfig } from "./hook_types.ts";
 
 export type * from "./resource_types.ts";
 
@@ -46,6 +47,8 @@ export interface Config {
   readonly power?: PowerConfig;
   /** Absent: only `cluster.alert` sends notifications. */
   readonly notify?: NotifyConfig;
+  /** Absent, never empty. */
+  readonly hooks?: readonly HookConfig[];
 }
 
 /** `[status]`: what agents answer over TCP, and whom. */

@@ -31,6 +31,11 @@ export const AGENT_RULES = {
       "event is also logged when the channel works again.",
     "Run `bascule notify test` on the node.",
   ),
+  "hook-ran": news("A hook ran successfully."),
+  "hook-failed": soon(
+    "A hook failed, exceeded its timeout or was skipped. It is not retried, and no group is affected.",
+    "Correct the hook's command, and run it manually if its effect is needed.",
+  ),
   "status-port": soon(
     "The status page is being served, or could not be served. The message reports which.",
     "If the port could not be opened, check whether another process is using it.",

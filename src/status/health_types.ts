@@ -98,3 +98,15 @@ export interface ClusterHealth {
   /** One entry for each group. */
   readonly failover: readonly Readiness[];
 }
+
+/** The last run of a hook on the reporting node. */
+export interface HookStatus {
+  readonly name: string;
+  readonly event: string;
+  /** The name of the group, or the id of the problem. */
+  readonly about: string;
+  /** When the run ended, in ISO 8601 format. */
+  readonly at: string;
+  /** Why the run failed, or null if it succeeded. */
+  readonly failure: string | null;
+}

@@ -14,7 +14,7 @@ import type {
 } from "../cluster/protocol/messages.ts";
 import type { Finding } from "../cluster/protocol/config_hints.ts";
 import type { StatedPower } from "../cluster/protocol/power.ts";
-import type { ClusterHealth } from "./health_types.ts";
+import type { ClusterHealth, HookStatus } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
   ConnectionState,
@@ -65,6 +65,7 @@ export interface StatusDocument {
   readonly unknownTo?: readonly string[];
   /** What is wrong with the state directory there, and the mend; absent: nothing. */
   readonly stateDirectory?: string;
+  readonly hooks?: readonly HookStatus[];
   /**
    * Datagrams that came to the heartbeat links since the start and were no frames of this cluster, and
    * genuine frames that were dropped or came twice; by cause.

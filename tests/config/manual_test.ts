@@ -91,6 +91,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["[notify]", "notify", {}],
   ["Mail channels", "notify channels admins", { kind: '"mail"', to: '["root"]' }],
   ["Webhook channels", "notify channels hook", { kind: '"slack"', url: '"https://example.org/x"' }],
+  ["[hooks.NAME]", "hooks dns", { on: '["problem"]', command: program }],
   ["[power]", "power", { ups: '"rack@192.0.2.1"', user: '"bascule"', password_file: '"/etc/p"' }],
   ["[nodes.NAME]", "nodes node2", {}],
   ["Fence agents", "nodes node2 fence", { agent: '"ipmilan"' }],

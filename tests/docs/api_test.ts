@@ -46,7 +46,7 @@ Deno.test("the API reference lists exactly the metrics that exist, with types an
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Events": ["JournalEntry"],
   "Events of all nodes": ["MergedLog", "MergedEvent", "LogSource"],
-  "Status document": ["StatusDocument", "FileStatus", "RemovedKey"],
+  "Status document": ["StatusDocument", "FileStatus", "RemovedKey", "HookStatus"],
   "Health": ["ClusterHealth", "Readiness", "SingleFailure"],
   "Problems": ["Problem", "Subject", "Remedy", "Step"],
   "Quorum": ["QuorumStatus"],

@@ -120,3 +120,14 @@ Deno.test("import: a bind mount becomes a mount with bind", () => {
   assert.match(topOf(text), /Heartbeat neither monitored them nor limited their time/);
   assert.deepEqual(errorsOf(text), []);
 });
+
+Deno.test("import: a handler that reports a split brain becomes a hook", () => {
+  const handler = (command: string) =>
+    imported(`common { handlers { split-brain "${command}"; } }\n${DRBD}`);
+  assert.match(
+    handler("/notify root"),
+    /volumes = \["r0"\], nodes = \["a", "b"\].*"\/notify root"\].*DRBD_RESOURCE = "r0"/,
+  );
+  assert.match(topOf(handler("/notify; reboot -f")), /the handler is not run/);
+  assert.doesNotMatch(handler("/notify; reboot -f"), /^\[hooks\]/m);
+});

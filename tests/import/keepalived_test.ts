@@ -13,20 +13,33 @@ Deno.test("import: notify runs after notify_master and notify_backup", () => {
   const text = imported(
     conf("a", "notify /any; notify_master /up; notify_backup /down; notify_stop /leave"),
   );
-  const scripts = (key: string) =>
-    [...text.matchAll(new RegExp(`${key} = \\["/(?!bin)(\\w+)`, "g"))].map(([, name]) => name);
-  assert.deepEqual(scripts("start"), ["up", "any"]);
-  assert.deepEqual(scripts("stop").reverse(), ["down", "any"]);
-  assert.match(topOf(text), /"notify_stop \/leave": the script is not run/);
-  assert.match(topOf(text), /"notify_backup \/down": the script becomes a resource/);
+  const scripts = (event: string) =>
+    [...text.matchAll(new RegExp(`on = \\["${event}"\\], command = (.*\\])`, "g"))]
+      .map(([, command]) => JSON.parse(command!).join(" "));
+  assert.deepEqual(scripts("active"), ["/up", "/any INSTANCE V MASTER 100"]);
+  assert.deepEqual(scripts("passive"), ["/down", "/any INSTANCE V BACKUP 100"]);
+  assert.deepEqual(scripts("fault"), ["/any INSTANCE V FAULT 100"]);
+  assert.deepEqual(scripts("shutdown"), ["/leave", "/any INSTANCE V STOP 100"]);
+  assert.match(topOf(text), /"notify_stop \/leave": the script becomes a hook/);
+});
+
+Deno.test("import: each node keeps its own notify scripts", () => {
+  const text = imported(
+    conf("a", 'notify_master /up; notify_backup "/follow b"'),
+    conf("b", 'notify_master /up; notify_backup "/follow a"'),
+  );
+  assert.match(text, /groups = \["V"\], on = \["active"\]/);
+  assert.match(text, /nodes = \["a"\], on = \["passive"\], command = \["\/follow", "b"\]/);
+  assert.match(text, /nodes = \["b"\], on = \["passive"\], command = \["\/follow", "a"\]/);
+  assert.doesNotMatch(text, /applies to all nodes|differs between/);
 });
 
 Deno.test("import: scripts run as script_user, and curly quotes are reported", () => {
   assert.match(imported(conf("a", "notify_master /up", "script_user nobody")), /user = "nobody"/);
   const text = imported(conf("a", "notify_master “/switch up”"));
   assert.match(topOf(text), /the command has curly quotes/);
-  assert.doesNotMatch(text, /kind = "command"/);
-  assert.match(imported(conf("a", "notify_master '/switch up'")), /start = \["\/switch", "up"\]/);
+  assert.doesNotMatch(text, /command = /);
+  assert.match(imported(conf("a", "notify_master '/switch up'")), /command = \["\/switch", "up"\]/);
 });
 
 Deno.test("import: the preferred node of a single file is a guess from its priority", () => {
@@ -92,11 +105,11 @@ Deno.test("import: a missing include and a reversed check are listed at the top"
   assert.doesNotMatch(text, /status = /);
 });
 
-Deno.test("import: a check keeps its counts, and runs after the notify scripts", () => {
+Deno.test("import: a check keeps its counts", () => {
   const script = "vrrp_script c {\nscript /c\ninterval 2\nfall 3\nrise 2\n}\n";
   const servers = [{ name: "a", addresses: ["10.0.0.1"] }, { name: "b", addresses: ["10.0.0.2"] }];
   const old = script + conf("a", "track_script {; c; }; notify_master /up");
   const text = importedWith({ servers, survivor: true }, old);
-  assert.match(text, /"\/up".*\n[^]*monitor_timeout = "2s", fall = 3, rise = 2, restarts = 0 \}/);
+  assert.match(text, /monitor_timeout = "2s", fall = 3, rise = 2, restarts = 0 \}/);
   assert.deepEqual(errorsOf(text), []);
 });

@@ -167,10 +167,10 @@ Deno.test("import: each script that keepalived told of a change is told, by its 
     }vrrp_sync_group G {\n  group {\n    A\n    B\n  }\n  notify /bin/g\n}\n`,
   );
   for (const name of ["A", "B"]) {
-    assert.match(text, new RegExp(`start = \\["/bin/${name}", "up"\\]`));
+    assert.match(text, new RegExp(`command = \\["/bin/${name}", "up"\\]`));
   }
-  assert.match(text, /start = \["\/bin\/g", "GROUP", "G", "MASTER", "0"\]/);
-  assert.match(text, /"up"\], stop = \["\/bin\/true"\], user = "ops"/);
+  assert.match(text, /command = \["\/bin\/g", "GROUP", "G", "MASTER", "0"\]/);
+  assert.match(text, /"up"\], user = "ops"/);
 });
 
 Deno.test("import: a check that only weighed is said to take the addresses away", () => {

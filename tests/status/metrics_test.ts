@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CODES } from "../../src/status/health/codes.ts";
+import { CODES } from "../../src/journal/problem_codes.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import { METRICS, metricsText } from "../../src/status/metrics/text.ts";
 import type {

@@ -69,6 +69,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/groups_test.ts": 9,
   "tests/e2e/guard_test.ts": 13,
   "tests/e2e/guides_test.ts": 60,
+  "tests/e2e/hooks_test.ts": 18,
   "tests/e2e/key_test.ts": 8,
   "tests/e2e/kill_test.ts": 37,
   "tests/e2e/link_quality_test.ts": 8,

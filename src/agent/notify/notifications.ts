@@ -199,13 +199,18 @@ export class Notifications {
   }
 }
 
+/** How long a problem must last before it is reported, in milliseconds. */
+export function problemDelay({ notify, cluster }: Config): number {
+  return notify?.delay ?? Math.max(DEFAULTS.delay, 2 * cluster.deadtime);
+}
+
 function settingsOf(config: Config, node: string): Settings {
   const { cluster: { name, keepalive, deadtime, initdead }, notify } = config;
   const nodes = config.nodes.map(({ name }) => name);
   return {
     ...{ cluster: name, node, nodes, keepalive, deadtime, initdead },
     channels: channelsOf(config).map((channel) => ({ nodes, ...channel })),
-    delay: notify?.delay ?? Math.max(DEFAULTS.delay, 2 * deadtime),
+    delay: problemDelay(config),
     reminder: notify?.reminder ?? DEFAULTS.reminder,
   };
 }

@@ -10,6 +10,7 @@ import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
 import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles } from "./fence_agents.ts";
+import { runsHook } from "../../config/hook_types.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -17,7 +18,11 @@ export async function hostFindings(
   node: NodeConfig | undefined,
 ): Promise<string[]> {
   const host = node?.name ?? Deno.hostname();
-  const anywhere = [...await fencePrograms(config, host), ...alertProgram(config, host)];
+  const anywhere = [
+    ...await fencePrograms(config, host),
+    ...alertProgram(config, host),
+    ...hookPrograms(config, host),
+  ];
   if (node === undefined) {
     const text =
       `this host, ${Deno.hostname()}, is not a node in the configuration file, so disks, ` +
@@ -155,6 +160,14 @@ function alertProgram({ cluster: { alert } }: Config, host: string): string[] {
     `cluster.alert: ${program} is missing or not executable on ${host}, so ${host} cannot ` +
     "send alerts. Install the program",
   ];
+}
+
+/** Reports the hooks of `host` whose programs cannot be run. */
+function hookPrograms({ hooks = [], groups }: Config, host: string): string[] {
+  return hooks.filter((hook) => runsHook(hook, host, groups) && !isProgram(hook.command[0]!))
+    .map(({ name, command }) =>
+      `hooks.${name}: ${command[0]} is missing or not executable on ${host}. Install the program`
+    );
 }
 
 /** Reports the programs and files that the notification channels of `node` are missing. */

@@ -97,6 +97,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
   each("power", powerOf(running), powerOf(next), (_, text) => add("live", text));
   for (const text of notifyDiffers(running, next)) add("live", text);
+  for (const text of hooksDiffer(running, next)) add("live", text);
   if (next.nodes.every(({ name }) => name !== node)) {
     found.restart.push(`nodes.${node}: ${node} is no longer listed in the configuration`);
   }
@@ -218,6 +219,13 @@ function notifyDiffers(running: Config, next: Config): string[] {
   named("notify.channels", before, after, (_name, _part, text) => texts.push(text));
   const isReordered = JSON.stringify(running.notify) !== JSON.stringify(next.notify);
   return texts.length === 0 && isReordered ? ["notify: the table is written differently"] : texts;
+}
+
+function hooksDiffer({ hooks: before = [] }: Config, { hooks: after = [] }: Config): string[] {
+  const texts: string[] = [];
+  named("hooks", before, after, (_name, _part, text) => texts.push(text));
+  const [was, is] = [before, after].map((all) => all.map(({ name }) => name).join(", "));
+  return texts.length === 0 && was !== is ? [`hooks: the order becomes ${is}`] : texts;
 }
 
 /** `[power]`, with each UPS as one word. */

@@ -15,6 +15,7 @@ import { explain } from "../tree/reasons.ts";
 import { refuseValue, takeTruth } from "../tree/values.ts";
 import { connectionsOf, disksOf, type Host, hostsOf } from "./hosts.ts";
 import { REASONS } from "./reasons.ts";
+import { addHandlers } from "./handlers.ts";
 
 /** The sections that contain only options. */
 const OPTION_SECTIONS = "net disk syncer startup options handlers peer-device-options".split(" ");
@@ -158,6 +159,7 @@ class ResourceReader {
       settings: settingsOf(options),
     };
     draft.volumes.push(volume);
+    addHandlers(options, volume, number, draft);
     const links = ["by-res", "by-resource"].map((folder) => `/dev/drbd/${folder}/${resource}`);
     const paths = [
       ...disks.flatMap(({ device, path }) => [device, path]),

@@ -103,7 +103,8 @@ export const REASONS = [
     "incon-degr-cmd|pri-on-incon-degr|pri-lost(-after-sb)?|local-io-error|out-of-sync|" +
       "(initial-)?split-brain|quorum-lost|(un)?fence-peer|outdate-peer|disconnected|" +
       "(before|after)-resync-(target|source)",
-    "handlers are not run; to be notified of problems, add a channel to [notify]",
+    "the handler is not run, because it acts on DRBD or the machine, or because no event matches " +
+      "exactly; to run a command on a problem such as disk-failed or no-quorum, add it to [hooks]",
   ),
   notCarried("proxy", "DRBD Proxy is not used, so the replicas must reach each other directly"),
 ];

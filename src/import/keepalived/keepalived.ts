@@ -13,7 +13,8 @@ import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.
 import { explain } from "../tree/reasons.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
 import { REASONS } from "./reasons.ts";
-import { addCheck, addNotify } from "./scripts.ts";
+import { addHooks } from "./notify.ts";
+import { addCheck } from "./scripts.ts";
 import { mirror, readLinks, type Side, sidesOf } from "./sides.ts";
 
 /** One node's version of an instance or a sync group. */
@@ -37,7 +38,8 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
     instances.flatMap((all) => all.map(({ section }) => [section.value, all] as const)),
   );
   const free = new Set(instances);
-  for (const [version] of groups) {
+  for (const versions of groups) {
+    const [version] = versions;
     const members = contentsOf(version.section, "group").flatMap((line) =>
       [line.name, ...line.take(Infinity).args].flatMap((name) => {
         const found = byName.get(name);
@@ -46,7 +48,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
         return [];
       })
     );
-    if (members.length > 0) addGroup(members, version, sides.length, draft);
+    if (members.length > 0) addGroup(members, versions, sides.length, draft);
     else version.section.lose("the sync group has no instances");
   }
   for (const instance of free) addGroup([instance], undefined, sides.length, draft);
@@ -115,23 +117,21 @@ function readIntervals(instances: readonly Versions[], { cluster }: Draft): void
 
 function addGroup(
   instances: readonly Versions[],
-  sync: Version | undefined,
+  syncs: Versions | undefined,
   fileCount: number,
   draft: Draft,
 ): void {
+  const sync = syncs?.[0];
   const firsts = instances.map(([first]) => first);
   const group = draft.group((sync ?? firsts[0]!).section.value);
-  const priority = readPreference(instances, group, draft);
+  readPreference(instances, group, draft);
   for (const versions of instances) {
     addAddresses(versions, group, draft);
     if (versions.length === fileCount) continue;
     versions[0].section.differs("not every node has this instance, but any node can run its group");
   }
   const parts = sync === undefined ? firsts : [...firsts, sync];
-  for (const { side, section } of parts) {
-    addNotify({ draft, group, side }, section, section === sync?.section ? 0 : priority);
-  }
-  // The checks come last, because a notify script may start the service that they check.
+  for (const each of syncs ? [...instances, syncs] : instances) addHooks(each, group, draft);
   const checked = new Map<string, Item>();
   for (const { side, section } of parts) {
     for (const tracked of contentsOf(section, "track_script")) {
@@ -178,8 +178,8 @@ function rankOf({ side, section: { children } }: Version) {
   };
 }
 
-/** Sets `prefer` and `failback`, and returns the priority of the preferred node. */
-function readPreference(instances: readonly Versions[], group: GroupDraft, draft: Draft): number {
+/** Sets `prefer` and `failback`. */
+function readPreference(instances: readonly Versions[], group: GroupDraft, draft: Draft): void {
   const [ranks = [], ...others] = instances.map((versions) =>
     versions.map(rankOf).sort((a, b) => b.priority - a.priority || +b.isMaster - +a.isMaster)
   );
@@ -202,7 +202,6 @@ function readPreference(instances: readonly Versions[], group: GroupDraft, draft
         `${best.node.name} is known; import the keepalived.conf of every node`,
     );
   }
-  return best.priority;
 }
 
 function addAddresses(versions: Versions, group: GroupDraft, draft: Draft): void {

@@ -45,9 +45,8 @@ export const REASONS = [
     "this is not tracked; make the service a resource of the group, which monitors it",
   ),
   notCarried(
-    "notify_(fault|stop|deleted|master_rx_lower_pri)|(vrrp_)?notify_fifo(_script)?",
-    "the script is not run, because bascule has no such transition; to be notified of failures, " +
-      "add a channel to [notify]",
+    "notify_(deleted|master_rx_lower_pri)|(vrrp_)?notify_fifo(_script)?",
+    "hooks have no such event and write to no FIFO; see [hooks] for the available events",
   ),
   notCarried(
     "virtual_routes|virtual_rules",

@@ -1,4 +1,4 @@
-/** Translates keepalived's tracked scripts and notify scripts into resources of kind `command`. */
+/** Translates keepalived's tracked scripts into resources of kind `command`. */
 
 import type { Draft, GroupDraft } from "../result/draft.ts";
 import {
@@ -23,8 +23,6 @@ const WEIGHT = "weights are not supported, so a failing check always moves the g
 const CHECK = "the check runs only on the active node. If it fails, that node is banned from the " +
   "group for failure_timeout (10 minutes), whereas keepalived used it again as soon as the " +
   "check passed";
-const NOTIFY = "the script becomes a resource of the group. It runs only when the group starts " +
-  "or stops on a node, and if it fails or takes more than 30 s, the start or stop fails";
 
 /** The group that is being built, and the node whose file it follows. */
 export interface Context {
@@ -90,46 +88,12 @@ function countsOf(...items: readonly (Item | undefined)[]): Settings {
   return [...counts, ["restarts", "0"]];
 }
 
-/** Adds the scripts of an instance or a sync group. `priority` is their last argument. */
-export function addNotify({ draft, group, side }: Context, section: Item, priority: number): void {
-  const [master, backup, any] = ["notify_master", "notify_backup", "notify"].map((name) => {
-    const item = effective(section.children, name);
-    const command = item && commandOf(item);
-    return command && { command, user: userOf(item.differs(NOTIFY), 1) ?? userOf(side.user, 0) };
-  });
-  const kind = section.name === "vrrp_instance" ? "INSTANCE" : "GROUP";
-  const told = (state: string) => {
-    const words = [kind, section.value, state, String(priority)];
-    if (any?.command[0] !== "/bin/sh") return any && [...any.command, ...words];
-    const quoted = words.map((word) => `'${word.replaceAll("'", "'\\''")}'`);
-    return ["/bin/sh", "-c", [any.command[2], ...quoted].join(" ")];
-  };
-  const add = (user: string | undefined, start?: readonly string[], stop?: readonly string[]) => {
-    if (start === undefined && stop === undefined) return;
-    group.resources.push({
-      toml: commandTable(draft.freeName("resource", `notify-${section.value}`), [
-        ["start", tomlArray(start ?? NOTHING)],
-        ["stop", tomlArray(stop ?? NOTHING)],
-        ...optionalText("user", user),
-      ]),
-    });
-  };
-  // keepalived runs "notify" last in both directions, and resources stop in reverse order.
-  if (backup !== undefined) add(any?.user, undefined, told("BACKUP"));
-  if (master?.user === backup?.user) add(master?.user, master?.command, backup?.command);
-  else {
-    add(backup?.user, undefined, backup?.command);
-    add(master?.user, master?.command);
-  }
-  add(any?.user, told("MASTER"), backup === undefined ? told("BACKUP") : undefined);
-}
-
 function commandTable(name: string, settings: Settings): string {
   return tomlTable([["kind", tomlText("command")], ["name", tomlText(name)], ...settings]);
 }
 
 /** Translates `USER [GROUP]`, which begins at this argument. */
-function userOf(item: Item | undefined, at: number): string | undefined {
+export function userOf(item: Item | undefined, at: number): string | undefined {
   const [user, group] = item?.args.slice(at) ?? [];
   if (user === undefined) return undefined;
   item!.takeAt(at, at + 1);
@@ -140,7 +104,7 @@ function userOf(item: Item | undefined, at: number): string | undefined {
 }
 
 /** Translates the command in the first argument. bascule uses a shell only if it is told to. */
-function commandOf(item: Item): readonly string[] | undefined {
+export function commandOf(item: Item): readonly string[] | undefined {
   if (/[\u2018-\u201f]/.test(item.text)) {
     item.lose(
       "the command has curly quotes, which keepalived does not treat as quotes either; replace " +

@@ -118,4 +118,5 @@ export function mirror(model: Item, copy: Item): void {
 }
 
 /** The settings that are expected to differ between nodes, and that are read for each node. */
-const PER_NODE = /^(state|priority|(no)?preempt(_delay)?|interface|\w+_src_ip|unicast_peer)$/;
+const PER_NODE =
+  /^(state|priority|(no)?preempt(_delay)?|interface|\w+_src_ip|unicast_peer|notify\w*)$/;

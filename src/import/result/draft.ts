@@ -118,6 +118,8 @@ export class Draft {
   readonly nodes: NodeDraft[] = [];
   readonly volumes: VolumeDraft[] = [];
   readonly groups: GroupDraft[] = [];
+  /** The hooks by name, as inline tables. */
+  readonly hooks = new Map<string, string>();
   /** Values that are missing or were guessed, for the top of the file. */
   readonly open = new Set<string>();
   /** The systemd units of the old cluster software. */
@@ -202,7 +204,7 @@ export class Draft {
   }
 
   /** A valid name, similar to the wanted one, that nothing else of this kind has. */
-  freeName(kind: "group" | "volume" | "resource", wanted: string): string {
+  freeName(kind: "group" | "volume" | "resource" | "hook", wanted: string): string {
     const plain = plainName(wanted) || kind;
     let name = plain;
     while (this.#counts.has(`${kind} ${name}`)) {

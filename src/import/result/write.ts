@@ -45,6 +45,8 @@ export function writeConfiguration(
     ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
     ...volumes.flatMap(volumeLines),
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
+    ...draft.hooks.size === 0 ? [] : ["", "[hooks]"],
+    ...[...draft.hooks].map(([name, table]) => `${tomlKey(name)} = ${table}`),
     ...account.unneeded.length === 0
       ? []
       : ["", ...commented(["NOT NEEDED", ...listOf(account.unneeded)])],

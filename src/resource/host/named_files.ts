@@ -6,6 +6,7 @@ import { type Config, devicesOf, type ResourceConfig } from "../../config/types.
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
+import { runsHook } from "../../config/hook_types.ts";
 
 /** A file, and the nodes that need it. */
 export interface NamedFile {
@@ -33,6 +34,9 @@ export function furtherFiles(config: Config): NamedFile[] {
     ...files("script", all, devices.flatMap((each) => "agent" in each ? [each.agent] : [])),
     ...groups.flatMap((group) =>
       files("script", group.candidates, group.resources.flatMap(scriptsOf))
+    ),
+    ...(config.hooks ?? []).flatMap((hook) =>
+      files("script", all.filter((node) => runsHook(hook, node, groups)), scriptsIn(hook.command))
     ),
     ...volumes.flatMap(({ replicas, export: { tcp } }) =>
       files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))

@@ -15,6 +15,7 @@ export function configProblems(survey: Survey): Problem[] {
     ...restartRequired(survey),
     ...mismatches(survey),
     ...differingFiles(survey.document),
+    ...survey.reports("hook-failed").map(failedHook),
   ];
   if (config?.voters) {
     found.push(problem("voters-outdated", "cluster", cluster, {
@@ -154,5 +155,14 @@ function differingFiles({ files = [], cluster, groups }: StatusDocument): Proble
       consequence: "Unless this is intended, a group may behave differently after a failover",
       remedies: [...versions.values()].map((holders) => pushFile(holders[0]![0])),
     })];
+  });
+}
+
+function failedHook({ node, name, detail }: Report): Problem {
+  return problem("hook-failed", "node", node, {
+    at: name,
+    summary: `Hook ${name} failed on ${node} after the event "${detail}"`,
+    consequence: "No group is affected, and the hook does not run again until its next event",
+    remedies: [remedy("Correct the hook", run(node, "Show why it failed", "bascule events"))],
   });
 }

@@ -7,7 +7,7 @@
 import type { Finding } from "../../cluster/protocol/config_hints.ts";
 import { count, formatBytes } from "../amounts.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import type { Code } from "./codes.ts";
+import type { Code } from "../../journal/problem_codes.ts";
 
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MOST_SENT = 12;
@@ -33,6 +33,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...linkFindings(document),
     ...configFindings(document),
     ...volumes.flatMap(replicationFindings),
+    // The output of a hook may be secret, so it is not sent.
+    ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
+      .map(({ name, event }) => found("hook-failed", name, event)),
   ];
 }
 

@@ -1,5 +1,5 @@
 /** Generates the reference of problem codes, `docs/reference/problems.md`. */
-import { CODES } from "./codes.ts";
+import { CODES } from "../../journal/problem_codes.ts";
 
 const OPENING = `# Problem reference
 

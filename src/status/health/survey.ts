@@ -1,6 +1,6 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
-import type { Code } from "./codes.ts";
+import type { Code } from "../../journal/problem_codes.ts";
 import { findingsOf, MOST_SENT } from "./findings.ts";
 
 /** A finding together with the node that reports it. */

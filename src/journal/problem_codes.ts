@@ -4,12 +4,11 @@
  *
  * @module
  */
-import type { Severity } from "../health_types.ts";
 
 /** What all problems with one code have in common. */
 export interface CodeInfo {
   /** The usual severity. The explanation mentions any exception. */
-  readonly severity: Severity;
+  readonly severity: "critical" | "warning" | "info";
   /** Whether such a problem is always planned, and therefore never an alarm. */
   readonly planned?: true;
   readonly explanation: string;
@@ -80,6 +79,7 @@ const TABLE = {
   "voters-outdated": warning("The voters differ from the nodes in the configuration file."),
   "push-waiting": warning("A change of the voters has begun and is waiting for a node."),
   "file-differs": info("A script or certificate differs between nodes, which may be intended."),
+  "hook-failed": info("The last run of a hook on a node failed or exceeded its timeout."),
   "group-down": critical("A group that should run is not running on any reachable node."),
   "group-failed": critical("A group has failed on every reachable node that could run it."),
   "group-frozen": critical("A group is suspended, because its active node has no lease."),

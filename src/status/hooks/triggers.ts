@@ -1,0 +1,111 @@
+/**
+ * Decides which hooks are due, by comparing the node's status with what each hook was last told.
+ * Hooks only observe the status, so no decision of the cluster can wait for one.
+ *
+ * @module
+ */
+import type { HookConfig, HookEvent } from "../../config/hook_types.ts";
+import type { Problem } from "../health_types.ts";
+import { Sightings, topicOf } from "../notify/sightings.ts";
+import type { StatusDocument } from "../types.ts";
+import { roleOf } from "./roles.ts";
+
+/** An event of a group or of a problem, for one hook. */
+export interface Call {
+  readonly hook: string;
+  readonly event: HookEvent;
+  /** The name of the group, or the id of the problem. Only the latter contains a colon. */
+  readonly about: string;
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+/** The circumstances of an evaluation. Times are in milliseconds. */
+export interface Occasion {
+  readonly hooks: readonly HookConfig[];
+  /** The groups that the node can run, except those that wait for their adoption. */
+  readonly groups: readonly string[];
+  readonly now: number;
+  /** How long a problem must be present or absent. */
+  readonly delay: number;
+}
+
+/** The last event for each hook and subject, including events on which the hook does not run. */
+export class Triggers {
+  readonly #last = new Map<string, Call>();
+  readonly #sightings = new Sightings();
+  #watchesSince: number | undefined;
+
+  /** @param told the `told` of the previous agent process */
+  constructor(told: readonly Call[] = []) {
+    told.forEach((call) => this.#changes(call));
+  }
+
+  /** The current roles and the open problems. */
+  get told(): Call[] {
+    return [...this.#last.values()];
+  }
+
+  /** Returns the events since the last evaluation. */
+  step(document: StatusDocument, occasion: Occasion): Call[] {
+    const { hooks, groups, now, delay } = occasion;
+    for (const [key, { hook }] of this.#last) {
+      if (!hooks.some(({ name }) => name === hook)) this.#last.delete(key);
+    }
+    const roles = document.groups.flatMap((group): Call[] => {
+      const about = group.name;
+      const event = groups.includes(about) ? roleOf(group, document.node) : null;
+      if (event === null) return [];
+      return hooks.filter((hook) => hook.groups?.includes(about) !== false)
+        .map(({ name }) => ({ hook: name, event, about, variables: { BASCULE_GROUP: about } }));
+    });
+    if (document.health !== undefined) this.#sightings.update(document.health.problems, now, delay);
+    const problems = this.#sightings.lasting(delay).flatMap(({ problem }) =>
+      hooks.filter((hook) => selects(hook, problem)).map((hook) => callOf(hook, problem))
+    );
+    return [...roles, ...this.#resolved(document, occasion), ...problems]
+      .filter((call) => this.#changes(call));
+  }
+
+  /** Returns the events of an agent that stops. */
+  shutdown(): Call[] {
+    return this.told.filter(({ event }) => event !== "problem")
+      .map((call): Call => ({ ...call, event: "shutdown" })).filter((call) => this.#changes(call));
+  }
+
+  /** A restarted agent needs time to see the problems again that its predecessor reported. */
+  #resolved({ starting }: StatusDocument, { now, delay }: Occasion): Call[] {
+    if (starting || now - (this.#watchesSince ??= now) < delay) return [];
+    const { topics } = this.#sightings;
+    return this.told.filter(({ event, about }) =>
+      event === "problem" && !topics.includes(topicOf(about))
+    )
+      .map((call) => ({ ...call, event: "resolved" }));
+  }
+
+  #changes(call: Call): boolean {
+    const key = `${call.hook} ${call.about}`;
+    if (this.#last.get(key)?.event === call.event) return false;
+    if (call.event === "resolved") this.#last.delete(key);
+    else this.#last.set(key, call);
+    return true;
+  }
+}
+
+function selects({ problems, groups, volumes }: HookConfig, problem: Problem): boolean {
+  const { code, subject: { kind, name }, stops = [] } = problem;
+  if (problems?.includes(code) === false) return false;
+  if (groups === undefined && volumes === undefined) return true;
+  return kind === "volume" && volumes?.includes(name) ||
+    [...stops, ...kind === "group" ? [name] : []].some((group) => groups?.includes(group));
+}
+
+function callOf(hook: HookConfig, { id, code, subject, severity, summary }: Problem): Call {
+  const variables = {
+    BASCULE_PROBLEM: id,
+    BASCULE_CODE: code,
+    BASCULE_SUBJECT: subject.name,
+    BASCULE_SEVERITY: severity,
+    BASCULE_SUMMARY: summary,
+  };
+  return { hook: hook.name, event: "problem", about: id, variables };
+}
