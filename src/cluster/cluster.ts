@@ -123,7 +123,6 @@ export function createCluster(init: ClusterInit): ClusterState {
     random,
     phase: "starting",
     seq: 0,
-    sentFrom: 1,
     sentAt: [],
     lastHeartbeat: -Infinity,
     urgent: true,

@@ -8,7 +8,7 @@
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
 import { heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
-import type { Frame } from "./protocol/messages.ts";
+import type { Frame, Heartbeat } from "./protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
 import {
   createLinks,
@@ -75,15 +75,10 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
   if (!isFresh(state, peer, link, frame.seq)) return null;
   const newest = frame.seq > peer.highest;
   if (newest) peer.highest = frame.seq;
-  if (frame.body.type === "HEARTBEAT") {
-    const echo = frame.body.heard[state.self.node];
-    const echoed = echo?.incarnation === state.self.incarnation && echo.seq <= state.seq;
-    if (!peer.confirmed && echoed) {
-      peer.confirmed = true;
-      for (const each of peer.links) if (each.lastSeq > 0) each.lastHeard = state.now;
-    }
+  if (frame.body.type === "HEARTBEAT" && frame.seq > peer.heartbeatSeq) {
+    keepHeartbeat(state, peer, frame.seq, frame.body);
   }
-  if (!peer.confirmed) {
+  if (peer.heartbeat === null) {
     counters.unconfirmed++;
     return null;
   }
@@ -92,13 +87,21 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
     peer.lastHeard = state.now;
     heardBeside(state, peer);
   }
-  if (frame.body.type === "HEARTBEAT" && frame.seq > peer.heartbeatSeq) {
-    const [before, now] = [peer.heartbeat, frame.body].map((each) => each?.heard[state.self.node]);
-    if (before?.seq !== now?.seq) peer.answeredAt = state.now;
-    peer.heartbeat = frame.body;
-    peer.heartbeatSeq = frame.seq;
-  }
   return peer;
+}
+
+/** Stores the newest heartbeat of a run, beginning with the first that echoes this agent. */
+function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: Heartbeat): void {
+  const { node, incarnation } = state.self;
+  const echo = heartbeat.heard[node];
+  if (peer.heartbeat === null) {
+    const echoed = echo?.incarnation === incarnation && echo.seq <= state.seq;
+    if (!echoed) return;
+    for (const each of peer.links) if (each.lastSeq > 0) each.lastHeard = state.now;
+  }
+  if (peer.heartbeat?.heard[node]?.seq !== echo?.seq) peer.answeredAt = state.now;
+  peer.heartbeat = heartbeat;
+  peer.heartbeatSeq = seq;
 }
 
 /** A run never changes its deadtime, so the first heartbeat tells about all its frames. */
@@ -162,11 +165,10 @@ function beginRun(
       { node: peer.node },
     );
   }
-  peer.formerHeard = peer.confirmed ? peer.lastHeard : peer.formerHeard;
+  peer.formerHeard = peer.heartbeat !== null ? peer.lastHeard : peer.formerHeard;
   peer.incarnation = incarnation;
   peer.second = null;
   peer.otherDeadtime = false;
-  peer.confirmed = false;
   peer.highest = 0;
   peer.seen.fill(0);
   peer.heartbeat = null;
@@ -192,7 +194,7 @@ function isFresh(state: ClusterState, peer: Peer, link: number, seq: number): bo
   const again = via !== undefined && seq <= via.lastSeq;
   if (via !== undefined && seq > via.lastSeq) {
     via.lastSeq = seq;
-    if (peer.confirmed) via.lastHeard = state.now;
+    if (peer.heartbeat !== null) via.lastHeard = state.now;
   }
   if (seq <= peer.highest - WINDOW || seq < 1) {
     counters.replayed++;
@@ -262,7 +264,7 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
 
 function tickLinks(state: ClusterState, peer: Peer): void {
   peer.links.forEach((link, index) => {
-    const up = peer.confirmed && link.lastHeard !== null &&
+    const up = peer.heartbeat !== null && link.lastHeard !== null &&
       state.now - link.lastHeard < state.timing.deadtime;
     if (up === link.up) return;
     link.up = up;

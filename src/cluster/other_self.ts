@@ -17,8 +17,8 @@ const SILENT = 1.5;
  */
 export function isSecondMachine(state: ClusterState, peer: Peer, { incarnation }: Frame): boolean {
   const { now, timing: { keepalive, deadtime } } = state;
-  const { confirmed, lastHeard, heartbeat } = peer;
-  if (!confirmed || lastHeard === null || heartbeat?.phase === "stopping") return false;
+  const { lastHeard, heartbeat } = peer;
+  if (heartbeat === null || lastHeard === null || heartbeat.phase === "stopping") return false;
   // Another one than was refused before may be the next run of the machine that goes on.
   if (peer.second?.incarnation !== incarnation) {
     peer.second = { incarnation, since: now, proven: false, told: false };

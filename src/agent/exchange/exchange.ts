@@ -99,7 +99,7 @@ export class Exchange {
       const { node, keyId } = claimsOf(datagram);
       const peer = membership.peers.get(node);
       const key = peer && keys.keysFor(node).keys.get(keyId);
-      if (!peer?.confirmed || key === undefined) return;
+      if (!peer?.heartbeat || key === undefined) return;
       const direction = { cluster: config.cluster.name, from: peer, to: self };
       const fragment = openFragment(key, direction, datagram);
       if (fragment === null) return;
@@ -182,7 +182,7 @@ export class Exchange {
   /** An older agent would report the datagrams as foreign traffic, so it is sent none. */
   #recipients(): Peer[] {
     return [...this.#parts.state.membership.peers.values()].filter((peer) =>
-      peer.liveness === "alive" && peer.confirmed && peer.heartbeat?.exchange !== undefined
+      peer.liveness === "alive" && peer.heartbeat?.exchange !== undefined
     );
   }
 

@@ -72,11 +72,10 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
   for (const [name, given] of Object.entries(heartbeat.grants)) {
     const group = state.groups.get(name);
     if (!group) continue;
-    const { node, incarnation, epoch, seq, window = state.timing.deadtime } = given;
-    const seen = group.seenGrants.get(peer.node);
-    if (!seen || !sameRun(seen.run, given) || seen.epoch !== epoch || seen.seq < seq) {
-      const run = { node, incarnation };
-      group.seenGrants.set(peer.node, { run, epoch, seq, at: state.now, window });
+    const { epoch, seq } = given;
+    const seen = group.seenGrants.get(peer.node)?.grant;
+    if (!seen || !sameRun(seen, given) || seen.epoch !== epoch || seen.seq < seq) {
+      group.seenGrants.set(peer.node, { grant: given, at: state.now });
     }
     if (!sameRun(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
     const sent = sendingTime(state, seq);
@@ -316,7 +315,9 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
       return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
     }
     const seen = group.seenGrants.get(node);
-    return seen && sameRun(seen.run, owner) && seen.epoch === record.epoch ? seen.at : undefined;
+    return seen && sameRun(seen.grant, owner) && seen.grant.epoch === record.epoch
+      ? seen.at
+      : undefined;
   });
   const lost = Math.max(known, granted ?? 0) + 1.25 * deadtime;
   // A newer record was accepted here, so grants ended: what it says will be known in a moment.

@@ -69,7 +69,7 @@ export function ownerToFence(state: ClusterState, group: Group): Peer | null {
     const voter = membership.peers.get(node);
     if (voter === undefined || voter === peer || !answers(voter, timing)) return false;
     const seen = group.seenGrants.get(node);
-    const grantEnds = seen === undefined ? 0 : seen.at + seen.window;
+    const grantEnds = seen === undefined ? 0 : seen.at + (seen.grant.window ?? timing.deadtime);
     return voter.heartbeat?.voterId === voterId &&
       voter.answeredAt >= Math.max(grantEnds, voter.aliveSince + timing.deadtime) + delay;
   });

@@ -55,9 +55,9 @@ export function holderOf(state: ClusterState, group: Group): string | null {
 export function isHeardByOthers(state: ClusterState, group: Group, node: string): boolean {
   const peer = state.membership.peers.get(node);
   return peer !== undefined &&
-    [...group.seenGrants.values()].some(({ run, seq, at }) =>
-      run.node === node && state.now - at < state.timing.deadtime &&
-      (run.incarnation - peer.incarnation || seq - peer.highest) > 0
+    [...group.seenGrants.values()].some(({ grant, at }) =>
+      grant.node === node && state.now - at < state.timing.deadtime &&
+      (grant.incarnation - peer.incarnation || grant.seq - peer.highest) > 0
     );
 }
 

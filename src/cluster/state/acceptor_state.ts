@@ -23,7 +23,7 @@ export interface KeptReservation extends Reservation {
   until: number;
 }
 
-/** The newest grant for a group and when it was given, by the own clock. */
+/** The newest grant for a group and when it was given or first seen, by the own clock. */
 export interface Granted {
   readonly grant: Grant;
   readonly at: number;

@@ -85,8 +85,7 @@ export interface ClusterState {
   phase: AgentPhase;
   /** Of the newest frame sent. */
   seq: number;
-  /** Sending times of own frames: `sentAt[i]` belongs to sequence number `sentFrom + i`. */
-  sentFrom: number;
+  /** Sending times of the newest own frames. The last one belongs to `seq`. */
   sentAt: number[];
   lastHeartbeat: number;
   /** Something changed that others should hear of before the next keepalive. */
@@ -200,7 +199,7 @@ function nextFrame(state: ClusterState, body: Message): Frame {
 
 /** When the own frame of this number was sent; null if that is too long ago to matter. */
 export function sendingTime(state: ClusterState, seq: number): number | null {
-  return state.sentAt[seq - state.sentFrom] ?? null;
+  return state.sentAt[state.sentAt.length - 1 - (state.seq - seq)] ?? null;
 }
 
 /** Forgets sending times older than anything that still counts. */
@@ -211,7 +210,6 @@ export function forgetSendingTimes(state: ClusterState): void {
   // In blocks: cutting the head of an array costs its length.
   if (old < 64) return;
   state.sentAt.splice(0, old);
-  state.sentFrom += old;
 }
 
 /** The register of a group. */

@@ -4,6 +4,7 @@ import type { Ties } from "../../config/ties/ties.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type { GroupRecord, NodeRun, RegisterName } from "../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
+import type { Granted } from "./acceptor_state.ts";
 
 /**
  * The life of a group on this node.
@@ -23,16 +24,6 @@ export interface MemberRequest {
   readonly version: number;
   /** When it was asked. */
   readonly at: number;
-}
-
-/** A voter's newest grant to an owner, as this node saw it. */
-export interface SeenGrant {
-  readonly run: NodeRun;
-  readonly epoch: number;
-  readonly seq: number;
-  readonly at: number;
-  /** Milliseconds for which the voter refuses to let another node take the group. */
-  readonly window: number;
 }
 
 /** A search for stray copies of a group, see `groups/search.ts`. */
@@ -112,8 +103,8 @@ export interface Group {
   readonly calmSince: Map<string, number>;
   readonly betterSince: Map<string, number>;
   readonly requests: MemberRequest[];
-  /** By voter. */
-  readonly seenGrants: Map<string, SeenGrant>;
+  /** By voter: its newest grant to any owner. */
+  readonly seenGrants: Map<string, Granted>;
   /** The recorded owner's run, once a newer run of its node was heard, and when it was heard last. */
   endedRun: { readonly run: NodeRun; readonly at: number } | null;
   /** By `volume/replica id`: when a live node last showed that replica. */

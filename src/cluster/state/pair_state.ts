@@ -36,10 +36,8 @@ export interface Fencing {
   hasCarrier: boolean;
 }
 
-/** A fence that is not answered yet. */
+/** The last attempt to fence, while it is not answered. */
 export interface PendingFence {
-  readonly node: string;
-  readonly attempt: number;
   /** The newest run of the peer that was heard of when it was asked for. */
   readonly incarnation: number;
   /** By group: the epochs that the peer was known to own at that time. */

@@ -27,8 +27,6 @@ export interface Peer {
   readonly node: string;
   /** Newest run heard of; 0 before any. */
   incarnation: number;
-  /** This run has echoed the own incarnation. */
-  confirmed: boolean;
   /** Newest sequence number of the run, and which of the last {@linkcode WINDOW} were seen. */
   highest: number;
   readonly seen: Float64Array;
@@ -45,7 +43,7 @@ export interface Peer {
   /** Newest frame of the run before this one, if that was heard. */
   formerHeard: number | null;
   readonly links: PeerLink[];
-  /** Newest heartbeat of the confirmed run. */
+  /** Newest heartbeat of the run; null until it is confirmed by an echo of the own incarnation. */
   heartbeat: Heartbeat | null;
   heartbeatSeq: number;
   /** Why it may run no group, as it said last; null: it may. */
@@ -145,7 +143,6 @@ export function createPeer(node: string, links: number, now: number): Peer {
   return {
     node,
     incarnation: 0,
-    confirmed: false,
     highest: 0,
     seen: new Float64Array(WINDOW),
     lastHeard: null,

@@ -84,7 +84,7 @@ function order(state: ClusterState, peer: Peer, why: string): void {
   const attempt = ++fencing.attempt;
   const epochs = epochsOf(state, peer.node);
   fencing.target = peer.node;
-  fencing.pending = { node: peer.node, attempt, incarnation: peer.incarnation, epochs, at: now };
+  fencing.pending = { incarnation: peer.incarnation, epochs, at: now };
   const text = `${state.self.node} is fencing ${peer.node}, which ${why}`;
   const known = {
     attempt,
@@ -95,7 +95,8 @@ function order(state: ClusterState, peer: Peer, why: string): void {
   emit(state, { type: "fence", node: peer.node, attempt });
 }
 
-function watchPending(state: ClusterState, { node, attempt, at }: PendingFence): void {
+function watchPending(state: ClusterState, { at }: PendingFence): void {
+  const { target: node, attempt } = state.fencing;
   const methods = state.config.nodes.find(({ name }) => name === node)?.fence ?? [];
   const most = methods.flatMap(devicesOf).reduce((sum, { timeout }) => sum + timeout, ANSWER_GRACE);
   if (state.now - at < most) return;
@@ -116,7 +117,8 @@ export function handleFenced(
   const { fencing, now, timing } = state;
   const { pending } = fencing;
   const peer = state.membership.peers.get(node);
-  if (pending?.attempt !== attempt || pending.node !== node || peer === undefined) return;
+  const isLast = fencing.attempt === attempt && fencing.target === node;
+  if (pending === null || !isLast || peer === undefined) return;
   fencing.pending = null;
   const known = { attempt, tookMs: now - pending.at, detail };
   if (!confirmed) {
