@@ -10,7 +10,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/agent/dataplane/peers/replica_link.ts": 490,
   "src/agent/dataplane/peers/replication.ts": 415,
   "src/agent/volumes/volumes.ts": 424,
-  "src/cluster/register/proposer.ts": 422,
   "src/nbd/session.ts": 420,
   "src/os/io/engine_base.ts": 460,
   "src/os/io/io_uring_engine.ts": 490,

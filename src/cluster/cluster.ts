@@ -71,7 +71,12 @@ import type { Group } from "./state/group_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
 import { createMembership } from "./state/peer_state.ts";
 import { createPower } from "./state/power_state.ts";
-import { createRegister, type Outcome, type Register } from "./state/register_state.ts";
+import {
+  chosenPurpose,
+  createRegister,
+  type Outcome,
+  type Register,
+} from "./state/register_state.ts";
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing, handleFenced } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
@@ -328,9 +333,9 @@ function settle(state: ClusterState): void {
 
 function handleOutcome(state: ClusterState, outcome: Outcome): void {
   if (outcome.register === "cluster") {
-    if (outcome.result === "chosen" && outcome.purpose === "change-voter") fillVoters(state);
-    if (outcome.result !== "failed") return spreadFirstReads(state);
-    if (outcome.why === "votersVersion") state.voters.alternate = !state.voters.alternate;
+    if (chosenPurpose(outcome) === "change-voter") fillVoters(state);
+    if (outcome.failure === null) return spreadFirstReads(state);
+    if (outcome.failure === "votersVersion") state.voters.alternate = !state.voters.alternate;
     return;
   }
   for (const group of state.groups.values()) {

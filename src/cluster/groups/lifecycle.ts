@@ -12,7 +12,12 @@ import { electorateFor } from "../register/electorate.ts";
 import { abandonGathering, goOn, isFree, needsRead, startChange } from "../register/proposer.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
-import type { Change, Outcome, Register } from "../state/register_state.ts";
+import {
+  type Change,
+  chosenPurpose,
+  type Outcome,
+  type Register,
+} from "../state/register_state.ts";
 import { canMoveOn, needsLaterEpoch } from "./after_reunion.ts";
 import { noteRunning, watchArrival } from "./arrival.ts";
 import { watchNodes } from "./calm.ts";
@@ -370,8 +375,10 @@ export function runnerAnswered(
 
 /** An operation in the group's register has ended. */
 export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
-  if (outcome.result === "failed") {
-    const from = outcome.refusedTakes;
+  const { attempt: { phase, proposal, accepted, acceptSentAt }, failure } = outcome;
+  if (failure !== null) {
+    const isRefused = phase === "accept" && (failure === "granted" || failure === "restarted");
+    const from = isRefused && proposal?.takes;
     if (from && sameRun(from, state.self) && (group.frozenSince !== null || isSole(state, group))) {
       // A take from this run is half made and cannot be completed while the own voter holds it off;
       // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
@@ -386,13 +393,11 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
   }
   group.awaitingRead = false;
   const record = knownGroup(state, group);
-  if (outcome.result !== "chosen" || outcome.purpose !== "take" || record === null) return;
+  if (chosenPurpose(outcome) !== "take" || record === null) return;
   // An ACCEPTED take is a grant, dated at the sending of the ACCEPT.
   followRecord(state, group);
   if (group.epoch !== record.epoch || !isServing(group)) return;
   // Only a grant in a heartbeat comes with the reservations that stand against it.
   if (filesDiffer(state)) return;
-  for (const node of outcome.acceptedBy ?? []) {
-    addVote(state, group, node, outcome.acceptSentAt!, 0);
-  }
+  for (const node of accepted) addVote(state, group, node, acceptSentAt, 0);
 }

@@ -34,7 +34,7 @@ import {
 } from "../state/cluster_state.ts";
 import { isFilled } from "./blank_voters.ts";
 import { forgetEra, isPast, ownEra } from "./era.ts";
-import { noteAccepted } from "./learner.ts";
+import { hearAccepted } from "./learner.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 import { openWindow, refusalLasts, refuseAsNewcomer, refusesTakes, windowFor } from "./windows.ts";
 
@@ -215,7 +215,7 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
   const accepted = { type: "ACCEPTED", register, ballot, voterId: acceptor.voterId } as const;
   sendTo(state, from, accepted);
   for (const node of learners(state, register)) if (node !== from) sendTo(state, node, accepted);
-  noteAccepted(state, message);
+  hearAccepted(state, state.self.node, accepted, message.votersVersion);
 }
 
 /** Who may run the group of a register: they learn what is chosen as soon as the proposer does. */

@@ -8,29 +8,26 @@
  * of the agent or an administrator's command still requires a fresh read.
  */
 import { sameBallot } from "../protocol/ballot.ts";
-import type { Accept, Accepted, Ballot } from "../protocol/messages.ts";
+import type { Accepted, Ballot } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
 import type { Register, Tally } from "../state/register_state.ts";
 import { majorityOf, voteOf } from "./quorum.ts";
 
-/** The own voter has accepted: now its value and its voters are known here. */
-export function noteAccepted(
+/**
+ * Counts an acceptance, by the own voter or another one.
+ *
+ * @param votersVersion of the ACCEPT, which only the own voter can tell
+ */
+export function hearAccepted(
   state: ClusterState,
-  { register: name, ballot, ...rest }: Accept,
+  from: string,
+  message: Accepted,
+  votersVersion?: number,
 ): void {
-  const register = state.registers.get(name);
-  if (!register || name === "cluster") return;
-  const tally = tallyOf(state, register, ballot);
-  tally.votersVersion = rest.votersVersion;
-  tally.by.set(state.self.node, state.acceptor.voterId);
-  learn(state, register, tally);
-}
-
-/** Another voter says that it accepted. */
-export function hearAccepted(state: ClusterState, from: string, message: Accepted): void {
   const register = state.registers.get(message.register);
   if (!register || message.register === "cluster") return;
   const tally = tallyOf(state, register, message.ballot);
+  tally.votersVersion = votersVersion ?? tally.votersVersion;
   tally.by.set(from, message.voterId);
   learn(state, register, tally);
 }

@@ -128,7 +128,6 @@ export function handlePromise(state: ClusterState, from: string, message: Promis
   if (!found || found.attempt.phase !== "prepare") return;
   const { register, attempt } = found;
   if (!voteOf(attempt.electorate.voters, from, message.voterId)) return;
-  if (message.accepted) register.maxN = Math.max(register.maxN, message.accepted.ballot.n);
   attempt.promises.set(from, message.accepted ?? null);
   attempt.refused.delete(from);
   evaluatePromises(state, register, attempt);
@@ -138,12 +137,13 @@ export function handlePromise(state: ClusterState, from: string, message: Promis
 export function handleAccepted(state: ClusterState, from: string, message: Accepted): void {
   const found = attemptOf(state, message.register, message.ballot);
   if (!found) return hearAccepted(state, from, message);
-  if (found.attempt.phase !== "accept" || !found.attempt.proposal) return;
   const { register, attempt } = found;
+  const { phase, ballot, proposal } = attempt;
+  if (phase !== "accept" || !proposal) return;
   attempt.refused.delete(from);
   const { more, chosen } = strategyFor(state, register).accepted(attempt, from, message.voterId);
   if (more) transmit(state, register, attempt);
-  if (chosen) finishChosen(state, register, attempt);
+  if (chosen) finish(state, register, attempt, { ballot, proposal });
 }
 
 /** Takes a REFUSED. */
@@ -185,8 +185,7 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
 export function handleMinted(state: ClusterState, mint: Mint, unfit: boolean): void {
   for (const register of state.registers.values()) {
     const { attempt } = register;
-    if (!attempt || attempt.phase !== "mint") continue;
-    if (!attempt.minting.delete(mintKey(mint))) continue;
+    if (!attempt?.minting.delete(mintKey(mint))) continue;
     if (unfit) fail(state, register, attempt, "unfit");
     else if (attempt.minting.size === 0) beginAccept(state, register, attempt);
   }
@@ -207,7 +206,7 @@ function evaluatePromises(state: ClusterState, register: Register, attempt: Atte
       attempt.proposal = found.proposal;
       return beginAccept(state, register, attempt);
     case "known":
-      return finishRead(state, register, found.found);
+      return finish(state, register, attempt, found.found);
     case "restart":
       register.attempt = null;
       return start(state, register, found.voters, attempt.change);
@@ -271,33 +270,11 @@ function beginAccept(state: ClusterState, register: Register, attempt: Attempt):
   transmit(state, register, attempt);
 }
 
-function finishChosen(state: ClusterState, register: Register, attempt: Attempt): void {
+/** Ends an attempt that has shown what is chosen. */
+function finish(state: ClusterState, register: Register, attempt: Attempt, found: Found): void {
   if (isOutlived(state, register, attempt)) return fail(state, register, attempt, "votersVersion");
-  const { change, own, proposal, ballot, accepted, acceptSentAt } = attempt;
-  settle(state, register, attempt, proposal!.value, ballot);
-  state.outcomes.push(
-    own && change
-      ? {
-        register: register.name,
-        purpose: change.purpose,
-        result: "chosen",
-        acceptedBy: [...accepted],
-        acceptSentAt,
-      }
-      : { register: register.name, purpose: change?.purpose ?? null, result: "read" },
-  );
-}
-
-function finishRead(state: ClusterState, register: Register, found: Found): void {
-  const attempt = register.attempt!;
-  if (isOutlived(state, register, attempt)) return fail(state, register, attempt, "votersVersion");
-  const { change } = attempt;
   settle(state, register, attempt, found?.proposal.value ?? null, found?.ballot ?? null);
-  state.outcomes.push({
-    register: register.name,
-    purpose: change?.purpose ?? null,
-    result: "read",
-  });
+  state.outcomes.push({ register: register.name, attempt, failure: null });
 }
 
 /** A record is known chosen. */
@@ -340,7 +317,7 @@ function fail(
   state: ClusterState,
   register: Register,
   attempt: Attempt,
-  why: NonNullable<Outcome["why"]>,
+  why: NonNullable<Outcome["failure"]>,
 ): void {
   register.attempt = null;
   register.failures += 1;
@@ -362,14 +339,7 @@ function fail(
     ballot: formatBallot(attempt.ballot),
     inDoubt: register.doubt,
   });
-  const takes = accepting && granted ? proposal?.takes : undefined;
-  state.outcomes.push({
-    register: register.name,
-    purpose: change?.purpose ?? null,
-    result: "failed",
-    why,
-    ...(takes ? { refusedTakes: takes } : {}),
-  });
+  state.outcomes.push({ register: register.name, attempt, failure: why });
 }
 
 /** Goes on with an operation that only gathered promises so far, if it may now. */

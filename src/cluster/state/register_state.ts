@@ -105,19 +105,14 @@ export function createAttempt(
 /** How an operation ended. */
 export interface Outcome {
   readonly register: RegisterName;
-  /** null: a read. */
-  readonly purpose: string | null;
-  /**
-   * `chosen`: the change is known chosen. `read`: the register is known; a change on an older version
-   * ends so as well. `failed`: nothing is known; `why` says what stood in the way.
-   */
-  readonly result: "chosen" | "read" | "failed";
-  readonly why?: Refused["why"] | "timeout" | "unfit";
-  /** For `chosen`: who accepted, and when the ACCEPT was first sent. */
-  readonly acceptedBy?: readonly string[];
-  readonly acceptSentAt?: number;
-  /** For `failed` completions of a value that takes a group: from whom. */
-  readonly refusedTakes?: Takes;
+  readonly attempt: Attempt;
+  /** Why nothing is known. Null: the register is known, and an `own` proposal was chosen. */
+  readonly failure: Refused["why"] | "timeout" | "unfit" | null;
+}
+
+/** The purpose of the change that an operation got chosen; null: it only read, or failed. */
+export function chosenPurpose({ attempt, failure }: Outcome): string | null {
+  return failure === null && attempt.own ? attempt.change!.purpose : null;
 }
 
 /** What this node knows and does about one register. */
