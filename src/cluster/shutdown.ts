@@ -5,6 +5,7 @@
 import { batteryEnding } from "./groups/battery_shutdown.ts";
 import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
 import { stopTimeOf } from "./groups/stop_time.ts";
+import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
@@ -119,9 +120,7 @@ function staysFor(state: ClusterState, group: Group): number {
   });
   // Not at once: two that stop together would each rely on the other.
   if (2 * remaining.length > voters.length) return timing.keepalive;
-  const sets = Object.values(record.volumes);
-  const isSole = sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1);
-  return (isSole ? 1 : 3) * timing.deadtime;
+  return (mayBeSole(record) ? 1 : 3) * timing.deadtime;
 }
 
 /** What another node that owns the group says of itself; null: it is not heard, or there is none. */

@@ -18,14 +18,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     world: ONLY_THE_WITNESS_RETURNS,
     patches: [{
       file: ACCEPTOR,
-      before:
-        "  if (!sameRun(value.owner, owner) || value.epoch !== epoch) return false;\n  const { node",
-      after: "  const { node",
-    }, {
-      file: ACCEPTOR,
-      before:
-        "    if (sameRun(value.owner, grant) && value.epoch === grant.epoch) grants[group] = grant;",
-      after: "    grants[group] = grant;",
+      before: "record?.epoch === epoch && sameRun(record.owner, run)",
+      after: "record !== null",
     }],
   },
   {

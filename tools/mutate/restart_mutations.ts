@@ -231,7 +231,11 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     number: 220,
     name: "stays-for-a-sole-owner",
     ...LAST_OUT,
-    patches: [{ file: SHUTDOWN, before: "(isSole ? 1 : 3)", after: "(isSole ? Infinity : 3)" }],
+    patches: [{
+      file: SHUTDOWN,
+      before: "(mayBeSole(record) ? 1 : 3)",
+      after: "(mayBeSole(record) ? Infinity : 3)",
+    }],
   },
   {
     number: 221,

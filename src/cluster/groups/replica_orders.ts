@@ -9,13 +9,8 @@
  */
 import { serves, twinOf } from "../ownership/copies.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
-import {
-  type ClusterState,
-  emit,
-  isClusterRecord,
-  knownGroup,
-  note,
-} from "../state/cluster_state.ts";
+import { acceptedGroup } from "../register/own_voter.ts";
+import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 
 /** Gives the orders that apply now, at most once per keepalive. */
@@ -34,8 +29,8 @@ export function orderReplicas(state: ClusterState, group: Group): void {
  * under the name of the only good copy. So the replica is told of the take until the record is known.
  */
 function recallTake({ acceptor, replicas, self }: ClusterState, group: Group): ClusterEffect[] {
-  const value = acceptor.accepted.get(group.register)?.proposal.value;
-  if (value === undefined || isClusterRecord(value) || value.owner?.node !== self.node) return [];
+  const value = acceptedGroup(acceptor, group.register);
+  if (value?.owner?.node !== self.node) return [];
   return Object.entries(value.volumes).flatMap(([volume, { generation, upToDate }]) => {
     const replica = replicas.get(volume);
     if (replica === undefined || !upToDate.includes(replica.replicaId)) return [];

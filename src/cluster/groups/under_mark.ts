@@ -1,7 +1,6 @@
 /** The only start that needs no quorum: under a `sole` mark that a previous agent process wrote. */
-import type { GroupRecord } from "../protocol/messages.ts";
 import { isForgotten } from "../register/era.ts";
-import { acceptedCluster } from "../register/own_voter.ts";
+import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, markedRecord } from "../state/group_state.ts";
@@ -65,12 +64,8 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
  * group; and a disk that was put back to a backup bears the mark of before another replica joined.
  */
 function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
-  const known = knownGroup(state, group);
-  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value as
-    | GroupRecord
-    | undefined;
-  const record = known && known.version >= (accepted?.version ?? 0) ? known : accepted;
-  if (record === undefined || record.epoch < epoch || record.stopped) return false;
+  const record = newestAtHand(state, group);
+  if (record === null || record.epoch < epoch || record.stopped) return false;
   // The start that it tells of may never have been chosen, or a stop has followed it.
   if (record.bare) return false;
   return group.volumes.every(({ name }) => record.volumes[name]?.upToDate.length === 1);

@@ -2,6 +2,7 @@
 import { isSole } from "../groups/lease.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { factsOf, objection } from "../ownership/candidates.ts";
+import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";
 import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
@@ -68,8 +69,8 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
 
 /** Another node runs it, and has no majority but with this one. A stop in order lets it become sole first. */
 function restsOnThisVoter(state: ClusterState, group: Group): boolean {
-  const sets = Object.values(knownGroup(state, group)?.volumes ?? {});
-  const needsNone = sets.length > 0 && sets.every(({ upToDate }) => upToDate.length === 1);
+  const record = knownGroup(state, group);
+  const needsNone = record !== null && mayBeSole(record);
   const { votes, needed } = countVotes(state);
   return votes === needed && isListed(state) && !needsNone && group.phase === "idle" &&
     runsAt(state, group) !== null;

@@ -30,7 +30,7 @@ import type {
   VolumeRecord,
 } from "../protocol/messages.ts";
 import { ERA_VERSIONS, forgetEra, heardEra, ownEra } from "../register/era.ts";
-import { acceptedCluster } from "../register/own_voter.ts";
+import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { MAX_NODES } from "../../config/types.ts";
@@ -140,17 +140,14 @@ function openingRecord(
     sameRun(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.
   if (isServedAlone) return known;
-  const accepted = state.acceptor.accepted.get(group.register)?.proposal.value as
-    | GroupRecord
-    | undefined;
-  const last = known !== null && known.version >= (accepted?.version ?? 0) ? known : accepted;
+  const last = newestAtHand(state, group);
   const awaitsPromotion = Object.values(last?.volumes ?? {})
     .some(({ upToDate }) => upToDate.length === 0);
   return promotion === null || awaitsPromotion ? unpromotedRecord(state, group, last) : null;
 }
 
 /** A group without volumes may start at once. No replica of any other group counts as up to date. */
-function unpromotedRecord(state: ClusterState, group: Group, last?: GroupRecord): Opening {
+function unpromotedRecord(state: ClusterState, group: Group, last: GroupRecord | null): Opening {
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
   const volumes: Record<string, VolumeRecord> = {};
   for (const { name } of group.volumes) {
@@ -161,7 +158,7 @@ function unpromotedRecord(state: ClusterState, group: Group, last?: GroupRecord)
   const startsHere = group.volumes.length === 0 && group.config.candidates.includes(node) &&
     !before.stopped;
   const owner = startsHere ? { node, incarnation: 0 } : null;
-  const epoch = highestEpoch(state, group, last ?? null) + EPOCH_GAP;
+  const epoch = highestEpoch(state, group, last) + EPOCH_GAP;
   return { ...before, epoch, owner, volumes };
 }
 

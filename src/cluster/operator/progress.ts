@@ -1,6 +1,6 @@
 /** The progress of an administrator's command. */
 import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
-import { needsRead } from "../register/proposer.ts";
+import { readSince } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 
@@ -10,9 +10,7 @@ export function isCurrent(
   name: RegisterName,
   { at }: PendingCommand,
 ): boolean {
-  const register = state.registers.get(name)!;
-  if (register.confirmedAt < at) register.wantRead = true;
-  return !needsRead(register);
+  return readSince(state.registers.get(name)!, at);
 }
 
 /** Asks for a change of the cluster's record. */

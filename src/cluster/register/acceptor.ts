@@ -35,7 +35,7 @@ import {
 import { isFilled } from "./blank_voters.ts";
 import { forgetEra, isPast, ownEra } from "./era.ts";
 import { hearAccepted } from "./learner.ts";
-import { acceptedCluster, isListed } from "./own_voter.ts";
+import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import { openWindow, refusalLasts, refuseAsNewcomer, refusesTakes, windowFor } from "./windows.ts";
 
 /** The voter as its log left it. An empty log makes a new voter with the given id. */
@@ -302,9 +302,7 @@ export function grant(
   window: number,
 ): boolean {
   const { acceptor, now } = state;
-  const value = acceptor.accepted.get(groupRegister(group))?.proposal.value;
-  if (value === undefined || isClusterRecord(value) || !isListed(state)) return false;
-  if (!sameRun(value.owner, owner) || value.epoch !== epoch) return false;
+  if (!isListed(state) || !isAcceptedOwner(state, group, owner, epoch)) return false;
   const { node, incarnation } = owner;
   // An owner that had none for so long waits for this one with its addresses down.
   const before = acceptor.granted.get(group);
@@ -320,10 +318,14 @@ export function statedGrants(state: ClusterState): Record<string, Grant> {
   for (const [group, { grant, at }] of state.acceptor.granted) {
     if (grant.seq === 0 || state.now - at >= state.timing.deadtime) continue;
     if (grant.node === state.self.node) continue;
-    const value = state.acceptor.accepted.get(groupRegister(group))?.proposal.value;
-    if (value === undefined || isClusterRecord(value)) continue;
     // An acknowledgement after the vote for another would give a lease back that is taken.
-    if (sameRun(value.owner, grant) && value.epoch === grant.epoch) grants[group] = grant;
+    if (isAcceptedOwner(state, group, grant, grant.epoch)) grants[group] = grant;
   }
   return grants;
+}
+
+/** Whether the newest record that this voter has accepted names this run and epoch. */
+function isAcceptedOwner(state: ClusterState, group: string, run: NodeRun, epoch: number): boolean {
+  const record = acceptedGroup(state.acceptor, groupRegister(group));
+  return record?.epoch === epoch && sameRun(record.owner, run);
 }

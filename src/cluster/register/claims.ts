@@ -7,9 +7,10 @@
  */
 import type { Claim, GroupHints } from "../protocol/group_hints.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
-import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
+import type { ClusterState } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { acceptedGroup } from "./own_voter.ts";
 
 /** For so many deadtimes after a peer's return, a reunion waits for volumes to freeze or to open. */
 const PATIENCE = 2;
@@ -25,7 +26,7 @@ export function statedClaims(state: ClusterState): Pick<GroupHints, "claims" | "
   const claims: Record<string, Claim> = {};
   const lostEpochs: Record<string, number> = {};
   for (const [name, group] of state.groups) {
-    const record = acceptedRecord(state, group);
+    const record = acceptedGroup(state.acceptor, group.register);
     const claim = ownClaim(state, group);
     if (claim !== undefined) claims[name] = claim;
     else if (record !== null && record.epoch < group.epoch) lostEpochs[name] = group.epoch;
@@ -33,14 +34,9 @@ export function statedClaims(state: ClusterState): Pick<GroupHints, "claims" | "
   return { claims, ...(Object.keys(lostEpochs).length > 0 && { lostEpochs }) };
 }
 
-function acceptedRecord({ acceptor }: ClusterState, { register }: Group): GroupRecord | null {
-  const value = acceptor.accepted.get(register)?.proposal.value;
-  return value === undefined || isClusterRecord(value) ? null : value;
-}
-
 /** Undefined: the record that the own voter holds is of another node's epoch. */
 function ownClaim(state: ClusterState, group: Group): Claim | undefined {
-  const record = acceptedRecord(state, group);
+  const record = acceptedGroup(state.acceptor, group.register);
   if (record === null || takerOf(state, record) !== state.self.node) return undefined;
   const { epoch, volumes } = record;
   const reports = group.volumes.map(({ name }) => state.replicas.get(name));

@@ -1,7 +1,13 @@
-/** The list of voters according to the cluster record that the local voter accepted last. */
-import type { ClusterRecord } from "../protocol/messages.ts";
+/** The records that the local voter accepted last, and the list of voters according to them. */
+import type { ClusterRecord, GroupRecord, RegisterName } from "../protocol/messages.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
-import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  isClusterRecord,
+  knownCluster,
+  knownGroup,
+} from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
 
 /** The cluster's record as this voter accepted it last: which voters it believes in. */
 export function acceptedCluster(acceptor: Acceptor): ClusterRecord | null {
@@ -28,4 +34,17 @@ export function ownVotersVersion({ acceptor }: ClusterState): number {
  */
 export function countsForLease(state: ClusterState, votersVersion: number): boolean {
   return votersVersion <= (knownCluster(state)?.votersVersion ?? 0);
+}
+
+/** The record of a group as this voter accepted it last. It may not be chosen. */
+export function acceptedGroup({ accepted }: Acceptor, register: RegisterName): GroupRecord | null {
+  const value = accepted.get(register)?.proposal.value;
+  return value === undefined || isClusterRecord(value) ? null : value;
+}
+
+/** The newest record of a group that is at hand without a quorum, whether known or only accepted. */
+export function newestAtHand(state: ClusterState, group: Group): GroupRecord | null {
+  const known = knownGroup(state, group);
+  const accepted = acceptedGroup(state.acceptor, group.register);
+  return known !== null && known.version >= (accepted?.version ?? 0) ? known : accepted;
 }

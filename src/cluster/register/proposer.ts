@@ -51,6 +51,12 @@ export function needsRead(register: Register): boolean {
     register.heardVersion > (register.known.record?.version ?? 0);
 }
 
+/** Whether a quorum has shown the register's value since that time. Asks for a read if none has. */
+export function readSince(register: Register, since: number): boolean {
+  if (register.confirmedAt < since) register.wantRead = true;
+  return !needsRead(register);
+}
+
 /** Whether an operation may start now. */
 export function isFree(state: ClusterState, register: Register): boolean {
   return register.attempt === null && state.now >= register.notBefore;

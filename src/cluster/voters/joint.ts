@@ -4,12 +4,7 @@ import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
 import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
-
-/** Whether an operation of a pair that began then is as good as one that begins now. */
-function isTogether(state: ClusterState, began: number): boolean {
-  const { togetherSince } = state.pair;
-  return togetherSince !== null && began >= togetherSince;
-}
+import type { Register } from "../state/register_state.ts";
 
 /** Keeps {@linkcode Pair}, and asks for the reads that make a node joint, or bring two parted ones together. */
 export function drivePair(state: ClusterState): void {
@@ -42,7 +37,7 @@ export function drivePair(state: ClusterState): void {
     return;
   }
   const together = !alone && isAlive(peer) && peer.heartbeat !== null;
-  if (quorum === "survivor" && together) readSince(state, peer.aliveSince);
+  if (quorum === "survivor" && together) readJointly(state.registers.values(), peer.aliveSince);
   if (pair.joint || record.solo !== undefined) return;
   const cluster = state.registers.get("cluster")!;
   if (pair.togetherSince === null) {
@@ -50,13 +45,10 @@ export function drivePair(state: ClusterState): void {
     else if (together) cluster.wantRead = true;
     return;
   }
-  let missing = false;
-  for (const register of state.registers.values()) {
-    if (register.name === "cluster" || isTogether(state, register.jointAt)) continue;
-    missing = true;
-    if (together) register.wantRead = true;
-  }
-  if (!missing) becomeJoint(state, peer);
+  const since = pair.togetherSince;
+  const groups = [...state.registers.values()].filter((register) => register !== cluster);
+  if (together) readJointly(groups, since);
+  if (groups.every(({ jointAt }) => jointAt >= since)) becomeJoint(state, peer);
 }
 
 /** Said once: what this node lacks, and who can tell it. */
@@ -76,8 +68,8 @@ function noteBehind(state: ClusterState): void {
 }
 
 /** After a silence nothing is decided before both have shown each other what they decided alone. */
-function readSince(state: ClusterState, time: number): void {
-  for (const register of state.registers.values()) {
+function readJointly(registers: Iterable<Register>, time: number): void {
+  for (const register of registers) {
     if (register.jointAt < time) register.wantRead = true;
   }
 }

@@ -8,8 +8,8 @@
 import type { ClusterRecord, Voter } from "../protocol/messages.ts";
 import { unfitFor } from "../protocol/versions.ts";
 import { answersNeeded, isHolder } from "../register/blank_voters.ts";
-import { saidVoterId } from "../register/electorate.ts";
-import { needsRead } from "../register/proposer.ts";
+import { isHeard, saidVoterId } from "../register/electorate.ts";
+import { readSince } from "../register/proposer.ts";
 import { majorityOf, voteOf } from "../register/quorum.ts";
 import { formerOf } from "../register/voter_swap.ts";
 import { newcomerWindow } from "../register/windows.ts";
@@ -66,7 +66,7 @@ function nextStep(state: ClusterState, record: ClusterRecord): Step | null {
   const absent = target.filter((name) => !voters.some(({ node }) => node === name));
   const comes = absent.map((node) => newVoterOn(state, record, node)).find(Boolean);
   const extra = voters.filter(({ node }) => !target.includes(node));
-  const silent = extra.find(({ node, voterId }) => saidVoterId(state, node) !== voterId);
+  const silent = extra.find((voter) => !isHeard(state, voter));
   // An odd list that exchanged a working voter for a blank one would not survive one more failure:
   // the new voter joins first. An even list survives as many failures with one voter less.
   const isEven = voters.length % 2 === 0 && voters.length > 2;
@@ -99,11 +99,11 @@ function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): V
 
 /** Whether the voters that are heard can read every register after the step, while the new one is blank. */
 function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Step): boolean {
-  const isHeard = ({ node, voterId }: Voter) => saidVoterId(state, node) === voterId;
   const stay = voters.filter((voter) => voter !== step.goes);
-  const filled = stay.filter((voter) => isHeard(voter) && hasRegisters(state, voter)).length;
+  const heard = stay.filter((voter) => isHeard(state, voter));
+  const filled = heard.filter((voter) => hasRegisters(state, voter)).length;
   // The working voter is what lets the cluster survive a failure until the blank one is filled.
-  if (step.goes && isHeard(step.goes) && filled < stay.filter(isHeard).length) return false;
+  if (step.goes && isHeard(state, step.goes) && filled < heard.length) return false;
   const blank = step.comes === undefined ? 0 : 1;
   const size = stay.length + blank;
   return filled >= majorityOf(size) || filled + blank >= answersNeeded(size);
@@ -128,8 +128,7 @@ function readGroupsSince(state: ClusterState, since: number): boolean {
   const registers = [...state.groups.values()].map(({ register }) =>
     state.registers.get(register)!
   );
-  for (const register of registers) if (register.confirmedAt < since) register.wantRead = true;
-  return !registers.some(needsRead);
+  return registers.filter((register) => !readSince(register, since)).length === 0;
 }
 
 function recordAfter(record: ClusterRecord, { comes, goes }: Step): ClusterRecord {
