@@ -155,15 +155,20 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
     case "standby":
       return standby(state, pending, command);
     case "move":
-      return withGroup(state, command.group, (group) => move(state, pending, group, command.to));
+      return withRecord(
+        state,
+        pending,
+        command,
+        (group) => move(state, pending, group, command.to),
+      );
     case "unmove":
-      return withGroup(state, command.group, (group) => unmove(state, pending, group));
+      return withRecord(state, pending, command, (group) => unmove(state, pending, group));
     case "maintenance":
       return maintenance(state, pending, command);
     case "push":
       return push(state, pending, command.hash);
     case "cleanup":
-      return withGroup(state, command.group, (group) => cleanup(state, pending, group));
+      return withRecord(state, pending, command, (group) => cleanup(state, pending, group));
     case "stop":
     case "start":
       return withGroup(state, command.group, (group) => stopOrStart(state, pending, group));
@@ -185,6 +190,19 @@ function withGroup(state: ClusterState, name: string, then: (group: Group) => Pr
   if (group) return then(group);
   const names = [...state.groups.keys()].join(", ");
   return { done: true, error: `there is no group ${name}; the configuration has ${names}` };
+}
+
+/** Continues once the group's record is at least as new as the command. */
+function withRecord(
+  state: ClusterState,
+  pending: PendingCommand,
+  command: { readonly group: string },
+  then: (group: Group) => Progress,
+): Progress {
+  return withGroup(state, command.group, (group) => {
+    if (!isCurrent(state, group.register, pending)) return "waiting";
+    return then(group);
+  });
 }
 
 function standby(
@@ -257,7 +275,6 @@ function move(
 ): Progress {
   const { name } = group.config;
   const record = knownGroup(state, group);
-  if (!isCurrent(state, group.register, pending)) return "waiting";
   if (state.maintenance) {
     const error = 'groups cannot be moved in maintenance mode. Run "bascule maintenance off" first';
     return refuse(state, pending, error);
@@ -326,7 +343,6 @@ function rankTargets(state: ClusterState, group: Group): Ranked[] {
 }
 
 function unmove(state: ClusterState, pending: PendingCommand, group: Group): Progress {
-  if (!isCurrent(state, group.register, pending)) return "waiting";
   const record = knownGroup(state, group);
   const { wanted, ...rest }: Partial<GroupRecord> = record ?? {};
   // Whatever was asked for since counts.
@@ -338,7 +354,6 @@ function unmove(state: ClusterState, pending: PendingCommand, group: Group): Pro
 }
 
 function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Progress {
-  if (!isCurrent(state, group.register, pending)) return "waiting";
   const record = knownGroup(state, group);
   if (record === null) {
     group.failed = null;

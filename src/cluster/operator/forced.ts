@@ -25,7 +25,7 @@ import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { lend } from "../voters/fencing.ts";
 import { beginEra } from "./new_era.ts";
-import { isCurrent } from "./progress.ts";
+import { isCurrent, refuse } from "./progress.ts";
 import { failureText } from "../protocol/wording.ts";
 
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
@@ -279,8 +279,4 @@ function holdsAll(replicas: Heartbeat["replicas"], record: GroupRecord): boolean
   return Object.entries(record.volumes).every(([volume, { upToDate }]) =>
     upToDate.includes(replicas[volume]?.replicaId ?? "")
   );
-}
-
-function refuse(error: string): Progress {
-  return { done: true, error };
 }

@@ -23,3 +23,8 @@ export function clusterChange(
   const draft = () => ({ proposal: { value }, mints: [] });
   return { register: "cluster", change: { purpose, baseVersion: record.version, draft } };
 }
+
+/** Ends a command with an error. */
+export function refuse(error: string): Progress {
+  return { done: true, error };
+}

@@ -8,6 +8,7 @@ import {
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
+import { refuse } from "./progress.ts";
 
 /** Begins the shutdown. The command is answered when the other nodes have begun theirs. */
 export function shutDown(
@@ -32,8 +33,4 @@ export function shutDown(
     `${self.node} is shutting down, but ${others} did not follow and may take over its groups. ` +
       `An agent of an earlier version does not follow. Run "systemctl stop bascule" on ${others}`,
   );
-}
-
-function refuse(error: string): Progress {
-  return { done: true, error };
 }

@@ -14,7 +14,7 @@ import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_st
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
-import { isCurrent } from "./progress.ts";
+import { isCurrent, refuse } from "./progress.ts";
 
 /** Records the word, and waits until it is carried out. */
 export function stopOrStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
@@ -94,8 +94,4 @@ function awaitStart(state: ClusterState, pending: PendingCommand, group: Group):
 function isHopeless(state: ClusterState, pending: PendingCommand, group: Group): boolean {
   if (canCome(state, group)) pending.hopeAt = state.now;
   return state.now - pending.hopeAt >= state.timing.deadtime;
-}
-
-function refuse(error: string): Progress {
-  return { done: true, error };
 }

@@ -10,7 +10,8 @@ import type { NodeFacts, OwnershipInput } from "./input.ts";
 /**
  * What keeps the replica of a node from taking, as the end of a sentence about the node; null:
  * nothing. A member is recognised by replica id and generation in its superblock, never by the
- * node's name: a blank disk or a restored snapshot in a member's place is none.
+ * node's name: a blank disk or a restored snapshot in a member's place is none. The record must
+ * name the volume, see `record_volumes.ts`.
  */
 export function replicaFitness(
   input: OwnershipInput,
@@ -26,10 +27,7 @@ export function replicaFitness(
   if (twin !== null) {
     return `has the same replica ID for volume ${name} as ${twin} (one disk is a copy)`;
   }
-  const members = record.volumes[name];
-  if (members === undefined) {
-    return `cannot use volume ${name}, which the cluster state does not list for the group`;
-  }
+  const members = record.volumes[name]!;
   if (!members.upToDate.includes(replica.replicaId)) {
     return `has no up-to-date replica of volume ${name}`;
   }

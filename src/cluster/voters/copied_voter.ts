@@ -28,7 +28,7 @@ export function copiedVoter(
   const value = record?.kind === "accept" ? record.proposal.value : undefined;
   if (value === undefined || !isClusterRecord(value)) return null;
   const listed = value.voters.filter(({ voterId }) => voterId === identity);
-  if (listed.length === 0 || listed.some(({ node }) => node === self)) return null;
+  if (listed.some(({ node }) => node === self)) return null;
   const owner = listed.find(({ node }) => nodes.some(({ name }) => name === node));
   return owner === undefined
     ? null
