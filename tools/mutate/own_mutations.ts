@@ -218,12 +218,13 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     seeds: 200,
     patches: [{
       file: "src/cluster/groups/lifecycle.ts",
-      before: "  if (ownEpoch && markHolds(state, group, record)) return;\n",
+      before:
+        "  if (ownEpoch && group.underMark && record.owner?.node === state.self.node) return;\n",
       after: "",
     }, {
       file: "src/cluster/groups/lifecycle.ts",
       before: "!(ownEpoch && mine)",
-      after: "!(ownEpoch && (mine || markHolds(state, group, record)))",
+      after: "!(ownEpoch && (mine || group.underMark && record.owner?.node === state.self.node))",
     }],
   },
   {

@@ -210,7 +210,7 @@ function followRecord(state: ClusterState, group: Group): void {
   const mine = sameRun(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
   // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
-  if (ownEpoch && markHolds(state, group, record)) return;
+  if (ownEpoch && group.underMark && record.owner?.node === state.self.node) return;
   const fresh = record.version > (group.followed?.version ?? 0);
   if (fresh) {
     watchArrival(state, group, record);
@@ -238,11 +238,6 @@ function tellRecord(state: ClusterState, group: Group, record: GroupRecord): voi
     .filter(([volume]) => group.volumes.some(({ name }) => name === volume));
   const told = { ...record, volumes: Object.fromEntries(own) };
   emit(state, { type: "record", group: group.config.name, record: told });
-}
-
-/** The marked epoch is an earlier run's: its record names that run and is to be taken again. */
-function markHolds(state: ClusterState, group: Group, record: GroupRecord): boolean {
-  return group.underMark && record.owner?.node === state.self.node;
 }
 
 function beginLife(state: ClusterState, group: Group, record: GroupRecord): void {
