@@ -1,10 +1,17 @@
 /** The state of the core as plain data, for `status`, the status page and tests. */
-import { gatherFacts, isComingUp, ownReplicas, statedUnready } from "./groups/facts.ts";
+import {
+  gatherFacts,
+  gatherStanding,
+  isComingUp,
+  ownReplicas,
+  statedUnready,
+} from "./groups/facts.ts";
 import { ownerLostSince } from "./groups/lease.ts";
-import { withTies } from "./groups/places.ts";
+import { isUnread, withTies } from "./groups/places.ts";
 import { says } from "./groups/whereabouts.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
+import { decideByStanding } from "./ownership/decide.ts";
 import type { Decision } from "./protocol/decision.ts";
 import type {
   AgentPhase,
@@ -30,7 +37,7 @@ import {
   knownGroup,
   protocolInForce,
 } from "./state/cluster_state.ts";
-import { type Group, isServing } from "./state/group_state.ts";
+import { type Group, isLeaving, isServing } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
 import { failureText } from "./protocol/wording.ts";
@@ -321,12 +328,16 @@ function decisionNow(state: ClusterState, group: Group, now: number): Decision {
     const text = `The group is suspended on ${state.self.node}, because its lease has expired`;
     return { ...decision, why: { rule: "frozen", text, known: decision.why.known } };
   }
-  const register = state.registers.get(group.register);
-  if (group.phase === "idle" && register?.known === null && !hasQuorum(state)) {
+  if (hasQuorum(state) || isLeaving(group)) return decision;
+  // Nothing is decided while a register awaits its read, so a decision can outlast the quorum.
+  if (group.phase === "idle" && isUnread(state, group)) {
     const text = "No quorum, so the state of the group is unknown";
     return { action: "wait", why: { rule: "no-quorum", text, known: {} } };
   }
-  return decision;
+  return decideByStanding({
+    ...gatherStanding(state, group),
+    sole: group.leaseUntil === Infinity,
+  })!;
 }
 
 function groupStateOf(

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
+import { reason } from "./operator.ts";
 import { leaveAlone, members, settled } from "./promoted_world.ts";
 import { World } from "./world.ts";
 
@@ -221,4 +222,16 @@ Deno.test("a peer that ran alone and was confirmed off does not run a second cop
   world.watch = null;
   world.crash("a");
   world.until("b takes over", () => world.owner() === "b", 20 * DEADTIME);
+});
+
+Deno.test("a node that loses its quorum during a take gives that as its reason", () => {
+  const world = withoutVolume();
+  world.crash("a");
+  world.run(DEADTIME / 2);
+  // The witness promises, and fails before it has accepted.
+  world.delay = [20, 20];
+  const register = world.node("b").state!.registers.get("group:web")!;
+  world.until("b proposes", () => register.attempt?.phase === "accept", 2 * DEADTIME);
+  lose(world, "w");
+  assert.match(reason(world, "b"), /^No quorum/);
 });
