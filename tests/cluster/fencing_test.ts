@@ -334,3 +334,16 @@ Deno.test("fencing: the only good replica is not fenced for a group that has fai
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), "a");
 });
+
+Deno.test("fencing: failed attempts do not delay the next fence once the peer has returned", () => {
+  const world = settled();
+  world.fenceDevice = () => FENCE_FAILS;
+  world.cut("a", ["b"]);
+  world.until("b has failed often", () => noted(world, "b", "fence-failed") === 6, 60 * DEADTIME);
+  world.heal();
+  world.fenceDevice = () => FENCE_WORKS;
+  world.run(5 * DEADTIME);
+  assert.deepEqual([world.owner(), members(world, "b").length], ["a", 2]);
+  world.crash("a");
+  world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
+});

@@ -48,11 +48,7 @@ export function driveFencing(state: ClusterState): void {
   }
   if (fencing.pending !== null) return watchPending(state, fencing.pending);
   if (isLent(state, record, peer)) return becomeSolo(state, record, peer);
-  if (answers(peer, state.timing)) {
-    fencing.failures = 0;
-    fencing.detail = "";
-    return;
-  }
+  if (answers(peer, state.timing)) return forgetFailures(state);
   if (state.now >= Math.max(fenceTime(state, peer), fencing.retryAt)) {
     const why = isAlive(peer) ? "does not receive its heartbeats" : "has stopped responding";
     order(state, peer, why);
