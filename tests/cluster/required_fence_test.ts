@@ -170,3 +170,19 @@ Deno.test("any agent may crash at any time of a fenced failover, and the disk is
     }
   }
 });
+
+Deno.test("a fence whose target has been removed from the cluster does not block later fences", () => {
+  const world = started(fenced({ volume: false, nodes: ["a", "b", "c", "w"] }));
+  world.fenceDevice = () => ({ ...FENCE_FAILS, answersAt: 15 * DEADTIME });
+  world.crash("a");
+  world.until("b and c are fencing", () => logged(world, "fence") === 2, 5 * DEADTIME);
+  assert.equal(execute(world, "b", { type: "confirmOff", node: "a" }), null);
+  assert.ok(runsAndStays(world, ["web"], DEADTIME));
+  const nodes = ["b", "c", "w"];
+  world.copy({ ...fenced({ volume: false, nodes, prefer: ["b"] }), hash: "smaller" }, nodes);
+  assert.equal(execute(world, "b", { type: "push", hash: "smaller" }), null);
+  world.run(15 * DEADTIME);
+  world.fenceDevice = () => FENCE_WORKS;
+  world.crash("b");
+  world.until("c serves", () => world.owner() === "c", 5 * DEADTIME);
+});

@@ -114,7 +114,7 @@ export function handleFenced(
   const { pending } = fencing;
   const peer = state.membership.peers.get(node);
   const isLast = fencing.attempt === attempt && fencing.target === node;
-  if (pending === null || !isLast || peer === undefined) return;
+  if (pending === null || !isLast) return;
   fencing.pending = null;
   const known = { attempt, tookMs: now - pending.at, detail };
   if (!confirmed) {
@@ -126,7 +126,8 @@ export function handleFenced(
     return note(state, "error", "fence-failed", text, known, { node });
   }
   forgetFailures(state);
-  if (state.config.cluster.quorum === "majority") {
+  // A push may have removed the node meanwhile, and then it has no vote to lend.
+  if (state.config.cluster.quorum === "majority" || peer === undefined) {
     markFenced(state, pending.epochs);
     return note(state, "warning", "fence-confirmed", `${node} was fenced`, known, { node });
   }
