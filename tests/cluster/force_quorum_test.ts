@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
 import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
-import { reason } from "./operator.ts";
+import { reason, runsAndStays, started, submit } from "./operator.ts";
 import { leaveAlone, members, settled } from "./promoted_world.ts";
 import { World } from "./world.ts";
 
@@ -234,4 +234,24 @@ Deno.test("a node that loses its quorum during a take gives that as its reason",
   world.until("b proposes", () => register.attempt?.phase === "accept", 2 * DEADTIME);
   lose(world, "w");
   assert.match(reason(world, "b"), /^No quorum/);
+});
+
+Deno.test("a cleanup ends bans and searches although a new era has reset its count", () => {
+  const world = started(makeConfig({ groups: ["app"] }));
+  const cleanup = { type: "cleanup", group: "app" } as const;
+  assert.equal(ask(world, "b", cleanup), null);
+  assert.equal(ask(world, "b", { type: "move", group: "app" }), null);
+  world.event("b", { type: "failed", group: "app", reason: "it exited" });
+  world.run(DEADTIME);
+  world.mayLose();
+  lose(world, "a", "w");
+  assert.equal(ask(world, "b", { type: "promote", group: "web" }), null);
+  for (const node of ["a", "w"]) world.start(node);
+  world.until("all vote", () => votes(world, "b") === 3, 8 * DEADTIME);
+  assert.ok(runsAndStays(world, ["app"], 5 * DEADTIME));
+  submit(world, "b", cleanup);
+  const group = world.node("b").state!.groups.get("app")!;
+  world.delay = [20, 20];
+  world.until("b searches", () => group.search !== null, DEADTIME);
+  assert.equal(group.failed, null);
 });

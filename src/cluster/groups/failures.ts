@@ -64,6 +64,10 @@ export function clearFailure(state: ClusterState, group: Group): void {
   if (cleanups > group.cleanups) {
     group.cleanups = cleanups;
     group.cleanedIn = record!.version;
+  } else if (record !== null && cleanups < group.cleanups) {
+    // A new era or a reunion has set the count back, and the next cleanup must still exceed it.
+    group.cleanups = cleanups;
+    group.failed &&= { ...group.failed, cleanups };
   }
   const { failed } = group;
   if (failed === null) {
