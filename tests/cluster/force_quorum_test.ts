@@ -255,3 +255,22 @@ Deno.test("a cleanup ends bans and searches although a new era has reset its cou
   world.until("b searches", () => group.search !== null, DEADTIME);
   assert.equal(group.failed, null);
 });
+
+for (const [stopped, promoted] of [["app", "web"], ["web", "web"], ["web", "app"]] as const) {
+  Deno.test(`the stopped group ${stopped} stays stopped when ${promoted} is promoted without a quorum`, () => {
+    const world = started(makeConfig({ groups: ["app"] }));
+    assert.equal(ask(world, "b", { type: "stop", group: stopped }), null);
+    world.run(DEADTIME);
+    world.mayLose();
+    lose(world, "a", "b", "w");
+    world.start("b");
+    world.run(DEADTIME);
+    world.watch = () => assert.equal(world.owner(stopped), null);
+    assert.equal(ask(world, "b", { type: "promote", group: promoted }), null);
+    for (const node of ["a", "w"]) world.start(node);
+    world.run(12 * DEADTIME);
+    world.watch = null;
+    assert.equal(ask(world, "b", { type: "start", group: stopped }), null);
+    assert.ok(runsAndStays(world, ["web", "app"], DEADTIME));
+  });
+}

@@ -10,8 +10,8 @@ export const VOTER_MUTATIONS: readonly Mutation[] = [
     test: "tests/cluster/force_quorum_test.ts",
     patches: [{
       file: "src/cluster/operator/new_era.ts",
-      before: "  return promotion === null || awaitsPromotion ?",
-      after: "  return promotion === null && group.volumes.length === 0 || awaitsPromotion ?",
+      before: "  if (promotion === null || awaitsPromotion)",
+      after: "  if (promotion === null && group.volumes.length === 0 || awaitsPromotion)",
     }],
   },
   {

@@ -143,7 +143,9 @@ function openingRecord(
   const last = newestAtHand(state, group);
   const awaitsPromotion = Object.values(last?.volumes ?? {})
     .some(({ upToDate }) => upToDate.length === 0);
-  return promotion === null || awaitsPromotion ? unpromotedRecord(state, group, last) : null;
+  if (promotion === null || awaitsPromotion) return unpromotedRecord(state, group, last);
+  // Only a record can keep the group stopped. Volumes that it omits are taken as for a first record.
+  return last?.stopped ? { ...unpromotedRecord(state, group, last), volumes: {} } : null;
 }
 
 /** A group without volumes may start at once. No replica of any other group counts as up to date. */
@@ -164,8 +166,8 @@ function unpromotedRecord(state: ClusterState, group: Group, last: GroupRecord |
 
 /** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
 function promotedRecord(state: ClusterState, group: Group, lineage: string): Opening {
-  const known = knownGroup(state, group);
-  const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = known ?? {};
+  const last = newestAtHand(state, group);
+  const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
   const replicas = ownReplicas(state);
   const volumes: Record<string, VolumeRecord> = {};
   for (const { name } of group.volumes) {
@@ -173,6 +175,6 @@ function promotedRecord(state: ClusterState, group: Group, lineage: string): Ope
     volumes[name] = { generation, upToDate: [replicaId] };
   }
   const owner = { node: state.self.node, incarnation: 0 };
-  const epoch = highestEpoch(state, group, known) + EPOCH_GAP;
+  const epoch = highestEpoch(state, group, last) + EPOCH_GAP;
   return { ...before, epoch, owner, volumes, lineage };
 }
