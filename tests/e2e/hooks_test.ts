@@ -1,34 +1,43 @@
 /** Hooks follow the roles and the problems of real agents, and never delay them. */
 import assert from "node:assert/strict";
-import { withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 
-e2eTest(
-  "hooks report roles and problems, and a hanging hook delays no failover",
-  [],
-  () =>
-    withCluster({}, async (cluster) => {
-      const { alpha, beta, witness, network } = cluster;
-      const file = `${network.directory}/told`;
-      Deno.writeTextFileSync(file, "");
-      const record =
-        `command = ["/bin/sh", "-c", "echo $BASCULE_NODE $BASCULE_GROUP$BASCULE_PROBLEM $BASCULE_EVENT >>${file}"]`;
-      const told = (prefix: string) =>
-        Deno.readTextFileSync(file).split("\n").filter((line) => line.startsWith(prefix))
-          .map((line) => line.split(" ")[2]).join(" ");
-      const expect = (prefix: string, events: RegExp) =>
-        cluster.until(`${prefix}: ${events}`, () => events.test(told(prefix)));
-      cluster.reconfigure([
-        "[groups.web]",
-        `[notify]\ndelay = "1s"\n[hooks]
+/** Starts the cluster with hooks, and returns functions that read what they have recorded. */
+async function start(cluster: Cluster) {
+  const { network } = cluster;
+  const file = `${network.directory}/told`;
+  Deno.writeTextFileSync(file, "");
+  const record =
+    `command = ["/bin/sh", "-c", "echo $BASCULE_NODE $BASCULE_GROUP$BASCULE_PROBLEM $BASCULE_EVENT >>${file}"]`;
+  const told = (prefix: string) =>
+    Deno.readTextFileSync(file).split("\n").filter((line) => line.startsWith(prefix))
+      .map((line) => line.split(" ")[2]).join(" ");
+  const expect = (prefix: string, events: RegExp) =>
+    cluster.until(`${prefix}: ${events}`, () => events.test(told(prefix)));
+  cluster.reconfigure([
+    "[groups.web]",
+    `[notify]\ndelay = "1s"\n[hooks]
       role = { on = ["active", "passive", "fault", "shutdown"], ${record} }
       lost = { on = ["problem", "resolved"], problems = ["node-unreachable"], ${record} }
       hangs = { on = ["passive"], nodes = ["beta"], command = ["/bin/sleep", "600"], timeout = "10m" }
       [groups.web]`,
-      ]);
-      await cluster.start();
-      await expect("alpha web", /^(passive )?active$/);
-      await expect("beta web", /^passive$/);
+  ]);
+  await cluster.start();
+  await expect("alpha web", /^(passive )?active$/);
+  await expect("beta web", /^passive$/);
+  return { told, expect };
+}
+
+e2eTest(
+  "a restart repeats no hook, and a pushed hook runs and can fail",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha, witness } = cluster;
+      // A loaded machine can need several seconds for a restart in place.
+      cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
+      const { told } = await start(cluster);
       const first = told("alpha web");
 
       await must(alpha.command("restart"));
@@ -42,7 +51,16 @@ e2eTest(
           id === "hook-failed:alpha:slow"
         ) === true);
       assert.equal(told("alpha web"), first, "neither a restart nor a push repeats a hook");
+    }),
+);
 
+e2eTest(
+  "hooks report roles and problems, and a hanging hook delays no failover",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha, beta, network } = cluster;
+      const { told, expect } = await start(cluster);
       await network.plug("alpha", false);
       await cluster.waitForOwner(beta);
       await expect("alpha web", /active fault/);
