@@ -5,6 +5,7 @@ export type ResourceConfig =
   | VolumeResource
   | MountResource
   | IpResource
+  | RouteResource
   | ProcessResource
   | CommandResource
   | SystemdResource
@@ -71,6 +72,27 @@ export interface IpResource extends ResourceBase {
   readonly family: 4 | 6;
   /** One name, or one by node. Default: the interface that has an address in the same network. */
   readonly interface?: string | Readonly<Record<string, string>>;
+  /** A whole label such as `eth0:web`, or only the part after the colon. */
+  readonly label?: string;
+  /** The virtual MAC address, in lower case. */
+  readonly mac?: string;
+  /** The number of announcements that immediately follow a start. */
+  readonly announceCount?: number;
+  /** The longest time between two announcements. */
+  readonly announceInterval?: number;
+}
+
+/** `"route:NETWORK via GATEWAY"` or a table. It has a gateway, an interface or both. */
+export interface RouteResource extends ResourceBase {
+  readonly kind: "route";
+  /** `ADDRESS/PREFIX`. */
+  readonly destination: string;
+  readonly gateway?: string;
+  readonly interface?: NonNullable<IpResource["interface"]>;
+  readonly source?: string;
+  readonly metric?: number;
+  /** Absent means the main table. */
+  readonly table?: number;
 }
 
 /** `"systemd:UNIT"`. */

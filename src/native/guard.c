@@ -70,7 +70,8 @@ static int has_several_processors(void) {
  * nothing outside the frozen cgroup, the rest of the work is not urgent at all.
  */
 static long freeze(void) {
-    if (LOAD(frozen_at) == 0) {
+    int is_first = LOAD(frozen_at) == 0;
+    if (is_first) {
         is_contained = 0;
         STORE(frozen_at, now());
         STORE(freezes, LOAD(freezes) + 1);
@@ -78,6 +79,8 @@ static long freeze(void) {
     is_cgroup_frozen = set_frozen(CGROUP, "1");
     block_starts(1);
     take_script_addresses();
+    /* Routes and interfaces do not expire as addresses do. The agent restores them with the lease. */
+    if (is_first && LOAD(until) <= now()) send_prepared(WITHDRAWAL);
     long count = 0, before, rounds = 10;
     /* On a single processor, an agent that spins would keep a lower priority from running. */
     int gives_way = is_cgroup_frozen && next_entry(UNIT, NULL) == NULL && has_several_processors();
@@ -116,7 +119,10 @@ static void await_request(long systemctl) {
 static void fire(int is_orphan) {
     STORE(fired_at, now());
     set_frozen(CGROUP, "1");
-    if (is_orphan) remove_addresses();
+    if (is_orphan) {
+        send_prepared(ADDRESS);
+        send_prepared(WITHDRAWAL);
+    }
     STORE(killed, freeze());
     /* Only the processes found so far are killed, so that systemd can run ExecStopPost=. */
     if (!is_contained) search(OF_UNIT, SIGKILL, 0);

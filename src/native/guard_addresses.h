@@ -29,10 +29,10 @@ static void send_to_kernel(const void *message, size_t size) {
     CALL(close, fd);
 }
 
-/* The addresses of "ip" resources. */
-static void remove_addresses(void) {
+/* Sends the messages that the agent has prepared for "ip" and "route" resources. */
+static void send_prepared(enum entry kind) {
     char message[128];
-    EACH(ADDRESS, hex) send_to_kernel(message, from_hex(hex, message, sizeof message));
+    EACH(kind, hex) send_to_kernel(message, from_hex(hex, message, sizeof message));
 }
 
 /* On the loopback interface an address is harmless, and LVS direct routing requires it. */

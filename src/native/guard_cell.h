@@ -50,6 +50,7 @@ enum entry {
     START_BLOCK = 'B', /* a file whose existence keeps a unit from starting */
     SYSTEMCTL = 'S',
     ADDRESS = 'A',     /* RTM_DELADDR in hexadecimal */
+    WITHDRAWAL = 'W',  /* RTM_DELROUTE or RTM_SETLINK in hexadecimal */
     SCRIPT_ADDRESS = 'I', /* an IP address in hexadecimal */
     REFUGE = 'R',      /* a cgroup for the guard itself */
 };

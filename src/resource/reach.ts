@@ -28,6 +28,8 @@ export interface Reach {
   addUnit(resource: string, unit: UnitPlace): void;
   /** An address is up for it. */
   addAddress(resource: string, kept: KeptAddress): void;
+  /** The guard sends this rtnetlink message when the lease expires. */
+  addWithdrawal(resource: string, message: Uint8Array): void;
   /** A script is about to add this address for the resource. */
   addScriptAddress(resource: string, address: string): void;
   /** The script has removed its address. */

@@ -30,6 +30,9 @@ export interface KeptAddress {
   readonly address: string;
   readonly prefix: number;
   readonly on: NetworkInterface;
+  readonly label?: string | undefined;
+  /** The metric of the route to its network. */
+  readonly metric?: number | undefined;
 }
 
 /** The addresses that groups have had on this machine, across runs of the agent and boots. */
@@ -100,7 +103,7 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
   // those of the node itself, replication among them, would break when the address moves.
   const isIpv6 = address.includes(":");
   const lifetimes = { validLifetime: lifetime, ...(isIpv6 && { preferredLifetime: 0 }) };
-  addAddress(on.index, address, prefix, lifetimes);
+  addAddress(on.index, address, prefix, { ...lifetimes, label: kept.label, metric: kept.metric });
   for (const { entry, on: its } of strange) {
     if (its.index !== on.index || entry.prefix !== prefix) remove(its, address, entry.prefix);
   }

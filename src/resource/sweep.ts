@@ -7,6 +7,10 @@ import { endMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup, within } from "./process/process_group.ts";
 import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
 import { withinUnstalled } from "./systemd/stalls.ts";
+import { deleteRoute } from "../os/net/routes.ts";
+import { sweepVirtualMac } from "./virtual_mac.ts";
+
+const LEFT = "which the previous agent process left";
 
 /** What was found and taken away, one sentence each, for the journal. */
 export interface Swept {
@@ -24,7 +28,7 @@ export function allSwept(sweeps: readonly Swept[]): Swept {
 }
 
 /** What is to be known of a group whose leftovers are swept. */
-export type SweepContext = Pick<ResourceContext, "addressLifetime" | "addresses" | "log">;
+export type SweepContext = Pick<ResourceContext, "addressLifetime" | "addresses" | "log" | "group">;
 
 /**
  * Removes the addresses of an earlier agent from this machine, and KILLs its supervised processes: those of the
@@ -42,6 +46,10 @@ export async function sweepLeftovers(
     try {
       if (resource.kind === "ip") {
         removed.push(...sweepIp(resource, context));
+        const links = resource.mac ? await sweepVirtualMac(context.group, resource.mac) : [];
+        removed.push(...links.map((name) => `removed interface ${name}, ${LEFT}`));
+      } else if (resource.kind === "route") {
+        if (deleteRoute(resource)) removed.push(`removed ${resource.id}, ${LEFT}`);
       } else if (resource.kind === "process") {
         const pids = await endMarked(resource.id, instance);
         if (pids.length === 0) continue;

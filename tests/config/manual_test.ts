@@ -69,6 +69,7 @@ const RESOURCES: Readonly<Record<string, Value>> = {
   volume: { volume: '"data"' },
   mount: { path: '"/srv"' },
   ip: { address: '"192.0.2.3/24"' },
+  route: { destination: '"default"', gateway: '"192.0.2.254"' },
   process: { name: '"web"', command: program, health: program },
   command: { name: '"web"', start: program, stop: program, status: program },
   systemd: { unit: '"nginx"' },

@@ -17,8 +17,8 @@ async function run(...command: string[]): Promise<string> {
   return said;
 }
 
-/** One scenario of ip_scenarios.ts in a namespace of its own; needs root. */
-function scenario(name: string): void {
+/** One scenario of a script in a namespace of its own; needs root. */
+function scenario(name: string, file = "ip_scenarios.ts"): void {
   const reason = namespacesMissing();
   Deno.test({
     name: reason === undefined ? name : `not run here (${reason}): ${name}`,
@@ -38,7 +38,7 @@ function scenario(name: string): void {
             "address add fd00:9::1/64 dev v0 nodad",
           ]
         ) await run("ip", "-n", namespace, ...line.split(" "));
-        const script = new URL("./ip_scenarios.ts", import.meta.url).pathname;
+        const script = new URL(file, import.meta.url).pathname;
         await run(
           "ip",
           "netns",
@@ -79,3 +79,13 @@ scenario("an address that somebody took away comes back, and it is said");
 scenario("the interface: found, named, missing, down, loopback");
 scenario("an interface that comes late after a boot is waited for");
 scenario("leftovers of an earlier run are swept, the machine's own addresses are not");
+
+for (
+  const name of [
+    "a route overrides the node's own route, and never removes it",
+    "a route is restored only under a lease, and fails without its interface",
+    "addresses share a virtual MAC address until the last one stops",
+    "a sweep removes routes and virtual MAC addresses",
+    "announcements follow their count and their interval",
+  ]
+) scenario(name, "network_scenarios.ts");

@@ -8,15 +8,17 @@ import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
 
-async function run(line: string): Promise<void> {
+/** Runs a command that must succeed, and returns its output. */
+export async function run(line: string): Promise<string> {
   const [program = "", ...args] = line.split(" ");
-  const { success, stderr } = await new Deno.Command(program, { args }).output();
+  const { success, stdout, stderr } = await new Deno.Command(program, { args }).output();
   assert.ok(success, `${line}: ${new TextDecoder().decode(stderr)}`);
+  return new TextDecoder().decode(stdout);
 }
 
 /** Moves `v1` into a new namespace, which ends with this process at the latest. `ip` runs a command in it. */
 async function withOtherMachine(
-  use: (ip: (line: string) => Promise<void>) => Promise<void>,
+  use: (ip: (line: string) => Promise<string>) => Promise<void>,
 ): Promise<void> {
   const holder = new Deno.Command("unshare", { args: ["--net", "cat"], stdin: "piped" }).spawn();
   const namespaceOf = (pid: number) => Deno.readLinkSync(`/proc/${pid}/ns/net`);

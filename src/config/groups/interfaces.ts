@@ -1,4 +1,4 @@
-/** Reads the `interface` of a virtual IP address: either one name, or one name for each node. */
+/** Reads the `interface` of an address or a route: either one name, or one name for each node. */
 import type { NodeSet } from "../sections/nodes.ts";
 import type { Problems } from "../syntax/problem.ts";
 import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
@@ -26,7 +26,7 @@ export function checkInterfaces(
   problems: Problems,
 ): void {
   for (const resource of resources.value) {
-    if (resource.kind !== "ip" || typeof resource.interface !== "object") continue;
+    if (!("interface" in resource) || typeof resource.interface !== "object") continue;
     for (const node of candidates) {
       if (Object.hasOwn(resource.interface, node)) continue;
       problems.error(

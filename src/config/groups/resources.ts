@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { parsePrefix } from "../values/address.ts";
 import { warnOfEngine } from "./container_resource.ts";
-import { interfaces } from "./interfaces.ts";
+import { ipResource, readIp } from "./ip_resource.ts";
+import { readRoute, routeOfLine } from "./route_resource.ts";
 import { mountResource, readMount } from "./mounts.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { Place, Problems } from "../syntax/problem.ts";
@@ -26,13 +26,7 @@ import { isServiceKind, type ServiceKind, SERVICES } from "./service_resources.t
 import { stopSignal } from "../values/stop_signal.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
-import type {
-  CommandResource,
-  IpResource,
-  ProcessResource,
-  ResourceConfig,
-  VolumeResource,
-} from "../types.ts";
+import type { CommandResource, ProcessResource, ResourceConfig, VolumeResource } from "../types.ts";
 
 type Kind = ResourceConfig["kind"];
 
@@ -47,6 +41,7 @@ const KINDS: readonly Kind[] = [
   "heartbeat",
   "ocf",
   "container",
+  "route",
 ];
 
 /** An unmount writes what memory holds of the files, which are gigabytes at times. */
@@ -90,6 +85,8 @@ function fromLine(
       return mountResource({ value: rest, at: value.at }, mountTimes(), {}, context);
     case "ip":
       return ipResource({ value: colon < 0 ? "" : rest, at: value.at }, times(true), {}, context);
+    case "route":
+      return routeOfLine({ value: rest, at: value.at }, times(true), context);
     case "process":
       return needsTable(value, `{ kind = "process", name = "web", command = ["/usr/bin/web"] }`);
     case "command":
@@ -139,7 +136,8 @@ const READERS: Readonly<
     const times = () => readTimes(reader, true, context, undefined, mountTimes());
     return readMount(reader, times, context);
   },
-  ip: readIp,
+  ip: (reader, context) => readIp(reader, () => readTimes(reader, true, context), context),
+  route: (reader, context) => readRoute(reader, () => readTimes(reader, true, context), context),
   process: readProcess,
   command: readCommand,
 };
@@ -190,39 +188,6 @@ function volumeResource(
   }
   claims.claim(`volume ${name.value}`, name.at, problems);
   return { kind: "volume", id: `volume:${name.value}`, ...base, volume: name.value };
-}
-
-function readIp(reader: TableReader, context: ResourceContext): IpResource | undefined {
-  const address = reader.required("address", text, `"192.0.2.3/24"`);
-  const device = reader.optional("interface", interfaces(context.nodes));
-  const base = readTimes(reader, true, context);
-  if (address === undefined) return undefined;
-  return ipResource(address, base, device && { interface: device.value }, context);
-}
-
-function ipResource(
-  address: Field<string>,
-  base: Times,
-  device: Pick<IpResource, "interface"> | undefined,
-  { claims, problems }: ResourceContext,
-): IpResource | undefined {
-  const read = parsePrefix(address.value, device !== undefined);
-  if ("error" in read) {
-    problems.error(address.at, read.error);
-    return undefined;
-  }
-  const { ip, prefix } = read.value;
-  const owner = claims.owner(`host ${ip.text}`);
-  if (owner !== undefined) {
-    problems.error(
-      address.at,
-      `${ip.text} is a node's own address, used by ${owner.key} (line ${owner.line}); choose a ` +
-        "different address for the virtual IP",
-    );
-  }
-  claims.claim(`virtual IP address ${ip.text}`, address.at, problems);
-  const id = `ip:${ip.text}/${prefix}`;
-  return { kind: "ip", id, ...base, address: ip.text, prefix, family: ip.family, ...device };
 }
 
 function readProcess(reader: TableReader, context: ResourceContext): ProcessResource | undefined {

@@ -178,7 +178,7 @@ export function whyNoHost(ip: IpAddress): string | undefined {
 }
 
 /** In fe80::/10 (RFC 4291 §2.5.6). */
-function isLinkLocal({ family, bytes: [first, second = 0] }: IpAddress): boolean {
+export function isLinkLocal({ family, bytes: [first, second = 0] }: IpAddress): boolean {
   return family === 6 && first === 0xfe && (second & 0xc0) === 0x80;
 }
 

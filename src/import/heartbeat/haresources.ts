@@ -151,5 +151,5 @@ function addHeartbeatAddress(target: Target, text: string): void {
   if (broadcast !== undefined && !isUsualBroadcast(broadcast, ip, prefix)) {
     source.differs("the broadcast address always follows from the prefix length");
   }
-  addAddress(target, { ip, prefix, device: device && interfaceOf(device, source) });
+  addAddress(target, { ip, prefix, ...device && interfaceOf(device) });
 }

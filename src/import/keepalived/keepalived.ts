@@ -7,8 +7,6 @@
 
 import { formatDuration } from "../../config/syntax/units.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
-import { addAddress, interfaceOf, isUsualBroadcast, NO_LABEL } from "../result/services.ts";
-import { tomlTable } from "../result/toml.ts";
 import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
@@ -16,6 +14,7 @@ import { REASONS } from "./reasons.ts";
 import { addHooks } from "./notify.ts";
 import { addCheck } from "./scripts.ts";
 import { mirror, readLinks, type Side, sidesOf } from "./sides.ts";
+import { addAddresses, addRoutes } from "./addresses.ts";
 
 /** One node's version of an instance or a sync group. */
 interface Version {
@@ -130,6 +129,7 @@ function addGroup(
     if (versions.length === fileCount) continue;
     versions[0].section.differs("not every node has this instance, but any node can run its group");
   }
+  for (const [{ section }] of instances) addRoutes(section, group, draft);
   const parts = sync === undefined ? firsts : [...firsts, sync];
   for (const each of syncs ? [...instances, syncs] : instances) addHooks(each, group, draft);
   const checked = new Map<string, Item>();
@@ -201,33 +201,5 @@ function readPreference(instances: readonly Versions[], group: GroupDraft, draft
       `prefer and failback of group ${group.name} are a guess, because only the priority of ` +
         `${best.node.name} is known; import the keepalived.conf of every node`,
     );
-  }
-}
-
-function addAddresses(versions: Versions, group: GroupDraft, draft: Draft): void {
-  const cards = versions.flatMap(({ side, section }) => {
-    const item = effective(section.children, "interface");
-    return item === undefined
-      ? []
-      : [[side.node.name, interfaceOf(item.takeValue(), item)] as const];
-  });
-  const isSame = cards.every(([, card]) => card === cards[0]![1]);
-  const common = isSame ? cards[0]?.[1] : tomlTable(cards);
-  const [{ section }] = versions;
-  for (const source of contentsOf(section, "virtual_ipaddress", "virtual_ipaddress_excluded")) {
-    const [ip = "", ...rest] = source.take().name.split("/");
-    // keepalived adds an address without a prefix length as a single host.
-    const prefix = rest.length > 0 ? rest.join("/") : ip.includes(":") ? "128" : "32";
-    let device = common;
-    for (const [index, word] of source.args.entries()) {
-      const value = source.args[index + 1];
-      if (value === undefined) continue;
-      if (word === "dev") device = interfaceOf(value, source);
-      else if (word === "label") source.differs(NO_LABEL);
-      else if (word === "brd" ? !isUsualBroadcast(value, ip, prefix) : word !== "scope") continue;
-      else if (word === "scope" && value !== "global") continue;
-      source.takeAt(index, index + 1);
-    }
-    addAddress({ draft, group, source }, { ip, prefix, device });
   }
 }

@@ -16,6 +16,11 @@ export const REASONS = [
     "max_auto_priority|vrrp_priority|vrrp_rt_priority|vrrp_no_swap",
     "the agent uses real-time scheduling by default",
   ),
+  notNeeded("vmac_xmit_base", "heartbeats always use the node's own MAC address"),
+  notNeeded(
+    "(vrrp_)?garp_master_(delay (5|10)|refresh_repeat 1)",
+    "an address is announced again after 5 s and 10 s, and once in each announce_interval",
+  ),
   notNeeded("accept", "the active node always accepts packets for its virtual IP addresses"),
   notNeeded("dont_track_primary", "a group does not move when its interface loses its link"),
   notNeeded("dynamic_interfaces", "an interface needs to exist only when the group starts"),
@@ -33,7 +38,8 @@ export const REASONS = [
   ),
   notCarried(
     "(vrrp_)?(garp|gna)_\\w+|garp_group",
-    "bascule announces an address a fixed number of times after it starts, and not periodically",
+    "an address is announced announce_count times when it starts, again after 5 s and 10 s, and " +
+      "once in each announce_interval",
   ),
   notCarried(
     "track_interface",
@@ -49,16 +55,16 @@ export const REASONS = [
     "hooks have no such event and write to no FIFO; see [hooks] for the available events",
   ),
   notCarried(
-    "virtual_routes|virtual_rules",
-    "the routes and rules are not added; write a resource of kind command that adds them",
+    "virtual_rules",
+    "the rules are not added; write a resource of kind command that adds them",
   ),
   notCarried(
     "static_(ipaddress|routes|rules)",
     "keepalived set these on every node; add them to the nodes' network configuration",
   ),
   notCarried(
-    "use_vmac|use_ipvlan|vmac_\\w+",
-    "there is no virtual MAC address, so clients see a different MAC address after a failover",
+    "use_vmac(_addr)?|use_ipvlan|vmac_\\w+",
+    "this is not imported; to give an address a virtual MAC address, set its mac",
   ),
   notCarried(
     "virtual_server(_group)?|real_server|lvs_\\w+",

@@ -6,6 +6,7 @@ import {
   addAddress,
   addMount,
   addVolumes,
+  announceCount,
   interfaceOf,
   isMountable,
   isUsualBroadcast,
@@ -18,6 +19,10 @@ import { takeInteger } from "../tree/values.ts";
 import { type Pairs, takeAttribute } from "./cib.ts";
 import { type Timing, timingOf } from "./operations.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
+import { addRoute } from "../result/routes.ts";
+
+/** Each function returns false if the resource needs its resource agent. */
+const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent]]);
 
 /** Whether it becomes a volume. */
 export function isVolume({ agent: { type } }: Primitive): boolean {
@@ -45,7 +50,7 @@ export function addPrimitive(
   const count = group.resources.length;
   const isStandard = kind === "ocf" && provider === "heartbeat";
   if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
-  else if (isStandard && type === "Filesystem" && addFilesystem(target, parameters)) {
+  else if (isStandard && BUILT_IN.get(type)?.(target, parameters)) {
     // The built-in kind replaces the resource agent.
   } else if (kind === "ocf") addAgent(target, primitive, timing);
   else if (kind === "bundle") addContainer(target);
@@ -67,11 +72,32 @@ function addVirtualIp(target: Target, parameters: Pairs): void {
   const prefix = own ?? take("cidr_netmask", "netmask") ?? "";
   const [nic, broadcast] = [parameters.get("nic"), parameters.get("broadcast")];
   if (broadcast && isUsualBroadcast(broadcast.value, ip, prefix)) broadcast.take(1);
-  const device = nic?.takeValue() ? interfaceOf(nic.value, nic) : undefined;
-  addAddress(target, { ip, prefix, device });
+  const place = { label: take("iflabel"), ...nic?.takeValue() && interfaceOf(nic.value) };
+  const settings = [...announceCount(parameters.get("arp_count")), ...target.settings ?? []];
+  const [refresh, spacing] = [parameters.get("arp_count_refresh"), parameters.get("arp_interval")];
+  if (spacing?.value === "200") spacing.take(1);
+  // IPaddr2 repeats the announcement in each health check.
+  const interval = settings.find(([key]) => key === "monitor_interval")?.[1];
+  if (refresh && interval && takeInteger(refresh) > 0) {
+    settings.push(["announce_interval", interval]);
+    if (refresh.value !== "1") refresh.differs("one announcement is sent in each interval");
+  }
+  addAddress({ ...target, settings }, { ip, prefix, ...place });
 }
 
-/** Returns false if the file system needs its resource agent. */
+function addRouteAgent(target: Target, parameters: Pairs): boolean {
+  const take = (name: string) => parameters.get(name)?.takeValue();
+  const [destination, family] = [take("destination"), take("family")];
+  return addRoute(target, {
+    destination: destination === "default" && family === "ip6" ? "::/0" : destination,
+    gateway: take("gateway"),
+    interface: take("device"),
+    source: take("source"),
+    metric: take("metric"),
+    table: take("table"),
+  });
+}
+
 function addFilesystem(target: Target, parameters: Pairs): boolean {
   const [device = "", path = "", type, options] = ["device", "directory", "fstype", "options"]
     .map((name) => parameters.get(name)?.takeValue());

@@ -87,12 +87,8 @@ const OPERATIONS = [
 
 const PARAMETERS = [
   notCarried(
-    "iflabel",
-    'the address gets no label, so "ip address" lists it but ifconfig does not',
-  ),
-  notCarried(
     "arp-[\\w-]+",
-    "bascule announces an address a fixed number of times after it starts, and not periodically",
+    "announcements are controlled only by announce_count and announce_interval",
   ),
   notNeeded(
     `force-unmount (${YES}|safe)`,

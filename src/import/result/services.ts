@@ -5,6 +5,8 @@ import { shown } from "../tree/account.ts";
 import type { Item } from "../tree/item.ts";
 import type { Draft, GroupDraft, VolumeDraft } from "./draft.ts";
 import { optionalText, type Settings, tomlTable, tomlText } from "./toml.ts";
+import { MOST_ANNOUNCEMENTS } from "../../config/groups/ip_resource.ts";
+import { takeInteger } from "../tree/values.ts";
 
 /** Where a resource goes, and the item that it comes from. */
 export interface Target {
@@ -14,9 +16,6 @@ export interface Target {
   /** Timeouts and other keys that every kind of resource accepts. */
   readonly settings?: Settings;
 }
-
-/** The reason for the label of an address. */
-export const NO_LABEL = 'the address gets no label, so "ip address" lists it but ifconfig does not';
 
 /** Adds the volumes of a DRBD resource that are not in the group yet. */
 export function addVolumes({ draft, group, source }: Target, resource: string): void {
@@ -47,10 +46,11 @@ export interface Address {
   readonly prefix: string;
   /** The interface, in TOML. */
   readonly device?: string | undefined;
+  readonly label?: string | undefined;
 }
 
 /** Adds a virtual IP address. A missing prefix length is guessed, and the guess is reported. */
-export function addAddress(target: Target, { ip, prefix, device }: Address): void {
+export function addAddress(target: Target, { ip, prefix, device, label }: Address): void {
   const { draft, group, source, settings = [] } = target;
   const family = parseIp(ip)?.family;
   const [host, usual] = family === 6 ? [128, 64] : [32, 24];
@@ -67,7 +67,12 @@ export function addAddress(target: Target, { ip, prefix, device }: Address): voi
         (prefix === "" ? "" : `, or keep /${host} and specify the interface`),
     );
   }
-  const more: Settings = [...device ? [["interface", device] as const] : [], ...settings];
+  const more: Settings = [
+    ...device ? [["interface", device] as const] : [],
+    // Linux ignores the label of an IPv6 address.
+    ...optionalText("label", family === 4 ? label : undefined),
+    ...settings,
+  ];
   group.resources.push({
     toml: more.length === 0
       ? tomlText(`ip:${whole}`)
@@ -75,10 +80,18 @@ export function addAddress(target: Target, { ip, prefix, device }: Address): voi
   });
 }
 
-/** The interface in TOML. An alias such as `eth0:1` is an address label, which is reported. */
-export function interfaceOf(name: string, source: Item): string {
-  if (name.includes(":")) source.differs(NO_LABEL);
-  return tomlText(name.split(":")[0]!);
+/** The interface in TOML. An alias such as `eth0:1` also specifies a label. */
+export function interfaceOf(name: string): { device: string; label?: string } {
+  return { device: tomlText(name.split(":")[0]!), ...name.includes(":") && { label: name } };
+}
+
+/** Translates the number of announcements after a start. */
+export function announceCount(item: Item | undefined): Settings {
+  if (item === undefined) return [];
+  const given = takeInteger(item);
+  const count = Math.max(1, Math.min(given, MOST_ANNOUNCEMENTS));
+  if (count !== given) item.differs(`the count must be between 1 and ${MOST_ANNOUNCEMENTS}`);
+  return [["announce_count", String(count)]];
 }
 
 /** The length of a prefix that is given as a number or as a netmask, or NaN. */

@@ -24,7 +24,15 @@ const IFLA = { ADDRESS: 1, IFNAME: 3, MTU: 4, AF_SPEC: 26 } as const;
 /** Within AF_SPEC, of IPv4: settings by their number, those of `net.ipv4.conf.INTERFACE`. */
 const IFLA_INET_CONF = 1;
 const PROMOTE_SECONDARIES = 20;
-const IFA = { ADDRESS: 1, LOCAL: 2, LABEL: 3, BROADCAST: 4, CACHEINFO: 6, FLAGS: 8 } as const;
+const IFA = {
+  ADDRESS: 1,
+  LOCAL: 2,
+  LABEL: 3,
+  BROADCAST: 4,
+  CACHEINFO: 6,
+  FLAGS: 8,
+  RT_PRIORITY: 9,
+} as const;
 const IFF = { UP: 0x1, LOOPBACK: 0x8, RUNNING: 0x40 } as const;
 const IFA_F = { SECONDARY: 0x01, NODAD: 0x02, DADFAILED: 0x08, TENTATIVE: 0x40 } as const;
 const RT_SCOPE_HOST = 254;
@@ -74,7 +82,9 @@ export interface AddAddressOptions {
   /** IPv6: let the kernel check for a duplicate first, during which the address is unusable. */
   readonly detectDuplicate?: boolean;
   /** IPv4: at most 15 bytes, by custom `INTERFACE:NAME`. */
-  readonly label?: string;
+  readonly label?: string | undefined;
+  /** The metric of the route to its network. */
+  readonly metric?: number | undefined;
 }
 
 /** All interfaces of this network namespace. Throws an OsError. */
@@ -186,6 +196,7 @@ export function addAddress(
   if (ip.length === 4 && options.label !== undefined) {
     attributes.push([IFA.LABEL, new TextEncoder().encode(`${options.label}\0`)]);
   }
+  if (options.metric !== undefined) attributes.push([IFA.RT_PRIORITY, u32(options.metric)]);
   if (ip.length === 16 && options.detectDuplicate !== true) {
     attributes.push([IFA.FLAGS, u32(IFA_F.NODAD)]);
   }
@@ -254,10 +265,14 @@ export function sameNetwork(a: Uint8Array, b: Uint8Array, prefix: number): boole
  * interface. Interfaces that are up come first, then those with the same prefix length, then the lowest index.
  * Undefined if there is none.
  */
-export function findInterfaceFor(address: string, prefix: number): NetworkInterface | undefined {
+export function findInterfaceFor(
+  address: string,
+  prefix: number,
+  among: readonly NetworkInterface[] = listInterfaces(),
+): NetworkInterface | undefined {
   const ip = parseIp(address);
   const wanted = formatIp(ip);
-  const interfaces = new Map(listInterfaces().map((entry) => [entry.index, entry]));
+  const interfaces = new Map(among.map((entry) => [entry.index, entry]));
   let best: { readonly rank: number; readonly entry: NetworkInterface } | undefined;
   for (const other of listAddresses()) {
     const entry = interfaces.get(other.interfaceIndex);

@@ -42,6 +42,7 @@ const ENTRY = {
   startBlock: "B",
   systemctl: "S",
   address: "A",
+  withdrawal: "W",
   scriptAddress: "I",
   refuge: "R",
   // The guard passes over these two.

@@ -30,6 +30,7 @@ import {
 import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
 import { type GuardNote, noRoomFor, reportOf } from "./report.ts";
 import { claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
+import type { Life } from "./life.ts";
 
 /** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
 const SOLE = { deadtimes: 10, least: 30_000 } as const;
@@ -49,25 +50,13 @@ export interface GuardOptions {
   readonly note: (note: GuardNote) => void;
 }
 
-/** From the first start to the stop, or until the guard has fired. */
-interface Life {
-  readonly id: string;
-  readonly cell: Cell;
-  process: GuardProcess | null;
-  /** The runner knows that it has fired. */
-  told: boolean;
-  /** What the journal knows. */
-  freezes: number;
-  frozen: boolean;
-}
-
 /** Guards one group, through all its lives in this run. */
 export class GroupGuard implements Reach {
   /** Called when a guard has ended the group. */
   onFired: () => void = () => {};
   readonly #options: GuardOptions;
   /** Messages that take them away, by resource. */
-  readonly #addresses = new Map<string, string>();
+  readonly #addresses = new Map<string, readonly ["address" | "withdrawal", string]>();
   readonly #left: Cell[];
   #life: Life | null = null;
   #kept = Promise.resolve();
@@ -211,10 +200,18 @@ export class GroupGuard implements Reach {
   /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
   addAddress(resource: string, { address, prefix, on }: KeptAddress): void {
     if (on.loopback) return;
-    const message = hexOf(addressDeletion(on.index, address, prefix));
-    this.#addresses.set(resource, message);
+    this.#claim(resource, "address", addressDeletion(on.index, address, prefix));
+  }
+
+  /** A route or a virtual MAC address, which has no lifetime, is about to be added. */
+  addWithdrawal(resource: string, message: Uint8Array): void {
+    this.#claim(resource, "withdrawal", message);
+  }
+
+  #claim(resource: string, kind: "address" | "withdrawal", message: Uint8Array): void {
+    this.#addresses.set(resource, [kind, hexOf(message)]);
     this.#life ??= this.#begin();
-    this.#life?.cell.claim(resource, "address", message);
+    this.#life?.cell.claim(resource, kind, hexOf(message));
   }
 
   /** The group has these resources now. Units and addresses of others are left alone. */
@@ -298,7 +295,7 @@ export class GroupGuard implements Reach {
     }
     const refuge = refugeDirectory();
     if (refuge !== null) cell.add("refuge", refuge);
-    for (const [resource, message] of this.#addresses) cell.claim(resource, "address", message);
+    for (const [resource, entry] of this.#addresses) cell.claim(resource, ...entry);
     cell.bequeath("deaths", 1);
     return this.#tend(cell);
   }

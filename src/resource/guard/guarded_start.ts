@@ -8,7 +8,7 @@ import type { GroupGuard } from "./group_guard.ts";
 
 /** Whether what it starts is frozen and ended by the guard. */
 export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
-  return kind !== "volume" && kind !== "mount" && kind !== "ip";
+  return kind !== "volume" && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
 /** Starts a resource under a guard. `excuse` is called when it fails, and may have for being frozen. */

@@ -14,7 +14,7 @@ import { listAddresses } from "../../os/net/netlink.ts";
 import { findAccount } from "../process/account.ts";
 import { inspect, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
-import { interfaceOf } from "../kinds/ip.ts";
+import { interfaceOf, namedInterface } from "../kinds/ip.ts";
 import {
   checkBindPath,
   checkMountPoint,
@@ -69,6 +69,9 @@ export async function findingsOf(
         return await ofMount(resource, before);
       case "ip":
         return ofAddress(resource, node);
+      case "route":
+        if (!before.some(mayBringAnything)) namedInterface(resource, node);
+        return [];
       case "process":
         if (resource.user !== undefined) await findAccount(resource.user);
         return await missingPrograms([resource.command, resource.health], before);

@@ -3,7 +3,7 @@ import type { ContainerResource, ResourceConfig } from "../../config/types.ts";
 import { findAccount } from "../process/account.ts";
 import { findEngine, inspect, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
-import { usableInterface } from "../kinds/ip.ts";
+import { namedInterface, usableInterface } from "../kinds/ip.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { pause, within } from "../process/process_group.ts";
@@ -41,6 +41,9 @@ async function checkResource(
     case "ip":
       if (!before.some(mayBringAnything)) usableInterface(resource, node);
       return;
+    case "route":
+      if (!before.some(mayBringAnything)) namedInterface(resource, node);
+      return;
     case "process":
       if (resource.user !== undefined) await findAccount(resource.user);
       return await checkPrograms([resource.command, resource.health], before);
@@ -63,7 +66,7 @@ async function checkResource(
 
 /** A service may mount, or make an interface, for those after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
-  return kind !== "volume" && kind !== "mount" && kind !== "ip";
+  return kind !== "volume" && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
 /** Programs of these commands that are not here, and that the resources `before` do not bring. */

@@ -18,15 +18,36 @@ import {
   RESTART_LIFETIME,
   takeAddress,
 } from "../service_address.ts";
+import type { VirtualMac } from "../virtual_mac.ts";
 
 /** Renewals within one lifetime: three may be missed. */
 const RENEWALS = 4;
-/** When to announce after an address came up, in milliseconds: frames get lost, switches learn late. */
-const ANNOUNCE_AT = [0, 200, 400, 600, 800, 1_000, 5_000, 10_000] as const;
+/** The announcements that follow a start, because frames get lost. Times are in milliseconds. */
+const BURST = { count: 6, spacing: 200 } as const;
+/** Two more follow at these times, because switches learn late. */
+const LATE = [5_000, 10_000] as const;
+
+/** An address, and how its neighbours learn of it. */
+export interface AnnouncedAddress extends KeptAddress {
+  readonly announceCount?: number | undefined;
+  readonly announceInterval?: number | undefined;
+  /** Present if `on` is a macvlan interface. */
+  readonly link?: VirtualMac | undefined;
+}
+
+/** Returns the time of the next announcement, or Infinity. Times count from the first one. */
+export function nextAnnouncement(
+  last: number,
+  count: number = BURST.count,
+  interval = Infinity,
+): number {
+  if (last < (count - 1) * BURST.spacing) return last + BURST.spacing;
+  return Math.min(last + interval, ...LATE.filter((time) => time > last));
+}
 
 /** Keeper of one address; it holds it between `hold` and `drop`. */
 export class AddressKeeper {
-  readonly #kept: KeptAddress;
+  readonly #kept: AnnouncedAddress;
   readonly #lifetime: number;
   readonly #mayServe: () => boolean;
   readonly #log: ResourceLog;
@@ -43,7 +64,7 @@ export class AddressKeeper {
    * @param record keeps that the address is the cluster's
    */
   constructor(
-    kept: KeptAddress,
+    kept: AnnouncedAddress,
     lifetime: number,
     mayServe: () => boolean,
     log: ResourceLog,
@@ -81,6 +102,7 @@ export class AddressKeeper {
   drop(): void {
     this.#clearTimers();
     takeAddress(this.#kept, this.#lifetime);
+    this.#kept.link?.lower();
   }
 
   get #interval(): number {
@@ -90,6 +112,8 @@ export class AddressKeeper {
   #put(): Before {
     const { address, prefix } = this.#kept;
     if (this.#record?.has(address) === false) this.#record.add(address);
+    // While the interface was down, the switches may have learned a different port.
+    if (this.#kept.link?.raise()) this.#toldMac = "";
     const before = putAddress(this.#kept, this.#lifetime);
     this.#renewedAt = boottimeMs();
     if (before.adopted.length > 0) {
@@ -134,25 +158,24 @@ export class AddressKeeper {
   }
 
   /**
-   * The n-th announcement and the timer of the next one. A network that is down is no error yet. One that
+   * One announcement and the timer of the next one. A network that is down is no error yet. One that
    * is due after a pause of this process would call clients away from whoever has the address now.
    */
-  #announce(nth: number): void {
+  #announce(time: number): void {
     const { address, on } = this.#kept;
     try {
-      if (nth === 0 || this.#mayServe()) {
+      if (time === 0 || this.#mayServe()) {
         const now = this.#interfaceNow();
         this.#toldMac = macOf(now);
         if (!announceAddress(now, address)) return;
       }
-      if (nth === 0) this.#log("info", `announced ${address} on ${on.name} (${this.#toldMac})`);
+      if (time === 0) this.#log("info", `announced ${address} on ${on.name} (${this.#toldMac})`);
     } catch (error) {
       const why = `cannot announce ${address} on ${on.name}: ${text(error)}`;
-      this.#log(nth === 0 ? "warning" : "debug", why);
+      this.#log(time === 0 ? "warning" : "debug", why);
     }
-    const next = ANNOUNCE_AT[nth + 1];
-    if (next === undefined) return;
-    this.#announcement = setTimeout(() => this.#announce(nth + 1), next - ANNOUNCE_AT[nth]!);
+    const next = nextAnnouncement(time, this.#kept.announceCount, this.#kept.announceInterval);
+    if (next < Infinity) this.#announcement = setTimeout(() => this.#announce(next), next - time);
   }
 
   /** The interface as it is: a bond may take the link-layer address of each card that it switches to. */

@@ -15,6 +15,9 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { Lacking } from "../process/lacking.ts";
 import { pause } from "../process/process_group.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
+import { LONGEST_LABEL, wholeLabel } from "../../config/groups/ip_resource.ts";
+import { linkShutdown } from "../../os/net/macvlan.ts";
+import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
 
 /**
  * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
@@ -31,6 +34,11 @@ const BOOTING = 300_000;
 const BOOT_SHARE = 1 / 3;
 /** Pause between two looks for an interface, in milliseconds. */
 const INTERFACE_PAUSE = 200;
+/**
+ * With a virtual MAC address, the metric keeps the node's traffic on its own interface. Switches then
+ * see that MAC address only in announcements, and would forget it without periodic ones.
+ */
+const WITH_MAC = { metric: 65_535, announceInterval: 30_000 } as const;
 
 /**
  * `"ip:ADDRESS/PREFIX"`. Every start probes the network first and waits while another machine answers: the
@@ -42,6 +50,7 @@ export class IpKind implements ResourceKind {
   readonly #context: ResourceContext;
   #interface: NetworkInterface | null = null;
   #keeper: AddressKeeper | null = null;
+  #link: VirtualMac | undefined;
   #suspended = false;
   #inherited = false;
   /** Begun when a start became likely: who has the address. */
@@ -92,19 +101,24 @@ export class IpKind implements ResourceKind {
     this.#keep(on);
   }
 
-  #keep(on: NetworkInterface): void {
-    const { address, prefix } = this.#config;
+  #keep(parent: NetworkInterface): void {
+    const { id, address, prefix, mac, family } = this.#config;
+    const { group, guard } = this.#context;
+    const label = labelOf(this.#config, parent);
     this.#keeper?.drop();
-    this.#interface = on;
+    this.#interface = parent;
+    const link = this.#link = mac ? new VirtualMac(group, mac, parent, family) : undefined;
+    const on = link?.on ?? parent;
+    if (link) guard?.addWithdrawal(id, linkShutdown(on.name));
     this.#keeper = new AddressKeeper(
-      { address, prefix, on },
+      { ...(link && WITH_MAC), ...this.#config, on, label, link },
       lifetimeOf(this.#context.addressLifetime),
       this.#context.leaseHolds ?? (() => true),
       this.#context.log,
       this.#context.addresses,
     );
     if (!this.#suspended) this.#keeper.hold();
-    this.#context.guard?.addAddress(this.#config.id, { address, prefix, on });
+    if (!link) guard?.addAddress(id, { address, prefix, on });
   }
 
   /** A node on which the group runs has passed its own probe, so its answer is no conflict. */
@@ -121,6 +135,8 @@ export class IpKind implements ResourceKind {
     try {
       this.#keeper?.drop();
       this.#keeper = null;
+      await this.#link?.remove();
+      this.#link = undefined;
       return { clean: true };
     } finally {
       gone?.();
@@ -138,7 +154,9 @@ export class IpKind implements ResourceKind {
 
   resume(): void {
     this.#suspended = false;
-    this.#keeper?.hold();
+    // Another address that stopped during the suspension may have deleted the shared interface.
+    if (this.#link && this.#interface) this.#keep(this.#interface);
+    else this.#keeper?.hold();
   }
 
   #look(): Health {
@@ -152,8 +170,9 @@ export class IpKind implements ResourceKind {
       return { state: "failed", reason: `interface ${known.name} no longer exists` };
     }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
-    if (!addressPresent(address, on.index)) {
-      return { state: "stopped", reason: `${address} is not on ${on.name}` };
+    const { index, name } = this.#link?.on ?? on;
+    if (!addressPresent(address, index)) {
+      return { state: "stopped", reason: `${address} is not on ${name}` };
     }
     return { state: "running" };
   }
@@ -207,7 +226,7 @@ export class IpKind implements ResourceKind {
     const holder = await findDuplicate(on, this.#config.address, PROBE);
     if (holder === undefined) return undefined;
     // Linux answers on every interface for an address that this machine has on any, the loopback too.
-    const isOwn = listInterfaces().some(({ mac }) => mac && formatMac(mac) === holder);
+    const isOwn = ownInterfaces().some(({ mac }) => mac && formatMac(mac) === holder);
     return isOwn ? undefined : holder;
   }
 
@@ -227,16 +246,38 @@ export class IpKind implements ResourceKind {
 
 /** The interface on which an address goes at `node`; throws with the mend when this machine has none. */
 export function interfaceOf(resource: IpResource, node: string): NetworkInterface {
-  const { address, prefix, interface: named } = resource;
-  const name = typeof named === "object" ? named[node] : named;
-  const found = name === undefined ? findInterfaceFor(address, prefix) : interfaceByName(name);
+  const { address, prefix } = resource;
+  const found = namedInterface(resource, node) ??
+    findInterfaceFor(address, prefix, ownInterfaces());
   if (found !== undefined) return found;
   throw new Lacking(
-    name === undefined
-      ? `no interface of ${node} has an address in the network of ${address}/${prefix}. ` +
-        'Specify an interface with { kind = "ip", address = …, interface = … }'
-      : `interface ${name} does not exist on ${node}. To list the interfaces, run "ip link"`,
+    `no interface of ${node} has an address in the network of ${address}/${prefix}. ` +
+      'Specify an interface with { kind = "ip", address = …, interface = … }',
   );
+}
+
+/** The interface that a resource specifies for `node`, if any. Throws if it does not exist. */
+export function namedInterface(
+  { interface: named }: Pick<IpResource, "interface">,
+  node: string,
+): NetworkInterface | undefined {
+  const name = typeof named === "object" ? named[node] : named;
+  if (name === undefined) return undefined;
+  const found = interfaceByName(name);
+  if (found !== undefined) return found;
+  throw new Lacking(
+    `interface ${name} does not exist on ${node}. To list the interfaces, run "ip link"`,
+  );
+}
+
+/** The interfaces that do not move with a group. */
+function ownInterfaces(): NetworkInterface[] {
+  return listInterfaces().filter((each) => !isVirtualMac(each));
+}
+
+/** A long interface name shortens the label, because a label is no reason to refuse a failover. */
+function labelOf({ label }: IpResource, { name }: NetworkInterface): string | undefined {
+  return label && wholeLabel(label, name).slice(0, LONGEST_LABEL);
 }
 
 /** The interface of an address on this node; throws if there is none, or while it is down. */

@@ -144,7 +144,7 @@ export class GroupRunner {
     const all = resources.map((config, index) => ({ config, kind: this.#resources[index]! }));
     const sweep = (): Promise<Swept[]> =>
       Promise.all([
-        sweepLeftovers(resources, instance, this.#context),
+        sweepLeftovers(resources, instance, { ...this.#context, group: this.#config.name }),
         devices.then(() => stopStrays(all, instance)),
       ]);
     const { guard } = this.#context;

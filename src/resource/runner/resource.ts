@@ -30,6 +30,7 @@ import { ProcessKind } from "../kinds/process.ts";
 import type { RunnerResource } from "./runner_types.ts";
 import { SystemdKind } from "../kinds/systemd.ts";
 import { VolumeKind } from "../kinds/volume.ts";
+import { RouteKind } from "../kinds/route.ts";
 
 /** The resource that a configuration describes. Nothing happens before its first operation. */
 export function createResource(config: ResourceConfig, context: ResourceContext): ResourceKind {
@@ -40,6 +41,8 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
       return isBind(config) ? new BindMountKind(config, context) : new MountKind(config, context);
     case "ip":
       return new IpKind(config, context);
+    case "route":
+      return new RouteKind(config, context);
     case "process":
       return new ProcessKind(config, context);
     case "command":

@@ -1,0 +1,98 @@
+/** Reads a route that exists only on the active node of its group. */
+import type { RouteResource } from "../resource_types.ts";
+import {
+  fail,
+  type Field,
+  integer,
+  type Reader,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import { formatNetwork, isLinkLocal, parseIp, parseNetwork, whyNoHost } from "../values/address.ts";
+import { interfaces } from "./interfaces.ts";
+import type { ResourceContext, Times } from "./resource_context.ts";
+
+const MAIN_TABLE = 254;
+const LARGEST = 2 ** 32 - 1;
+
+type Options = Pick<RouteResource, "gateway" | "interface" | "source" | "metric" | "table">;
+
+/** Reads the short form, `NETWORK via GATEWAY`. */
+export function routeOfLine(
+  { value, at }: Field<string>,
+  base: Times,
+  context: ResourceContext,
+): RouteResource | undefined {
+  const [, destination = "", via = ""] = /^(\S+) via (\S+)$/.exec(value) ?? [];
+  const gateway = parseIp(via)?.text;
+  if (gateway !== undefined) {
+    return routeResource({ value: destination, at }, { gateway }, base, context);
+  }
+  context.problems.error(at, 'this is not a route; write "route:203.0.113.0/24 via 192.0.2.254"');
+  return undefined;
+}
+
+/** Reads the table form. */
+export function readRoute(
+  reader: TableReader,
+  times: () => Times,
+  context: ResourceContext,
+): RouteResource | undefined {
+  const destination = reader.required("destination", text, '"203.0.113.0/24"');
+  const gateway = reader.optional("gateway", ipAddress);
+  const device = reader.optional("interface", interfaces(context.nodes));
+  const source = reader.optional("source", ipAddress);
+  const metric = reader.optional("metric", integer(0, LARGEST));
+  const table = reader.optional("table", integer(1, LARGEST));
+  const base = times();
+  if (!gateway && reader.has("gateway") || !device && reader.has("interface")) return undefined;
+  const options = {
+    ...(gateway && { gateway: gateway.value }),
+    ...(device && { interface: device.value }),
+    ...(source && { source: source.value }),
+    ...(metric && { metric: metric.value }),
+    ...(table && table.value !== MAIN_TABLE && { table: table.value }),
+  };
+  return destination && routeResource(destination, options, base, context);
+}
+
+function routeResource(
+  { value, at }: Field<string>,
+  options: Options,
+  base: Times,
+  { claims, problems }: ResourceContext,
+): RouteResource | undefined {
+  const everything = (options.gateway ?? options.source)?.includes(":") ? "::/0" : "0.0.0.0/0";
+  const read = parseNetwork(value === "default" ? everything : value);
+  if ("error" in read) return void problems.error(at, read.error);
+  const destination = formatNetwork(read.value);
+  const why = whyUnusable(destination, options);
+  if (why !== undefined) return void problems.error(at, why);
+  const name = options.table === undefined ? destination : `${destination}@${options.table}`;
+  claims.claim(`the route to ${name}`, at, problems);
+  return { kind: "route", id: `route:${name}`, ...base, destination, ...options };
+}
+
+function whyUnusable(destination: string, options: Options): string | undefined {
+  const { gateway, source, interface: device } = options;
+  if (gateway === undefined && device === undefined) {
+    return "the route has no next hop; add gateway, interface or both";
+  }
+  for (const ip of [gateway, source].flatMap((each) => parseIp(each ?? "") ?? [])) {
+    if ((ip.family === 6) !== destination.includes(":")) {
+      return `${ip.text} and ${destination} have different IP versions; use the same version`;
+    }
+    if (isLinkLocal(ip) && device === undefined) return `${ip.text} is link-local; add interface`;
+    const why = isLinkLocal(ip) ? undefined : whyNoHost(ip);
+    if (why !== undefined) return `${ip.text} ${why}; choose a host address`;
+  }
+  return undefined;
+}
+
+const ipAddress: Reader<string> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined) return undefined;
+  const fix = "write it without a prefix length, as in 192.0.2.254";
+  return parseIp(written)?.text ??
+    fail(value, `${JSON.stringify(written)} is not an IP address; ${fix}`, problems);
+};

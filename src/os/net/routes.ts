@@ -1,0 +1,89 @@
+/**
+ * Adds and removes routes over rtnetlink(7). The routing table is never listed, because a router
+ * can have a million routes.
+ *
+ * @module
+ */
+import { ERRNO } from "../errno.ts";
+import { parseIp } from "./address.ts";
+import { type Attribute, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
+import { failure, NETLINK, request } from "./netlink_socket.ts";
+
+const AF = { INET: 2, INET6: 10 } as const;
+const RTM = { NEWROUTE: 24, DELROUTE: 25 } as const;
+const RTA = { DST: 1, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE: 15 } as const;
+const SCOPE = { UNIVERSE: 0, LINK: 253, ANY: 255 } as const;
+const UNICAST = 1;
+const MAIN_TABLE = 254;
+/** An unassigned routing protocol. A deletion matches only routes that have it. */
+const PROTOCOL = 98;
+/** IPv6 would balance the traffic between this route and one with the usual metric of 1024. */
+const IPV6_METRIC = 1023;
+
+/** A unicast route. */
+export interface Route {
+  /** `ADDRESS/PREFIX`. */
+  readonly destination: string;
+  readonly gateway?: string;
+  readonly source?: string;
+  readonly metric?: number;
+  readonly table?: number;
+}
+
+/** Adds a route without replacing any other. Returns false if it existed. Throws an OsError. */
+export function addRoute(route: Route, interfaceIndex?: number): boolean {
+  const { destination, gateway, source, metric } = route;
+  const [header, attributes] = keyOf(route, gateway === undefined ? SCOPE.LINK : SCOPE.UNIVERSE);
+  attributes.push([RTA.PRIORITY, u32(metric ?? (destination.includes(":") ? IPV6_METRIC : 0))]);
+  if (interfaceIndex !== undefined) attributes.push([RTA.OIF, u32(interfaceIndex)]);
+  if (source !== undefined) attributes.push([RTA.PREFSRC, parseIp(source)]);
+  const what = `add route ${destination}`;
+  // Without NLM_F_EXCL, only an identical route causes EEXIST, as with "ip route prepend".
+  const { errno, text } = request(
+    NETLINK.ROUTE,
+    RTM.NEWROUTE,
+    NLM_F.CREATE,
+    header,
+    attributes,
+    what,
+  );
+  if (errno !== 0 && errno !== ERRNO.EEXIST) throw failure(what, errno, text);
+  return errno === 0;
+}
+
+/** Removes what {@link addRoute} has added. Returns whether there was any. Throws an OsError. */
+export function deleteRoute(route: Route): boolean {
+  const what = `delete route ${route.destination}`;
+  const { errno, text } = request(NETLINK.ROUTE, RTM.DELROUTE, 0, ...keyOf(route, SCOPE.ANY), what);
+  // A kernel without IPv6 has no such route either.
+  if (errno === ERRNO.ESRCH || errno === ERRNO.EOPNOTSUPP) return false;
+  if (errno !== 0) throw failure(what, errno, text);
+  // There is a second copy if the gateway has become reachable through a different interface.
+  deleteRoute(route);
+  return true;
+}
+
+/** The message that removes a route, for another process to send. */
+export function routeDeletion(route: Route): Uint8Array {
+  return encodeMessage(RTM.DELROUTE, NLM_F.REQUEST, 0, ...keyOf(route, SCOPE.ANY));
+}
+
+function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
+  const [address = "", prefix] = route.destination.split("/");
+  const ip = parseIp(address);
+  // struct rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags (32 bit).
+  const header = new Uint8Array(12);
+  header.set([
+    ip.length === 4 ? AF.INET : AF.INET6,
+    Number(prefix),
+    0,
+    0,
+    0,
+    PROTOCOL,
+    scope,
+    UNICAST,
+  ]);
+  const attributes: Attribute[] = [[RTA.DST, ip], [RTA.TABLE, u32(route.table ?? MAIN_TABLE)]];
+  if (route.gateway !== undefined) attributes.push([RTA.GATEWAY, parseIp(route.gateway)]);
+  return [header, attributes];
+}

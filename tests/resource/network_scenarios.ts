@@ -1,0 +1,110 @@
+/** Scenarios of routes, virtual MAC addresses and announcements, which ip_test.ts runs. */
+
+import assert from "node:assert/strict";
+import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { PacketSocket } from "../../src/os/net/packet.ts";
+import type { ResourceContext } from "../../src/resource/kind.ts";
+import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
+import { createResource } from "../../src/resource/runner/resource.ts";
+import { sweepLeftovers } from "../../src/resource/sweep.ts";
+import { configOf, edited } from "../config/sample.ts";
+import { eventually, never, testContext } from "./fixtures.ts";
+import { run } from "./other_machine.ts";
+
+const MAC = 'mac = "02:00:00:00:01:01"';
+
+async function started(toml: string, context: Partial<ResourceContext> = {}) {
+  const config = configOf(edited(['"ip:192.0.2.3/24"', toml])).groups[0]!.resources.at(-1)!;
+  const kind = createResource(config, testContext(context));
+  await kind.start(never());
+  return Object.assign(kind, { config });
+}
+
+const routes = () => run("ip route show table all proto 98");
+
+const scenarios: Readonly<Record<string, () => Promise<void>>> = {
+  async "a route overrides the node's own route, and never removes it"() {
+    for (const [net, far] of [["10.9.0.", "10.1.1.1"], ["fd00:9::", "fd01::1"]]) {
+      await run(`ip route add default via ${net}7`);
+      for (const gateway of [`${net}8`, `${net}7`]) {
+        const route = await started(`"route:default via ${gateway}"`);
+        assert.match(await run(`ip route get ${far}`), new RegExp(`via ${gateway} `));
+        await route.stop(never(), false);
+        await route.stop(never(), false);
+        assert.equal(await routes(), "");
+        assert.match(await run(`ip route get ${far}`), new RegExp(`via ${net}7 `));
+      }
+    }
+  },
+
+  async "a route is restored only under a lease, and fails without its interface"() {
+    let holds = true;
+    const toml = 'destination = "10.1.0.0/16", interface = "v0", table = 1000, metric = 5';
+    const route = await started(`{ kind = "route", ${toml} }`, { leaseHolds: () => holds });
+    holds = false;
+    await run("ip route flush table 1000");
+    await route.monitor(never());
+    assert.equal(await routes(), "");
+    holds = true;
+    await route.monitor(never());
+    assert.match(await routes(), /^10.1.0.0\/16 dev v0 table 1000 scope link metric 5 \n$/);
+    route.suspend!();
+    assert.equal(await routes(), "");
+    route.resume!();
+    assert.notEqual(await routes(), "");
+    await run("ip link set v0 down");
+    assert.equal((await route.monitor(never())).state, "failed");
+    await assert.rejects(route.start(never()), /add route 10.1.0.0\/16/);
+    await route.stop(never(), false);
+  },
+
+  async "addresses share a virtual MAC address until the last one stops"() {
+    const first = await started(`{ kind = "ip", address = "10.9.0.5/32", label = "a", ${MAC} }`);
+    const second = await started(`{ kind = "ip", address = "fd00:9::5/64", ${MAC} }`);
+    const shown = () => run("ip address show up type macvlan");
+    assert.match(await shown(), /@v0[^@]*10.9.0.5.* v0:a[^@]*fd00:9::5/);
+    await second.stop(never(), false);
+    assert.match(await shown(), /10.9.0.5/);
+    await second.start(never());
+    for (const each of [first, second]) each.suspend!();
+    assert.equal(await shown(), "");
+    await second.stop(never(), false);
+    first.resume!();
+    assert.match(await shown(), /10.9.0.5/);
+    await first.stop(never(), false);
+    assert.equal(await run("ip link show type macvlan"), "");
+  },
+
+  async "a sweep removes routes and virtual MAC addresses"() {
+    let holds = true;
+    const context = { leaseHolds: () => holds };
+    const all = [
+      await started(`{ kind = "ip", address = "10.9.0.5/24", ${MAC} }`, context),
+      await started('"route:10.1.0.0/16 via 10.9.0.8"', context),
+    ];
+    holds = false;
+    const swept = await sweepLeftovers(all.map(({ config }) => config), "/none", testContext());
+    assert.deepEqual([swept.removed.length, swept.failed], [3, []]);
+    assert.equal(await routes() + await run("ip link show type macvlan"), "");
+    for (const each of all) await each.stop(never(), false);
+  },
+
+  async "announcements follow their count and their interval"() {
+    const times = (count?: number, interval?: number, last = 0): number[] =>
+      last > 20_000
+        ? []
+        : [last, ...times(count, interval, nextAnnouncement(last, count, interval))];
+    assert.deepEqual(times(), [0, 200, 400, 600, 800, 1000, 5000, 10_000]);
+    assert.deepEqual(times(2, 8000), [0, 200, 5000, 10_000, 18_000]);
+    using socket = new PacketSocket(interfaceByName("v1")!, 0x0806);
+    const began = performance.now();
+    const keys = 'announce_count = 1, announce_interval = "1s"';
+    const address = await started(`{ kind = "ip", address = "10.9.0.5/24", ${keys} }`);
+    let replies = 0;
+    await eventually("four announcements", () => socket.receive()?.[21] === 2 && ++replies === 4);
+    assert.ok(performance.now() - began > 2900);
+    await address.stop(never(), false);
+  },
+};
+
+await scenarios[Deno.args[0]!]!();
