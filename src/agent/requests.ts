@@ -18,6 +18,11 @@ import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
 import { firstChanged } from "../config/changes/resource_changes.ts";
 import { lackOf } from "../resource/host/prerequisites.ts";
+import { askForInstances } from "./groups/instance_commands.ts";
+import { groupMeantOn } from "../config/ties/instances.ts";
+import { checksOn } from "../config/ties/check_results.ts";
+import { lackOfCheck } from "../resource/host/check_needs.ts";
+import { canonical } from "../config/syntax/canonical.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
@@ -64,9 +69,9 @@ export class Requests {
       const { group, resource, disconnect = false } = command;
       const what = resource ?? group ?? "the agent";
       note("info", "command", `Command received: restart ${what} on ${state.self.node}`);
-      return group === undefined
-        ? this.#restart(disconnect)
-        : restartGroup(state, groups, group, resource);
+      if (group === undefined) return this.#restart(disconnect);
+      const name = groupMeantOn(state.config.groups, group, state.self.node)?.name ?? group;
+      return restartGroup(state, groups, name, resource);
     }
     if (command.type === "push") {
       const { found, problem, differences: { refused, restart } } = file();
@@ -74,6 +79,8 @@ export class Requests {
       if (found?.hash === command.hash && refused.length > 0) {
         return `the configuration was not pushed: ${refused.join("\n")}`;
       }
+      const broken = found?.hash === command.hash ? await this.#brokenCheck(found) : null;
+      if (broken !== null) return `the configuration was not pushed, because ${broken}`;
       const lack = found?.hash === command.hash && restart.length === 0
         ? await this.#newLack(found)
         : null;
@@ -82,7 +89,7 @@ export class Requests {
           `${state.self.node}: ${lack}`;
       }
     }
-    return await this.#askCore(command);
+    return await askForInstances(state, command, (each) => this.#askCore(each));
   }
 
   /** The core has answered. */
@@ -114,6 +121,17 @@ export class Requests {
       if (!candidates.includes(node) || firstChanged(before, resources) === null) continue;
       const lack = await lackOf(resources, node);
       if (lack !== null && await lackOf(before, node) === null) return lack;
+    }
+    return null;
+  }
+
+  /** A typing error in a required check would stop its groups on every node. */
+  async #brokenCheck(next: Config): Promise<string | null> {
+    const { config, self: { node } } = this.#parts.state;
+    const running = new Set(checksOn(config, node).map((check) => canonical(check)));
+    for (const check of checksOn(next, node)) {
+      const lack = running.has(canonical(check)) ? null : await lackOfCheck(check, node);
+      if (lack !== null) return `check ${check.name} would fail on ${node}: ${lack}`;
     }
     return null;
   }

@@ -28,6 +28,8 @@ import { IO_PHASES, type IoPhase, type IoSnapshot, quantile } from "./dataplane/
 import type { Groups } from "./groups/groups.ts";
 import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";
+import { splitResults } from "../config/ties/check_results.ts";
+import { isInstance, writtenName } from "../config/ties/instances.ts";
 
 /** From the worst to the best. */
 const CONNECTIONS: readonly ConnectionState[] = [
@@ -109,7 +111,7 @@ function nodeStatuses(
     silence: node.silence,
     sameConfig: node.sameConfig,
     config: node.configHash,
-    reach: node.reach,
+    ...splitResults(node.reach),
     speaks: node.speaks,
     unfit: node.unfit,
     voteTime: node.voteTime,
@@ -177,12 +179,14 @@ function storedMembers(
 function surroundings(
   state: ClusterState,
   name: string,
-): Pick<GroupStatus, "searching" | "ties" | "requiresFence"> {
+): Pick<GroupStatus, "searching" | "ties" | "requiresFence" | "checks" | "instanceOf"> {
   const group = state.groups.get(name)!;
   const searching = searchingNodes(state, group);
   const { placed, partners, rivals } = group.ties;
   return {
     ...(group.config.requiresFence && { requiresFence: true }),
+    ...(group.config.checks && { checks: group.config.checks }),
+    ...(isInstance(name) && { instanceOf: writtenName(name) }),
     ...(searching.length > 0 && { searching }),
     ...(placed.length > 1 && { ties: { placed, partners, rivals } }),
   };

@@ -33,6 +33,7 @@ export function runsHook(
   if (hook.nodes?.includes(node) === false) return false;
   return PROBLEM_EVENTS.some((event) => hook.on.includes(event)) ||
     groups.some(({ name, candidates }) =>
-      candidates.includes(node) && hook.groups?.includes(name) !== false
+      // A hook lists a group by its written name, and an instance is named GROUP@NODE.
+      candidates.includes(node) && hook.groups?.includes(name.split("@")[0]!) !== false
     );
 }

@@ -19,7 +19,7 @@ import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./sections/heartbeat_r
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
-import { type Problem, Problems } from "./syntax/problem.ts";
+import { type Place, type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table, type TableReader } from "./syntax/schema.ts";
 import { readPower } from "./sections/power.ts";
 import { readStatus } from "./sections/status.ts";
@@ -28,6 +28,7 @@ import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./
 import { readVolumes, type VolumeSet } from "./sections/volumes.ts";
 import { canonical } from "./syntax/canonical.ts";
 import { readHooks } from "./sections/hooks.ts";
+import { readChecks, reviewChecks } from "./groups/checks.ts";
 
 /** The configuration if it has no errors, and in any case what there is to say about it. */
 export interface ParsedConfig {
@@ -68,28 +69,29 @@ export function parseConfig(
       sockets: new Map(),
       runtime: pathsConfig.runtime,
     });
+    const checksTable = reader.optional("checks", table)?.value;
+    const checks = readChecks(checksTable, nodes, problems);
     const groupsTable = reader.optional("groups", table);
     const groups = readGroups(groupsTable?.value, {
       nodes,
       volumes,
+      checks,
       claims,
       problems,
       ping: written?.ping ?? [],
       hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
       quorum: written?.quorum,
     });
+    reviewChecks(checksTable, groups, problems);
     if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
       problems.warning(groupsTable!.at, hidden);
     }
-    const room = heartbeatBytes({ nodes: nodes.nodes, volumes: volumes.volumes, groups });
-    if (groupsTable !== undefined && room > HEARTBEAT_ROOM) {
-      problems.error(
-        groupsTable.at,
-        `${groups.length} groups and ${volumes.volumes.length} volumes with these names do not ` +
-          "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
-      );
-    }
+    const room = checkRoom(
+      { nodes: nodes.nodes, volumes: volumes.volumes, groups },
+      groupsTable?.at,
+      problems,
+    );
     const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
     if (written === undefined) return undefined;
     const slow = slowLine(nodes.nodes, room, written.deadtime);
@@ -100,12 +102,30 @@ export function parseConfig(
       nodes: nodes.nodes,
       volumes: withDevices(volumes.volumes, groups),
       groups,
+      ...(checks.size > 0 && { checks: [...checks.values()].flatMap((check) => check ?? []) }),
       ...optional,
     };
     return { file, hash: hash(checked, volumes), paths: pathsConfig, ...checked };
   });
   const list = problems.list();
   return config === undefined || problems.failed ? { problems: list } : { config, problems: list };
+}
+
+/** Returns the size of a heartbeat, and reports at the groups if it is too large. */
+function checkRoom(
+  parts: Pick<Config, "nodes" | "volumes" | "groups">,
+  at: Place | undefined,
+  problems: Problems,
+): number {
+  const room = heartbeatBytes(parts);
+  if (at !== undefined && room > HEARTBEAT_ROOM) {
+    problems.error(
+      at,
+      `${parts.groups.length} groups and ${parts.volumes.length} volumes with these names do not ` +
+        "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
+    );
+  }
+  return room;
 }
 
 /** A missing table leaves no key, so the hash is the same as in versions that do not know it. */

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { CheckConfig, CheckUse } from "./check_types.ts";
 import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
@@ -40,7 +41,10 @@ export interface Config {
   /** In file order, which is also the order that breaks ties. */
   readonly nodes: readonly NodeConfig[];
   readonly volumes: readonly VolumeConfig[];
+  /** A group with `everywhere = true` is replaced by its instances, see `ties/instances.ts`. */
   readonly groups: readonly GroupConfig[];
+  /** Absent, never empty. */
+  readonly checks?: readonly CheckConfig[];
   /** Absent: agents answer only on their unix sockets. */
   readonly status?: StatusConfig;
   /** Absent: no node has a UPS. */
@@ -345,6 +349,8 @@ export interface GroupConfig {
   readonly requiresFence?: true;
   /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */
   readonly ping: readonly string[];
+  /** The checks that decide where it runs. Absent, never empty. */
+  readonly checks?: readonly CheckUse[];
   /** Groups that start before it and stop after it. Like the next two it is absent, never empty. */
   readonly after?: readonly string[];
   /** Groups on whose node it runs. */
@@ -353,6 +359,6 @@ export interface GroupConfig {
   readonly neverWith?: readonly string[];
   /** Started in this order, stopped in reverse. */
   readonly resources: readonly ResourceConfig[];
-  /** Nodes that may run the group: not a witness, and a replica of every volume of the group. */
+  /** Nodes that may run the group: data nodes that `nodes` allows and that store all its volumes. */
   readonly candidates: readonly string[];
 }

@@ -104,6 +104,22 @@ export const DECISION_RULES = {
     "Another node reaches more ping targets. If this persists, the group moves to that node.",
     "Check the network of the active node.",
   ),
+  "check-required": soon(
+    "A required check fails on the active node, so the group moves or stops.",
+    "Run `bascule events` on that node to see why the check fails.",
+  ),
+  "check-score": soon(
+    "The group is moving to a node on which its weighted checks have better results.",
+    "Run `bascule events` on the node that the group is leaving to see why a check fails.",
+  ),
+  "check-score-soon": soon(
+    "Another node has better check results. If this persists, the group moves to that node.",
+    "Run `bascule events` on the active node to see why a check fails.",
+  ),
+  "instance-waits": news(
+    "An instance of a group with `everywhere = true` waits until its node can run it.",
+  ),
+  "check-pending": news("A new group waits until its checks have run on all reachable candidates."),
   "resync-first": soon(
     "The node that has the newest data cannot run the group. It is resynchronizing a node that " +
       "can.",

@@ -76,6 +76,11 @@ export const LINK_RULES = {
     "An operation delayed the agent. The usual cause is a slow disk under the state directory.",
     "Move the state directory (`state` in `[paths]`) to a less busy disk.",
   ),
+  "check-down": soon(
+    "A check from a `[checks.NAME]` table has begun to fail on the node.",
+    "Fix the cause that the event names. The node is used again as soon as the check passes.",
+  ),
+  "check-up": news("A check from a `[checks.NAME]` table passes again."),
   "ping-unable": soon(
     "The kernel does not allow the agent to send pings, so the ping targets are ignored.",
     "Run the agent as root, or add its group to `net.ipv4.ping_group_range`.",

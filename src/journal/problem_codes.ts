@@ -70,6 +70,7 @@ const TABLE = {
   "link-down": warning("A heartbeat link is down between nodes that are online."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
   "ping-failed": warning("A node cannot reach a ping target."),
+  "check-failing": warning("A named check fails on a node."),
   "config-invalid": warning("The configuration file of a node has an error."),
   "config-not-applied": warning(
     "The configuration file of a node differs from the configuration that the node runs.",
@@ -85,6 +86,9 @@ const TABLE = {
   "group-frozen": critical("A group is suspended, because its active node has no lease."),
   "group-in-transition": planned("A group is being started, stopped or taken over."),
   "group-stopped": planned("An administrator has stopped a group."),
+  "instance-down": warning(
+    "A group with `everywhere = true` is down on one node, but runs on another.",
+  ),
   "group-banned": warning("A group failed on a node, and cannot fail over to that node."),
   "group-unready": warning("A node is missing a program, unit, user or interface of a group."),
   "failover-blocked": warning("A group cannot fail over, and no other problem explains why."),

@@ -174,6 +174,8 @@ export interface NodeStatus {
   readonly config?: string | null;
   /** By ping target: whether it answers that node. */
   readonly reach?: Readonly<Record<string, boolean>>;
+  /** By named check: whether it passes on that node. Absent: the node has no results. */
+  readonly checks?: Readonly<Record<string, boolean>>;
   /** Versions of the cluster protocol that it speaks; null: not said yet. */
   readonly speaks?: { readonly least: number; readonly newest: number } | null;
   /** Why it may run no group, as it said last; null: it may. */
@@ -240,6 +242,10 @@ export interface GroupStatus {
   readonly why?: DecisionStatus;
   /** Most wanted first. */
   readonly candidates?: readonly CandidateStatus[];
+  /** For an instance: the name of its group, which has `everywhere = true`. */
+  readonly instanceOf?: string;
+  /** Its named checks. A check without a weight is required. */
+  readonly checks?: readonly { readonly name: string; readonly weight?: number }[];
   /** Its colocation constraints: the groups that are placed with it, in order of priority. */
   readonly ties?: {
     readonly placed: readonly string[];
@@ -266,6 +272,8 @@ export interface CandidateStatus {
   /** How many of the group's ping targets it reaches, of how many; null: not known. */
   readonly reaches: number | null;
   readonly of: number;
+  /** The sum of the weights of the group's checks that fail on it; absent: 0. */
+  readonly penalty?: number;
 }
 
 /** One volume, as its replica on the node that answers sees it. */

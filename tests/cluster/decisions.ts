@@ -29,6 +29,7 @@ export function factsAbout(node: string, change: Partial<NodeFacts>): NodeFacts 
     calmFor: 60_000,
     failed: null,
     reaches: 0,
+    rating: { penalty: 0 },
     betterFor: 0,
     sameConfig: true,
     oldFile: false,

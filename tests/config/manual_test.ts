@@ -61,7 +61,12 @@ const BASE: Value = {
       replicas: { "node1": replica(1), "node2": replica(2) },
     },
   },
-  groups: { web: { resources: '["volume:data"]' }, db: { resources: '["ip:192.0.2.77/24"]' } },
+  checks: { haproxy: { command: '["/bin/true"]' }, uplink: { interface: '"eth1"' } },
+  groups: {
+    proxy: { everywhere: "true", resources: '["systemd:proxy"]' },
+    web: { resources: '["volume:data"]' },
+    db: { resources: '["ip:192.0.2.77/24"]' },
+  },
 };
 
 const program = '["/bin/true"]';
@@ -102,6 +107,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["tls", "volumes data export", { ...EXPORT, tls: TLS }],
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],
   ["resync", "volumes data resync", {}],
+  ["[checks.NAME]", "checks haproxy", {}],
   ["[groups.NAME]", "groups web", {}],
   ["Common keys", "process", {}],
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
@@ -164,6 +170,8 @@ Deno.test("the program takes every example in the manual's tables", () => {
           ? UNIX
           : key === "url_file"
           ? WITHOUT_URL
+          : heading === "[checks.NAME]" && ["interface", "instance"].includes(key)
+          ? [heading, "checks other", {}]
           : PLACES[index]!,
         { [key]: example },
       );

@@ -17,6 +17,8 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   placement: ["failback", "connectivity"],
   log: ["resync-done"],
   volumes: ["shrink"],
+  checks: ["check-required", "check-score"],
+  instances: ["instance-waits"],
 };
 
 for (const theme of THEMES) {

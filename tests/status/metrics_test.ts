@@ -95,7 +95,7 @@ const full: StatusDocument = {
   ...document,
   version: "1.2.3",
   maintenance: true,
-  nodes: [{ ...node1!, power }, {
+  nodes: [{ ...node1!, power, reach: { "192.0.2.254": true }, checks: { proxy: false } }, {
     ...node2!,
     state: "standby",
     links: node2!.links.map((link) => ({ ...link, ...quality })),

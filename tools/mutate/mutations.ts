@@ -9,6 +9,7 @@ import type { Mutation } from "./mutation.ts";
 import { ORDER_MUTATIONS } from "./order_mutations.ts";
 import { OUTAGE_MUTATIONS } from "./outage_mutations.ts";
 import { OWN_MUTATIONS } from "./own_mutations.ts";
+import { PLACEMENT_MUTATIONS } from "./placement_mutations.ts";
 import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
@@ -26,6 +27,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OWN_MUTATIONS,
   ...OUTAGE_MUTATIONS,
   ...RESTART_MUTATIONS,
+  ...PLACEMENT_MUTATIONS,
   ...ORDER_MUTATIONS,
   ...LASTING_FAULT_MUTATIONS,
   ...DISK_MUTATIONS,

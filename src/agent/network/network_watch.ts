@@ -5,7 +5,7 @@
  * A node that has lost its network must let its peer fence first. The ordinary ping interval is
  * too long to detect the loss before deadtime, so the checks are faster while the peer is late.
  *
- * The polls of upsd start and end together with these checks.
+ * The named checks and the polls of upsd start and end together with these checks.
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
@@ -14,6 +14,9 @@ import type { Config } from "../../config/types.ts";
 import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
+import { Checker } from "./checker.ts";
+import { checksOn, type Results } from "../../config/ties/check_results.ts";
+import { isAdoptable, isStarting } from "../../cluster/state/group_state.ts";
 
 /** What the watch needs of the agent. */
 export interface NetworkPorts {
@@ -29,7 +32,9 @@ export interface NetworkPorts {
 export class NetworkWatch {
   readonly #ports: NetworkPorts;
   readonly #pinger: Pinger;
+  readonly #checker: Checker;
   readonly #upses: UpsWatch;
+  #groups: ClusterState["groups"] | null = null;
   #carrierCheckedAt = -Infinity;
 
   /** Checks nothing before `follow`. */
@@ -39,8 +44,25 @@ export class NetworkWatch {
       ports.node,
       (id, report) => ports.event({ type: "ups", id, report }),
     );
+    const latest: Record<"pings" | "checks", Results> = { pings: {}, checks: {} };
+    const report = (kind: keyof typeof latest) => (results: Results) => {
+      latest[kind] = results;
+      ports.event({ type: "reach", targets: { ...latest.pings, ...latest.checks } });
+    };
+    this.#checker = new Checker(ports.node, {
+      results: report("checks"),
+      runs: (name) => {
+        const group = this.#groups?.get(name);
+        const isOpen = this.#groups === null || group && (isAdoptable(group) || isStarting(group));
+        return isOpen ? null : group?.phase === "running" && group.leaving === null;
+      },
+      changed: (name, passes, detail) => {
+        if (passes) ports.note("info", "check-up", `Check ${name} passes on ${ports.node} again`);
+        else ports.note("warning", "check-down", `Check ${name} fails on ${ports.node}: ${detail}`);
+      },
+    });
     this.#pinger = new Pinger({
-      reach: (targets) => ports.event({ type: "reach", targets }),
+      reach: report("pings"),
       unable: (family, reason) => {
         const text =
           `${ports.node} ignores its IPv${family} ping targets because it cannot ping them: ` +
@@ -50,14 +72,18 @@ export class NetworkWatch {
     });
   }
 
-  /** Uses the ping targets and the UPSes of this configuration from now on. */
+  /** Uses the ping targets, the checks and the UPSes of this configuration from now on. */
   follow(config: Config): void {
     this.#pinger.follow(config);
+    this.#checker.follow(checksOn(config, this.#ports.node));
     this.#upses.follow(config.power);
   }
 
   /** Called after each step of the core. */
-  look({ config, membership, timing, now, self, fencing, quorumSince }: ClusterState): void {
+  look(
+    { config, membership, timing, now, self, fencing, quorumSince, groups }: ClusterState,
+  ): void {
+    this.#groups = groups;
     if (config.cluster.quorum !== "fencing") return;
     const isLate = [...membership.peers.values()].some(({ liveness }) => liveness === "late");
     this.#pinger.hurry(isLate ? timing.deadtime - timing.warntime : Infinity);
@@ -71,6 +97,7 @@ export class NetworkWatch {
   /** Ends all checks. */
   close(): void {
     this.#pinger.close();
+    this.#checker.close();
     this.#upses.close();
   }
 }

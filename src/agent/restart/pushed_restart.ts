@@ -5,6 +5,7 @@ import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { Config } from "../../config/types.ts";
 import { pause } from "../../resource/process/process_group.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /** Milliseconds between two looks, and between two attempts. */
 const LOOK = 1000;
@@ -48,7 +49,9 @@ function isAtRest(state: ClusterState): boolean {
 
 /** Owners go last: their holds need the others. */
 function nodesBefore(state: ClusterState): string[] {
-  const owners = [...state.groups.values()].map((group) => knownGroup(state, group)?.owner?.node);
+  const owners = [...state.groups.values()].filter(({ config }) => !isInstance(config.name)).map((
+    group,
+  ) => knownGroup(state, group)?.owner?.node);
   const order = state.config.nodes.map(({ name }) => name)
     .toSorted((one, other) => Number(owners.includes(one)) - Number(owners.includes(other)));
   return order.slice(0, order.indexOf(state.self.node));

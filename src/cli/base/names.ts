@@ -8,9 +8,14 @@ import { string, type ValueParser } from "@optique/core/valueparser";
 import { DEFAULT_CONFIG_FILE, loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
 import { RULES } from "../../journal/rules.ts";
+import { writtenName } from "../../config/ties/instances.ts";
 
 /** A group of the configuration. */
-export const groupName = nameOf("GROUP", (config) => config.groups);
+export const groupName = nameOf(
+  "GROUP",
+  ({ groups }) =>
+    [...new Set(groups.flatMap(({ name }) => [writtenName(name), name]))].map((name) => ({ name })),
+);
 /** A node of the configuration. */
 export const nodeName = nameOf("NODE", (config) => config.nodes);
 /** A volume of the configuration. */

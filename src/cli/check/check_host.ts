@@ -11,6 +11,8 @@ import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";
+import { checksOn } from "../../config/ties/check_results.ts";
+import { lackOfCheck } from "../../resource/host/check_needs.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -90,10 +92,14 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** What the services of this node's groups lack here. The other nodes may have it. */
-async function services({ groups }: Config, node: string): Promise<string[]> {
+/** What the checks and services of this node's groups lack here. The other nodes may have it. */
+async function services(config: Config, node: string): Promise<string[]> {
   const found: string[] = [];
-  for (const { name, candidates, resources } of groups) {
+  for (const check of checksOn(config, node)) {
+    const lack = await lackOfCheck(check, node);
+    if (lack !== null) found.push(`checks.${check.name}: on ${node}, ${lack}`);
+  }
+  for (const { name, candidates, resources } of config.groups) {
     if (!candidates.includes(node)) continue;
     for (const [index, resource] of resources.entries()) {
       for (const text of await findingsOf(resource, resources.slice(0, index), node)) {

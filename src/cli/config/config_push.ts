@@ -118,7 +118,9 @@ export async function runConfigPush(
     return EXIT.done;
   }
   const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
-  for (const line of outcomeLines(after, hash, before.restart)) printLine(line);
+  // A change of the candidates requires a restart only on the nodes that it adds or removes.
+  const elsewhere = before.live.filter((line) => /^groups\.\S+\.candidates /.test(line));
+  for (const line of outcomeLines(after, hash, [...before.restart, ...elsewhere])) printLine(line);
   return EXIT.done;
 }
 

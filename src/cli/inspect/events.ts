@@ -24,6 +24,7 @@ import { groupName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { caveatLines, followAllEvents, readAllEvents } from "./all_events.ts";
+import { writtenName } from "../../config/ties/instances.ts";
 
 /** Time between two looks while following, in milliseconds. */
 const FOLLOW_INTERVAL = 500;
@@ -86,7 +87,8 @@ type Events = GlobalOptions & {
 /** Exit code 0 when there is a journal; otherwise throws a {@link CommandError}. */
 export async function runEvents(options: Events): Promise<number> {
   const matches = ({ group, level }: JournalEntry) =>
-    group === (options.group ?? group) && (LEVELS as readonly string[]).indexOf(level) >=
+    [undefined, group, group && writtenName(group)].includes(options.group) &&
+    (LEVELS as readonly string[]).indexOf(level) >=
       LEVELS.indexOf(options.level);
   const print = (entries: readonly JournalEntry[]) => {
     for (const entry of entries) {

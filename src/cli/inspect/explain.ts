@@ -20,6 +20,7 @@ import { runExplainRule } from "./explain_rule.ts";
 import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
+import { groupsMeant } from "../../config/ties/instances.ts";
 
 /** Most decisions that are shown. */
 const LOOKED_THROUGH = PAGE;
@@ -63,7 +64,9 @@ export async function runExplain(
   if (options.rule !== undefined) return runExplainRule(options.rule, options.json === true);
   const directory = runtimeDirectory(options);
   const document = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
-  const groups = document.groups.filter(({ name }) => name === (options.group ?? name));
+  const groups = options.group === undefined
+    ? document.groups
+    : groupsMeant(document.groups, options.group);
   if (options.group !== undefined && groups.length === 0) {
     const names = document.groups.map(({ name }) => name).join(", ");
     throw new CommandError(
@@ -90,7 +93,7 @@ export async function runExplain(
 
 /** The lines about one group. */
 export function explainGroup(
-  { node, quorum, maintenance }: StatusDocument,
+  { node, nodes, quorum, maintenance }: StatusDocument,
   group: GroupStatus,
   decisions: readonly JournalEntry[],
 ): string[] {
@@ -121,6 +124,17 @@ export function explainGroup(
   ]);
   const [first, ...rest] = rows;
   if (first !== undefined) lines.push(...formatTable(first, rest));
+  for (const { name: check, weight } of group.checks ?? []) {
+    const results = candidates.map(({ node: candidate }) => {
+      const { state, checks } = nodes.find((each) => each.name === candidate) ?? {};
+      const passes = state === "offline" ? undefined : checks?.[check];
+      return `${
+        passes === true ? "passes" : passes === false ? "FAILS" : "no result"
+      } on ${candidate}`;
+    });
+    const effect = weight === undefined ? "required" : `weight ${weight}`;
+    lines.push(`  check      ${check} (${effect}): ${results.join(", ")}`);
+  }
   for (const [failed, { count, againIn }] of Object.entries(failures)) {
     const cleanup = `"bascule cleanup ${name}"`;
     const again = againIn === undefined

@@ -21,8 +21,9 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import { reasonOf, statIfThere } from "../base/new_file.ts";
-import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
+import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
 
 /** Time between two looks while following, in milliseconds. */
 const FOLLOW_INTERVAL = 200;
@@ -61,8 +62,8 @@ interface LogsOptions extends GlobalOptions {
 
 /** Exit code 0, also when nothing was printed; 2 for a name that the configuration does not have. */
 async function runLogs(options: LogsOptions): Promise<number> {
-  const { group, last, follow, json } = options;
-  const { state, written } = sourceOf(options);
+  const { last, follow, json } = options;
+  const { group, state, written } = sourceOf(options);
   const resources = written.filter(({ id }) => isMeant(id, options));
   const readers = new Map<string, LogReader>();
   // A push brings resources and takes them away, so the files say which there are.
@@ -102,17 +103,23 @@ async function runLogs(options: LogsOptions): Promise<number> {
 }
 
 /** The state directory, and the group's resources in the file. A mistake in the file keeps no log from being read. */
-function sourceOf(options: LogsOptions): { state: string; written: readonly ResourceConfig[] } {
+function sourceOf(
+  options: LogsOptions,
+): { group: string; state: string; written: readonly ResourceConfig[] } {
   const { config: file, group } = options;
   if (loadConfig(file, options.paths).config === undefined) {
     const state = options.paths.state ?? directoryDespiteMistakes(file, "state");
     if (state !== undefined && readable(state, () => idsWithLog(state, group)).length > 0) {
-      return { state, written: [] };
+      return { group, state, written: [] };
     }
   }
-  const { paths, groups } = openConfig(options);
-  const written = groups.find(({ name }) => name === group)?.resources;
-  if (written !== undefined) return { state: paths.state, written };
+  const config = openConfig(options);
+  const { paths, groups } = config;
+  const meant = groupsMeant(groups, group);
+  const found = meant.length > 1
+    ? groupMeantOn(meant, group, localNode(config, options).name)
+    : meant[0];
+  if (found) return { group: found.name, state: paths.state, written: found.resources };
   throw unknown(file, `there is no group ${group}`, groups.map(({ name }) => name));
 }
 

@@ -40,6 +40,7 @@ export function statusLines(document: StatusDocument): string[] {
       ["NODE", "STATE", "ROLE", "LINKS", ...pingHeader(document)],
       nodes.map((each) => nodeRow({ ...each, links: sharedLinks(document, each) })),
     ),
+    ...section(["CHECK", "PASSES ON", "FAILS ON"], checkRows(document)),
     ...section(
       ["GROUP", "OWNER", "STATE", "CAN FAIL OVER"],
       groups.map((group) => groupRow(group, health.failover)),
@@ -119,9 +120,22 @@ function nodeRow({ name, state, role, links, reach = {} }: NodeStatus): string[]
   return [name, state, role, up, pings.length === 0 ? "-" : share(pings)];
 }
 
-function groupRow({ name, owner, state }: GroupStatus, failover: readonly Readiness[]): string[] {
+function checkRows({ nodes }: StatusDocument): string[][] {
+  const online = nodes.filter(({ state }) => state !== "offline");
+  const names = new Set(online.flatMap(({ checks = {} }) => Object.keys(checks)));
+  const having = (check: string, result: boolean) =>
+    online.filter(({ checks }) => checks?.[check] === result).map(({ name }) => name).join(", ");
+  return [...names].sort().map((
+    name,
+  ) => [name, having(name, true) || "-", having(name, false) || "-"]);
+}
+
+function groupRow(
+  { name, owner, state, instanceOf }: GroupStatus,
+  failover: readonly Readiness[],
+): string[] {
   const ready = failover.find(({ group }) => group === name)?.ready ? "yes" : "no";
-  return [name, owner ?? "-", state, state === "running" ? ready : "-"];
+  return [name, owner ?? "-", state, state === "running" && instanceOf === undefined ? ready : "-"];
 }
 
 /** Returns the latest decision about a group, and its resources if any is active on `node`. */

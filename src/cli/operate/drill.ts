@@ -24,6 +24,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
+import { groupsMeant } from "../../config/ties/instances.ts";
 
 /** All has to be well again so long after a move was answered, in milliseconds. */
 const PATIENCE = 120_000;
@@ -116,7 +117,11 @@ class Drill {
   /** The group as it is. */
   async group(): Promise<GroupStatus> {
     const { groups } = await this.#status();
-    const group = groups.find(({ name }) => name === this.#name);
+    const [group] = groupsMeant(groups, this.#name);
+    if (group?.instanceOf !== undefined) {
+      const text = `group ${group.instanceOf} has everywhere = true, so a drill cannot move it`;
+      throw new CommandError(text, EXIT.usage);
+    }
     if (group !== undefined) return group;
     const names = groups.map(({ name }) => name).join(", ");
     throw new CommandError(

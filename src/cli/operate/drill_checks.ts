@@ -77,7 +77,11 @@ function groupObjections(
   const others = candidates.filter(({ node }) => node !== owner);
   if (others.length === 0) found.push(`no other node is a candidate for ${name}`);
   const reached = candidates.find(({ node }) => node === owner)?.reaches ?? 0;
-  for (const { node, against, reaches, of } of others) {
+  const lost = candidates.find(({ node }) => node === owner)?.penalty ?? 0;
+  for (const { node, against, reaches, of, penalty = 0 } of others) {
+    if (penalty > lost) {
+      found.push(`a check of ${name} fails on ${node}. Run "bascule explain ${name}"`);
+    }
     // A move takes the other groups along, and is refused if one of them cannot follow.
     if (against !== null && !isConstraint(against) && !failed.includes(node)) {
       found.push(`${node} cannot run ${name}: it ${against}`);

@@ -16,6 +16,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { groupsMeant, isInstance } from "../../config/ties/instances.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -116,7 +117,7 @@ export async function runStandby(
       throw new CommandError(`${name} is still running on ${node}${why}`);
     }
     // It may have been the last that could run them.
-    if (owner === null) printLine(`${name} is not running on any node${why}`);
+    if (owner === null && !isInstance(name)) printLine(`${name} is not running on any node${why}`);
   }
   return EXIT.done;
 }
@@ -154,7 +155,9 @@ async function runStop(options: GlobalOptions & { readonly group: string }): Pro
   const { group } = options;
   await tell(options, { type: "stop", group });
   printLine(`${group} is stopped. To start it again, run "bascule start ${group}"`);
-  const { owner, why } = (await groups(options)).find(({ name }) => name === group) ?? {};
+  const { owner, why, resources } = (await groups(options)).find(({ name }) => name === group) ??
+    {};
+  if (!resources?.some(({ kind }) => kind === "volume")) return EXIT.done;
   if (owner) printLine(`The volumes of ${group} remain available on ${owner}`);
   else if (why?.rule === "no-candidate") {
     printLine(`The volumes of ${group} are not available. ${why.text}`);
@@ -165,7 +168,8 @@ async function runStop(options: GlobalOptions & { readonly group: string }): Pro
 async function runStart(options: GlobalOptions & { readonly group: string }): Promise<number> {
   const { group } = options;
   await tell(options, { type: "start", group });
-  const owner = (await groups(options)).find(({ name }) => name === group)?.owner;
+  const owner = groupsMeant(await groups(options), group).filter(({ state }) => state !== "unknown")
+    .flatMap(({ owner }) => owner ?? []).join(", ");
   printLine(owner ? `${group} is running on ${owner}` : `${group} is running`);
   return EXIT.done;
 }

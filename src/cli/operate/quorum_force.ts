@@ -9,6 +9,7 @@ import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /** The command `quorum force`. */
 export const quorumForceCommand = defineCommand(
@@ -52,6 +53,7 @@ export function forcedQuorumRisk(status: StatusDocument, groups: readonly GroupC
 
 function effectOn(status: StatusDocument, { name, resources }: GroupConfig): string {
   const volumes = resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
+  if (isInstance(name)) return "runs only while its own node is part of the cluster";
   if (volumes.length === 0) return "starts on a remaining node, unless an operator has stopped it";
   const promote = `"bascule volume promote ${volumes[0]} --force"`;
   const { owner, state } = status.groups.find((group) => group.name === name) ?? {};

@@ -66,7 +66,7 @@ export function shutdownSteps(
 function groupStep(status: StatusDocument, group: GroupStatus, all: boolean): string {
   const resources = group.resources.map(({ id }) => id).toReversed().join(", ");
   const stop = `Stop group ${group.name} on ${group.owner}: ${resources}.`;
-  if (all) return stop;
+  if (all || group.instanceOf !== undefined) return stop;
   const others = (group.candidates ?? []).filter(({ node }) => node !== group.owner);
   const next = others.find(({ against }) => against === null);
   if (next !== undefined && !status.maintenance) return `${stop} It moves to ${next.node}.`;

@@ -7,6 +7,7 @@
 import { reportedHealth } from "../../status/health/health.ts";
 import type { Problem } from "../../status/health_types.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { isActiveNode } from "../../status/health/survey.ts";
 
 /** The part that a node has in the cluster. Nodes are updated in this order. */
 export const ROLES = ["witness", "passive node", "active node"] as const;
@@ -24,7 +25,7 @@ const PASSING = ["resync-running", "group-in-transition"];
 export function remainingNodes(status: StatusDocument, done: readonly string[]): Remaining[] {
   return status.nodes.filter(({ name }) => !done.includes(name))
     .map(({ name: node, role }): Remaining => {
-      const isActive = status.groups.some(({ owner }) => owner === node);
+      const isActive = isActiveNode(status.groups, node);
       return { node, role: ROLES[role === "witness" ? 0 : isActive ? 2 : 1] };
     })
     .sort((a, b) => ROLES.indexOf(a.role) - ROLES.indexOf(b.role));

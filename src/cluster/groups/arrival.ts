@@ -58,6 +58,10 @@ function describe(state: ClusterState, group: Group): string | null {
     return `Switchover: ${moved} because the agent on ${from} was stopped`;
   }
   if (record.wanted === node) return `Switchover: ${moved} at an administrator's request`;
+  if (before?.rating.failed) return failover(`check ${before.rating.failed} failed on ${from}`);
+  if (own && before && own.rating.penalty < before.rating.penalty) {
+    return failover(`a check failed on ${from}`);
+  }
   if ((own?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
     return failover(`${node} reaches more ping targets`);
   }

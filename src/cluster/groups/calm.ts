@@ -1,11 +1,12 @@
 /**
- * Tracks how long each node has been healthy, and how long it has reached more ping targets than
+ * Tracks how long each node has been healthy, and how long it has had a higher score than
  * the owner. A group moves only because of a lasting condition, never because of a single
  * observation.
  */
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
+import { type Rating, ratingOf } from "../../config/ties/check_results.ts";
 
 /** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
 export function reachOf(
@@ -20,16 +21,24 @@ export function reachOf(
   return reached;
 }
 
+/** What the group's checks showed about a peer in its last heartbeat. */
+export function peerRating({ config }: ClusterState, group: Group, { heartbeat }: Peer): Rating {
+  return ratingOf(group.config, heartbeat?.reach, heartbeat?.configHash === config.hash);
+}
+
 /** Keeps the group's memory of all peers up to date. */
 export function watchNodes(state: ClusterState, group: Group): void {
   const { ping } = group.config;
   const own = reachOf(ping, state.reach);
+  const { penalty } = ratingOf(group.config, state.reach);
   for (const peer of state.membership.peers.values()) {
     const { node, heartbeat } = peer;
     const reached = isAlive(peer) && heartbeat ? reachOf(ping, heartbeat.reach) : null;
-    const behind = own !== null && (reached ?? 0) < own;
+    const rating = peerRating(state, group, peer);
+    const lead = (own === null ? 0 : (reached ?? 0) - own) + penalty - rating.penalty;
+    const behind = lead < 0 || rating.failed !== undefined;
     keep(group.calmSince, node, state.now, isCalm(state, group, peer) && !behind);
-    keep(group.betterSince, node, state.now, own !== null && reached !== null && reached > own);
+    keep(group.betterSince, node, state.now, isAlive(peer) && lead > 0);
   }
 }
 

@@ -13,11 +13,12 @@ import { slowestVote } from "../register/retry.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
-import { heldFor, reachOf } from "./calm.ts";
+import { heldFor, peerRating, reachOf } from "./calm.ts";
 import { conflictAt } from "./conflicts.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
 import { powerRisk } from "./power_risk.ts";
 import { usesElsewhere } from "./volume_uses.ts";
+import { ratingOf } from "../../config/ties/check_results.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
 export function isComingUp(
@@ -236,6 +237,7 @@ function nodeFacts(
       failed: statedFailure(state, group),
       unfit: state.unfit ?? undefined,
       reaches: reachOf(group.config.ping, state.reach),
+      rating: ratingOf(group.config, state.reach),
       betterFor: 0,
       powerRisk: powerRisk(state, node),
       sameConfig: true,
@@ -256,6 +258,7 @@ function nodeFacts(
     failed: failureOf(peer, group),
     unfit: peer.heartbeat?.unfit,
     reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
+    rating: peerRating(state, group, peer),
     betterFor: heldFor(group.betterSince, node, state.now),
     powerRisk: powerRisk(state, node),
     unready: Object.hasOwn(peer.heartbeat?.unready ?? {}, group.config.name),

@@ -45,6 +45,7 @@ import { isShutDown } from "./shutdown_plan.ts";
 import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
 import { startUnderMark } from "./under_mark.ts";
+import { ratingOf } from "../../config/ties/check_results.ts";
 
 /** Brings a group forward as far as what is known allows. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -266,7 +267,7 @@ function partOf(state: ClusterState, group: Group, record: GroupRecord): readonl
     return own === "" || record.volumes[name]?.upToDate.includes(own);
   });
   // Who may not run the group took it to bring its data to another node, unless a person wanted it here.
-  const isBarred = group.failed !== null ||
+  const isBarred = group.failed !== null || ratingOf(group.config, state.reach).failed ||
     knownCluster(state)?.standby.includes(state.self.node) ||
     isPlaced(state, group) && group.decision.leaves !== undefined;
   if (isBarred && !isAdoptable(group) && !isPromoted(state, group) && part.length > 0) return part;

@@ -51,7 +51,8 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   const leaves = says(state, at, "leaving", group);
   // An owner needs no replica that could take, and no other file.
   const { conflict: _conflict, ...asOwner } = facts;
-  const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false }) === null;
+  const rating = { ...facts.rating, pending: undefined };
+  const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false, rating }) === null;
   const wanted = claim.wanted === at ? undefined : claim.wanted;
   return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
 }

@@ -13,6 +13,7 @@ import { gatherFacts, runsAt } from "./facts.ts";
 import { failureMended } from "./failures.ts";
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./whereabouts.ts";
+import { isForeignInstance } from "../../config/ties/instances.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
 export function isUp(state: ClusterState, group: Group): boolean {
@@ -30,9 +31,10 @@ export function canCome(state: ClusterState, group: Group): boolean {
   return ableNodes(input).length > 0 ||
     input.record !== null &&
       resyncsFirst(input, input.record, group.config.candidates).length > 0 ||
-    input.nodes.some(({ node, alive, replicas }) =>
+    input.nodes.some(({ node, alive, replicas, rating }) =>
       alive && group.config.candidates.includes(node) &&
-      group.volumes.some(({ name }) => replicas[name] === undefined)
+      (rating.pending !== undefined ||
+        group.volumes.some(({ name }) => replicas[name] === undefined))
     );
 }
 
@@ -43,10 +45,15 @@ export function timeFor(groups: readonly Group[]): number {
   ).reduce((sum, time) => sum + time, 0);
 }
 
-/** The wait of a group that could be taken now; null: it is its turn. */
-export function awaitEarlier(state: ClusterState, group: Group): Decision | null {
+/** The groups that start before this one does on `node`. Instances on other nodes do not count. */
+function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node): Group[] {
+  return groupsNamed(state, ties.earlier.filter((name) => !isForeignInstance(name, node)));
+}
+
+/** The wait of a group that `node` could take now; null: it is its turn. */
+export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
   const { now, timing: { deadtime } } = state;
-  const earlier = groupsNamed(state, group.ties.earlier);
+  const earlier = earlierOn(state, group, node);
   const missing = earlier.filter((each) =>
     !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
   );
@@ -71,7 +78,7 @@ function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
 
 /** Says so if a group starts out of order. */
 export function noteStartWithout(state: ClusterState, group: Group): void {
-  const names = groupsNamed(state, group.ties.earlier).filter((each) => !isUp(state, each))
+  const names = earlierOn(state, group).filter((each) => !isUp(state, each))
     .map(({ config }) => config.name).join(", ");
   if (names === "") return;
   const { name } = group.config;
@@ -85,6 +92,6 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
 export function retryWithEarlier(state: ClusterState, group: Group): void {
   const lacked = group.lacksEarlier;
   group.lacksEarlier = group.failed !== null &&
-    groupsNamed(state, group.ties.earlier).some((each) => !isUp(state, each));
+    earlierOn(state, group).some((each) => !isUp(state, each));
   if (lacked && !group.lacksEarlier) failureMended(state, group.config.name);
 }

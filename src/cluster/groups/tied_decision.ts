@@ -1,6 +1,6 @@
 /** Applies ordering and colocation constraints to the decision about a group. */
 import { factsOf, objection } from "../ownership/candidates.ts";
-import { decide, decideByStanding, isOwner, serving } from "../ownership/decide.ts";
+import { decide, decideByStanding, isOwner, leaveFailing, serving } from "../ownership/decide.ts";
 import { release, wait } from "../ownership/decision.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import type { Decision } from "../protocol/decision.ts";
@@ -33,7 +33,8 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
   if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
     return decision;
   }
-  return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group) ?? decision;
+  return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group, decision.to) ??
+    decision;
 }
 
 /** Who has to make room does so first. */
@@ -61,6 +62,7 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
     return own.to !== undefined && !mayLead(state, group, own.to) ? serving(input) : own;
   }
   if (own.action === "release" && own.to === to) return own;
+  if (own.why.rule === "check-required") return leaveFailing(factsOf(input, node)!, to);
   const goes = to === undefined ? "stops, because no other node can run it" : `moves to ${to}`;
   if (own.why.rule === "standby") {
     return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
@@ -74,7 +76,7 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
   return release("makes-room", `${node} ${against}, so the group ${goes}`, to);
 }
 
-/** For failback and ping targets only the first of partners moves, with all of them, and drives no rival away. */
+/** For failback and scores only the first of partners moves, with all of them, and drives no rival away. */
 function mayLead(state: ClusterState, group: Group, to: string): boolean {
   const { config: { name }, ties } = group;
   const isPinned = groupsNamed(state, ties.partners).some((each) =>

@@ -370,13 +370,18 @@ function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Pr
 
 /** Why the ranking would not leave a group on `to`, or null if it would. */
 function whyWorse(state: ClusterState, group: string, to: Ranked, from: Ranked): string | null {
-  if ((to.reaches ?? 0) < (from.reaches ?? 0)) {
+  const loss = (to.penalty ?? 0) - (from.penalty ?? 0);
+  const lead = (to.reaches ?? 0) - (from.reaches ?? 0) - loss;
+  if (lead < 0 && loss > 0) {
+    return `a check of group ${group} fails on ${to.node}, so the group would move back. Run ` +
+      `"bascule explain ${group}" for details`;
+  }
+  if (lead < 0) {
     return `${to.node} reaches ${to.reaches ?? 0} ping targets of group ${group} and ` +
       `${from.node} reaches ${from.reaches}, so the group would move back. Fix the network of ` +
       `${to.node} first`;
   }
-  const isNoBetter = (to.reaches ?? 0) === (from.reaches ?? 0);
-  return isNoBetter && powerRisk(state, to.node) > powerRisk(state, from.node)
+  return lead === 0 && powerRisk(state, to.node) > powerRisk(state, from.node)
     ? `${to.node} is on battery or has only just regained mains power, so the group stays on ` +
       `${from.node}. Repeat the command when ${to.node} has steady mains power`
     : null;

@@ -6,6 +6,7 @@ import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /**
  * In maintenance a group outlives its agent, so the end of a lease does not prove that the group has
@@ -20,6 +21,8 @@ export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Pro
   const isUnread = ({ register }: Group) => needsRead(state.registers.get(register)!);
   if ([...state.groups.values()].some(isUnread) && now - at < 2 * deadtime) return "waiting";
   for (const [name, record] of recordsOfGroups(state)) {
+    // No other node would start a second copy of an instance.
+    if (isInstance(name) && state.groups.has(name)) continue;
     const peer = state.membership.peers.get(record?.owner?.node ?? "");
     if (peer === undefined || (peer.lastHeard ?? -Infinity) > at) continue;
     silent.set(peer, [...silent.get(peer) ?? [], name]);

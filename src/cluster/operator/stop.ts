@@ -6,13 +6,13 @@ import { UNCLEAN_STOP } from "../protocol/wording.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { canCome, isUp } from "../groups/start_order.ts";
-import { says } from "../groups/whereabouts.ts";
+import { holderOf, says } from "../groups/whereabouts.ts";
 import { factsOf } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { Group } from "../state/group_state.ts";
+import { type Group, isPinned } from "../state/group_state.ts";
 import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
 import { isCurrent, refuse } from "./progress.ts";
 
@@ -73,6 +73,10 @@ function awaitStop(
   pending.waitsFor = owner === null
     ? `a node to serve the volumes`
     : `${name} to stop on ${owner.node}`;
+  // Only the owner could release it. Its lease has expired, and it reads the record when it returns.
+  if (isPinned(group) && owner?.node === group.config.candidates[0] && !holderOf(state, group)) {
+    return { done: true };
+  }
   const isDone = owner === null
     ? group.volumes.length === 0 || isHopeless(state, pending, group)
     : runsAt(state, group) !== null && says(state, owner.node, "volumesOnly", group);

@@ -12,10 +12,11 @@ export function leaveBattery(
   best: Ranked | undefined,
 ): Decision | null {
   if (own.powerRisk !== POWER_RISK.draining || best === undefined || input.rests) return null;
-  const { node, reaches, unready, sameConfig } = factsOf(input, best.node)!;
+  const { node, reaches, unready, sameConfig, rating } = factsOf(input, best.node)!;
   // A node with a different configuration may rank the nodes differently, and not take the group.
   if (riskOf(input, node) !== POWER_RISK.none || unready || !sameConfig) return null;
-  if ((reaches ?? 0) < (own.reaches ?? input.group.ping.length)) return null;
+  const gain = own.rating.penalty - rating.penalty;
+  if ((reaches ?? 0) + gain < (own.reaches ?? input.group.ping.length)) return null;
   const text =
     `${own.node} is on battery and ${node} has mains power, so the group moves to ${node}`;
   return release("leaves-battery", text, node);

@@ -5,6 +5,8 @@ import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumesObjection } from "./record_volumes.ts";
 import { POWER_RISK } from "../protocol/power.ts";
 import { failureText } from "../protocol/wording.ts";
+import { scoreOf } from "../../config/ties/check_results.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /** What stands against a node that the list of voters lacks. */
 export const JOINING = "has not joined the voters yet";
@@ -15,21 +17,25 @@ export interface Ranked {
   readonly against: string | null;
   /** How many of the group's ping targets it reaches; null: not known. */
   readonly reaches: number | null;
+  /** The sum of the weights of the group's checks that fail on it; absent: 0. */
+  readonly penalty?: number;
 }
 
 /**
  * Nodes that could run the group, most wanted first, each with what speaks against it now. Whoever
- * reaches more ping targets is more wanted, whatever is preferred; what is not known counts as well.
+ * has the higher score is more wanted, whatever is preferred; what is not known counts as well.
  */
 export function rankCandidates(
   input: OwnershipInput,
 ): Ranked[] {
   const ranked = candidateOrder(input.group, input.record).map((node) => {
     const facts = factsOf(input, node);
+    const penalty = facts?.rating.penalty ?? 0;
     return {
       node,
       against: facts ? objection(input, facts) : "is not in the configuration",
       reaches: facts?.reaches ?? null,
+      ...(penalty > 0 && { penalty }),
     };
   });
   return byReach(input, ranked);
@@ -47,9 +53,9 @@ export function rankReceivers(input: OwnershipInput): Ranked[] {
   );
 }
 
-/** Sorts by the ping targets that a node reaches, then by its power supply; otherwise the order stays. */
+/** Sorts by a node's score from pings and checks, then by its power supply; otherwise the order stays. */
 export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranked[] {
-  const score = ({ reaches }: Ranked) => reaches ?? input.group.ping.length;
+  const score = (each: Ranked) => scoreOf(input.group, each);
   return ranked.toSorted((a, b) =>
     score(b) - score(a) || riskOf(input, a.node) - riskOf(input, b.node)
   );
@@ -99,6 +105,9 @@ export function nodeObjection(facts: NodeFacts): string | null {
     const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
     return `is banned after ${times} (${failureText(reason)}${again})`;
   }
+  const { failed, pending } = facts.rating;
+  if (failed !== undefined) return `fails the required check ${failed}`;
+  if (pending !== undefined) return `has no result of check ${pending} yet`;
   return facts.tie ?? null;
 }
 
@@ -112,7 +121,8 @@ export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): s
   const way = failed
     ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
     : wayWithout(input);
-  return `No node can run the group: ${against.join("; ")}${way}`;
+  const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
+  return `${problem}: ${against.join("; ")}${way}`;
 }
 
 /** Where a node that is heard has data, but perhaps not all, and the one that has them all is not heard. */

@@ -26,6 +26,8 @@ import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
 import { seconds } from "../protocol/wording.ts";
+import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 const IN_MAINTENANCE = none(
   "maintenance",
@@ -89,7 +91,9 @@ function decideAsOwner(input: OwnershipInput): Decision {
   }
   // Somebody may be working on its volumes.
   if (input.bare) return staysStopped(input);
-  const better = connectivity(input, own, others) ?? leaveBattery(input, own, others[0]);
+  if (own.rating.failed !== undefined) return leaveFailing(own, best);
+  const better = connectivity(input, ranked[ownRank], others) ??
+    leaveBattery(input, own, others[0]);
   if (better !== null) return better;
   const bestRank = ranked.findIndex(({ node }) => node === best);
   if (wanted !== self.node && best !== undefined && bestRank < ownRank) {
@@ -104,18 +108,32 @@ export function serving({ self, record }: Standing): Decision {
   return none("serving", `${self.node} is the active node`, { epoch: record?.epoch ?? 0 });
 }
 
-/** Whether the group goes to a node that has reached more ping targets for long enough. */
+/** The owner gives up the group because a required check fails, even if no node can take it. */
+export function leaveFailing({ node, rating }: NodeFacts, to: string | undefined): Decision {
+  const goes = to === undefined ? "stops, because no other node can run it" : `moves to ${to}`;
+  const text = `The required check ${rating.failed} fails on ${node}, so the group ${goes}`;
+  return release("check-required", text, to);
+}
+
+/** Whether the group goes to a node that has had a higher score for long enough. */
 function connectivity(
   input: OwnershipInput,
-  own: NodeFacts,
+  own: Ranked | undefined,
   others: readonly Ranked[],
 ): Decision | null {
-  const { group: { ping }, pingSettle } = input;
+  const { group, group: { ping }, pingSettle } = input;
   const [first] = others;
-  if (first === undefined || own.reaches === null || first.reaches === null) return null;
-  if (first.reaches <= own.reaches) return null;
-  const { node, reaches } = first;
-  const betterFor = input.nodes.find((each) => each.node === node)!.betterFor;
+  if (!first || !own || scoreOf(group, first) <= scoreOf(group, own)) return null;
+  const { node, reaches, penalty = 0 } = first;
+  const { betterFor, sameConfig } = factsOf(input, node)!;
+  if (penalty < (own.penalty ?? 0)) {
+    const text = `Failing checks cost ${own.node} ${own.penalty} points and ${node} ${penalty}`;
+    // Checks settle by rise and fall. A node with different weights might return the group at once.
+    return input.rests || !sameConfig && betterFor < pingSettle
+      ? none("check-score-soon", `${text}. If this persists, the group moves to ${node}`)
+      : release("check-score", `${text}, so the group moves to ${node}`, node);
+  }
+  if (own.reaches === null || reaches === null) return null;
   const known = { to: node, reaches, own: own.reaches, of: ping.length, betterForMs: betterFor };
   const text =
     `${node} reaches ${reaches} of ${ping.length} ping targets and ${own.node} reaches ` +
@@ -215,9 +233,13 @@ function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision
   return input.maintenance ? IN_MAINTENANCE : decideByRank(input, record);
 }
 
-/** Also in standby: only what is adopted can be stopped in order. */
+/** Also in standby, and whatever the checks show: only what is adopted can be stopped in order. */
 function canAdopt(input: OwnershipInput): boolean {
-  return objection(input, { ...factsOf(input, input.self.node)!, standby: false }) === null;
+  return objection(input, {
+    ...factsOf(input, input.self.node)!,
+    standby: false,
+    rating: FLAWLESS,
+  }) === null;
 }
 
 function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
@@ -240,7 +262,8 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   for (const { node, against } of ranked) if (against !== null) known[node] = against;
   const first = takers[0];
   if (first === undefined) {
-    return wait("no-candidate", noCandidate(input, ranked), known);
+    const rule = isInstance(input.group.name) ? "instance-waits" : "no-candidate";
+    return wait(rule, noCandidate(input, ranked), known);
   }
   const rank = takers.indexOf(self.node);
   if (rank < 0) {

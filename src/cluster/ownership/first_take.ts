@@ -28,6 +28,13 @@ export function firstTake(input: OwnershipInput): Decision {
     const missing = missingReplica(input, volume);
     if (missing !== null) return wait("first-take-waits", missing);
   }
+  const unrated = input.nodes.find(({ node, alive, rating }) =>
+    alive && rating.pending !== undefined && input.group.candidates.includes(node)
+  );
+  if (unrated !== undefined) {
+    const { node, rating: { pending } } = unrated;
+    return wait("check-pending", `Waiting for the first result of check ${pending} on ${node}`);
+  }
   const ranked = rankCandidates(input);
   let able = ranked.filter(({ against }) => against === null).map(({ node }) => node);
   for (const volume of input.volumes) {

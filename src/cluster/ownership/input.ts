@@ -8,6 +8,7 @@ import type {
   ReplicaHealth,
 } from "../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
+import type { Rating } from "../../config/ties/check_results.ts";
 
 /** What is known about one configured node, this one included. */
 export interface NodeFacts {
@@ -27,7 +28,9 @@ export interface NodeFacts {
   readonly unfit?: string | undefined;
   /** How many of the group's ping targets it reaches; null: not measured yet. */
   readonly reaches: number | null;
-  /** Milliseconds since when it has reached more of them than this node. */
+  /** What the group's checks show about it. */
+  readonly rating: Rating;
+  /** Milliseconds since when it has had a higher score than this node. */
   readonly betterFor: number;
   /** One of `POWER_RISK` in `protocol/power.ts`; absent: none. */
   readonly powerRisk?: number;

@@ -67,8 +67,9 @@ export function resyncsFirst(
  */
 function hasVolumes({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean {
   const { failed } = facts;
+  const rating = { ...facts.rating, failed: undefined };
   return (failed === null || failed.againIn !== undefined || failed.released === true) &&
-    nodeObjection({ ...facts, standby: false, oldFile: false, failed: null }) === null;
+    nodeObjection({ ...facts, standby: false, oldFile: false, failed: null, rating }) === null;
 }
 
 /** The owner of a part keeps it until `best`, a node that may run the group, has all the newest data. */

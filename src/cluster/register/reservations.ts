@@ -15,6 +15,7 @@ import type { KeptReservation } from "../state/acceptor_state.ts";
 import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /** A node's configuration, as far as reservations are concerned. */
 export interface NodeFile {
@@ -91,6 +92,8 @@ export function sharedResource(
   group: string,
 ): string | undefined {
   if (reservation.config === file.config || reservation.group === group) return undefined;
+  // Both files let the resources of instances run on several nodes.
+  if (isInstance(group) && isInstance(reservation.group)) return undefined;
   // Names that one file may use in two groups do not identify a resource.
   const [ours, theirs] = [group, reservation.group].map((name) =>
     Object.hasOwn(file.layout, name) ? file.layout[name]! : []

@@ -252,3 +252,8 @@ export interface OwnFailure {
   /** Infinity: only a cleanup ends it. */
   readonly until: number;
 }
+
+/** Whether a group has one candidate and no volumes, as an instance does. No other node takes it. */
+export function isPinned({ config, volumes }: Group): boolean {
+  return config.candidates.length === 1 && volumes.length === 0;
+}

@@ -19,6 +19,7 @@ import {
 import { ownEra } from "../register/era.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
+import { isPinned } from "../state/group_state.ts";
 
 /** Voters of the record that the running configuration does not name: they leave. */
 export function leavingNodes({ config, pushed }: ClusterState): readonly NodeConfig[] {
@@ -117,7 +118,9 @@ export function objectionToPush(state: ClusterState, config: Config): string | n
 function whatUses(state: ClusterState, peer: Peer): string | null {
   for (const group of state.groups.values()) {
     const record = knownGroup(state, group);
-    if (record?.owner?.node === peer.node) {
+    // No node takes over a group from its only candidate, so the record would name it for ever.
+    const isOrphan = !isAlive(peer) && isPinned(group);
+    if (record?.owner?.node === peer.node && !isOrphan) {
       return `${peer.node} is running group ${group.config.name}. Run "bascule standby ` +
         `${peer.node}" first`;
     }

@@ -7,13 +7,15 @@
  * dead.
  */
 import { gatherFacts } from "../groups/facts.ts";
-import { reachOf } from "../groups/calm.ts";
+import { peerRating, reachOf } from "../groups/calm.ts";
 import { holdsLease } from "../groups/lease.ts";
 import { decide } from "../ownership/decide.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { ratingOf } from "../../config/ties/check_results.ts";
+import { isInstance } from "../../config/ties/instances.ts";
 
 /**
  * Turns that a node waits in addition. The ordinary turns of two nodes differ by one, so these
@@ -40,10 +42,14 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   if (!serves && held.length === 0 && !isThreatened && !isAsked) return Infinity;
   // Both nodes must agree on the turns even if their files differ.
   const place = knownCluster(state)!.voters.findIndex(({ node }) => node === self.node);
-  const peerOwns = theirs.length > 0 || Object.keys(peer.heartbeat?.asks ?? {}).length > 0;
-  const turn = held.length > 0 ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
+  // An instance does not make its node the active one.
+  const isMovable = ({ config }: Group) => !isInstance(config.name);
+  const peerOwns = theirs.some(isMovable) ||
+    !Object.keys(peer.heartbeat?.asks ?? {}).every(isInstance);
+  const turn = held.some(isMovable) ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
   // A peer that is heard takes this node for dead, and will act on that if it can serve.
-  const servesWorse = !serves || isAlive(peer) || hasLostNetwork(state, peer);
+  const servesWorse = !serves || isAlive(peer) || hasLostNetwork(state, peer) ||
+    groups.some((group) => ratesWorse(state, group, peer));
   const handicap = (servesWorse ? HANDICAP.servesWorse : 0) + (lacksData ? HANDICAP.lacksData : 0);
   const since = isAlive(peer) ? peer.answeredAt : peer.lastHeard;
   return since + timing.deadtime + (turn + handicap) * config.cluster.fenceDelay;
@@ -84,4 +90,11 @@ function hasLostNetwork({ fencing, groups, reach }: ClusterState, { heartbeat }:
     [...groups.values()].some(({ config: { ping } }) =>
       (reachOf(ping, reach) ?? Infinity) < (reachOf(ping, heartbeat?.reach ?? {}) ?? 0)
     );
+}
+
+/** Whether the checks would move a group from this node to the peer, as it last reported. */
+function ratesWorse(state: ClusterState, group: Group, peer: Peer): boolean {
+  const [own, theirs] = [ratingOf(group.config, state.reach), peerRating(state, group, peer)];
+  return group.config.candidates.length > 1 && theirs.failed === undefined &&
+    (own.failed !== undefined || own.penalty > theirs.penalty);
 }

@@ -57,6 +57,7 @@ const GROUP_LIVE = [
   "failureTimeout",
   "requiresFence",
   "ping",
+  "checks",
   "after",
   "togetherWith",
   "neverWith",
@@ -94,6 +95,8 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     add(grows ? "live" : { refused: SHRINKS }, text);
   });
   groupsDiffer(running, next, node, add);
+  const [had, has] = [running.checks ?? [], next.checks ?? []];
+  named("checks", had, has, (_name, _part, text) => add("live", text));
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
   each("power", powerOf(running), powerOf(next), (_, text) => add("live", text));
   for (const text of notifyDiffers(running, next)) add("live", text);
@@ -319,7 +322,7 @@ function shown(key: string, value: unknown): string {
 
 /** Keys whose numbers are milliseconds. */
 const DURATION =
-  /^(keepalive|initdead|timeout|delay|reminder)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
+  /^(keepalive|initdead|timeout|interval|delay|reminder)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
 
 /** A value in the words of the file, without what was made of it. */
 function asWritten(key: string, value: unknown): unknown {

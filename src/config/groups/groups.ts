@@ -27,11 +27,14 @@ import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
 import type { Failback, GroupConfig, QuorumMode, ResourceConfig } from "../types.ts";
 import { parseDuration } from "../syntax/units.ts";
 import { checkDataNode, type VolumeSet } from "../sections/volumes.ts";
+import { checkEverywhere, checkTie, withInstances } from "./everywhere.ts";
+import { type CheckSet, readGroupChecks } from "./checks.ts";
 
 /** What groups are checked against. */
 export interface GroupContext {
   readonly nodes: NodeSet;
   readonly volumes: VolumeSet;
+  readonly checks: CheckSet;
   readonly claims: Claims;
   readonly problems: Problems;
   /** Targets of groups that name none. */
@@ -78,8 +81,9 @@ function durationOr(
 export function readGroups(groups: TomlTable | undefined, context: GroupContext): GroupConfig[] {
   const good: GroupConfig[] = [];
   const ties: WrittenTie[] = [];
+  const everywhere = new Set<string>();
   for (const [name, entry] of groups?.entries ?? []) {
-    const group = readGroup(name, entry, context, ties);
+    const group = readGroup(name, entry, context, ties, everywhere);
     if (group !== undefined) good.push(group);
   }
   for (const [name, { at }] of context.volumes.declared) {
@@ -90,7 +94,9 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
       );
     }
   }
-  return tieGroups(good, [...groups?.entries.keys() ?? []], ties, context.problems);
+  const allowed = ties.filter((tie) => checkTie(tie, everywhere, context.problems));
+  const tied = tieGroups(good, [...groups?.entries.keys() ?? []], allowed, context.problems);
+  return withInstances(tied, everywhere);
 }
 
 function readGroup(
@@ -98,6 +104,7 @@ function readGroup(
   entry: TomlEntry,
   context: GroupContext,
   ties: WrittenTie[],
+  everywhere: Set<string>,
 ): GroupConfig | undefined {
   const { problems } = context;
   checkPlainName(name, entry.at, problems);
@@ -123,14 +130,25 @@ function readGroup(
       mounted: [],
     });
     const resources = reader.required("resources", array(one, 1, "resources"), `["volume:data"]`);
-    const candidates = findCandidates(resources?.value ?? [], context);
-    if (resources !== undefined && candidates.length === 0) noCandidate(resources, context);
+    const able = findCandidates(resources?.value ?? [], context);
+    if (resources !== undefined && able.length === 0) noCandidate(resources, context);
+    const nodes = reader.optional("nodes", array(placed(text), 1, "node names"));
+    const candidates = nodes ? restrict(able, nodes, resources?.value ?? [], context) : able;
+    if (reader.optional("everywhere", boolean)?.value) everywhere.add(name);
+    const checks = readGroupChecks(reader, candidates, context.checks, problems);
     const fence = reader.optional("requires_fence", boolean);
     if (fence?.value) checkFences(fence, candidates, context);
-    checkPrefer(prefer, resources === undefined ? undefined : candidates, context);
+    checkNodeList(prefer, resources === undefined ? undefined : able, context);
+    for (const { value, at } of prefer) {
+      if (!able.includes(value) || candidates.includes(value)) continue;
+      problems.error(
+        at,
+        `${value} is not listed in nodes; add it to nodes, or remove it from prefer`,
+      );
+    }
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
-    return {
+    const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),
       failback: back?.value ?? "never",
@@ -140,7 +158,10 @@ function readGroup(
       ping: ping?.value ?? context.ping,
       resources: resources.value,
       candidates,
+      ...(checks.length > 0 && { checks }),
     };
+    if (everywhere.has(name)) checkEverywhere(group, resources, reader, problems);
+    return group;
   });
 }
 
@@ -183,13 +204,33 @@ function noCandidate(resources: Field<readonly ResourceConfig[]>, context: Group
   );
 }
 
-function checkPrefer(
-  prefer: readonly Field<string>[],
+/** The nodes among `able` that the key `nodes` lists, in file order. */
+function restrict(
+  able: readonly string[],
+  nodes: Field<readonly Field<string>[]>,
+  resources: readonly ResourceConfig[],
+  context: GroupContext,
+): string[] {
+  checkNodeList(nodes.value, able, context);
+  const listed = able.filter((node) => nodes.value.some(({ value }) => value === node));
+  const omitted = able.find((node) => !listed.includes(node));
+  if (omitted !== undefined && resources.some(({ kind }) => kind === "volume")) {
+    context.problems.error(
+      nodes.at,
+      `${omitted} stores the group's volumes and may be the only node with the newest data after ` +
+        "a failure, so it must be able to run the group; add it to nodes, and use prefer instead",
+    );
+  }
+  return listed;
+}
+
+function checkNodeList(
+  listed: readonly Field<string>[],
   candidates: readonly string[] | undefined,
   context: GroupContext,
 ): void {
   const seen = new Map<string, Place>();
-  for (const { value, at } of prefer) {
+  for (const { value, at } of listed) {
     if (!checkDataNode(value, at, "run a group", context.nodes, context.problems)) continue;
     const before = seen.get(value);
     if (before !== undefined) {

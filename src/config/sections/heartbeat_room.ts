@@ -4,6 +4,7 @@
  */
 
 import type { GroupConfig, NodeConfig, VolumeConfig } from "../types.ts";
+import { resultKey } from "../ties/check_results.ts";
 
 /** Bytes of a heartbeat for names and numbers; the rest of its datagram is for reasons of failures. */
 export const HEARTBEAT_ROOM = 34 * 1024;
@@ -20,7 +21,8 @@ export function heartbeatBytes(
     names.reduce((bytes, name) => bytes + fixed + times * name.length, 0);
   const nodeNames = nodes.map(({ name }) => name);
   const longest = Math.max(0, ...nodeNames.map(({ length }) => length));
-  const targets = [...new Set(groups.flatMap(({ ping }) => ping))];
+  const checks = groups.flatMap(({ checks = [] }) => checks.map(({ name }) => resultKey(name)));
+  const targets = [...new Set([...groups.flatMap(({ ping }) => ping), ...checks])];
   return sum(nodeNames, 70, 1) + sum(targets, 10, 1) +
     sum(volumes.map(({ name }) => name), 200, 1) +
     // A group stands in what is known, asked, granted, starting and failed.

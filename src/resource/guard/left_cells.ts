@@ -16,7 +16,9 @@ export function cellPath(runtimeDir: string, group: string, id: string): string 
 /** Those of a group that are there. What is of another boot, or no cell, is taken away. */
 export function leftCells(runtimeDir: string, group: string): Cell[] {
   const ofThisBoot = cellPath(runtimeDir, group, "");
-  return namesIn(runtimeDir).filter((name) => name.startsWith(`guard.${group}@`)).flatMap(
+  // The cells of the instance GROUP@NODE begin like those of GROUP.
+  const isOwn = (name: string) => name.slice(0, name.lastIndexOf("@") + 1) === `guard.${group}@`;
+  return namesIn(runtimeDir).filter(isOwn).flatMap(
     (name) => {
       const path = `${runtimeDir}/${name}`;
       try {

@@ -7,6 +7,7 @@ import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { runsHook } from "../../config/hook_types.ts";
+import { checksOn } from "../../config/ties/check_results.ts";
 
 /** A file, and the nodes that need it. */
 export interface NamedFile {
@@ -37,6 +38,11 @@ export function furtherFiles(config: Config): NamedFile[] {
     ),
     ...(config.hooks ?? []).flatMap((hook) =>
       files("script", all.filter((node) => runsHook(hook, node, groups)), scriptsIn(hook.command))
+    ),
+    ...all.flatMap((node) =>
+      checksOn(config, node).flatMap((check) =>
+        "command" in check ? files("script", [node], scriptsIn(check.command)) : []
+      )
     ),
     ...volumes.flatMap(({ replicas, export: { tcp } }) =>
       files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))

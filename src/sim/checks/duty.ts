@@ -33,10 +33,32 @@ export function ableToRun(world: Watched, group: GroupConfig): Machine | undefin
   );
 }
 
-/** Whether every node has the same resources for the group, in its file and in its agent. */
-function isAgreedOn(world: Watched, { name, resources }: GroupConfig): boolean {
+/** The weights of the group's checks that fail on a machine. A required check weighs Infinity. */
+export function costOfChecks({ sensors }: Machine, { checks = [] }: GroupConfig): number {
+  return checks.filter(({ name }) => sensors.readings.failing.includes(name))
+    .reduce((sum, { weight = Infinity }) => sum + weight, 0);
+}
+
+/** Why the checks require a group to leave the machine that runs it; null: it may stay. */
+export function mustLeave(world: Watched, group: GroupConfig, owner: Machine): string | null {
+  const cost = costOfChecks(owner, group);
+  if (cost === 0 || clusterOf(world)?.maintenance || !hasMajority(world, owner)) return null;
+  if (cost === Infinity) return "a required check fails";
+  const better = world.network.whole &&
+    world.machines.find((machine) =>
+      costOfChecks(machine, group) < cost && canDecide(world, machine) &&
+      world.file.groups.every((each) => canServe(world, machine, each))
+    );
+  return better ? `${better.name} has better check results` : null;
+}
+
+/** Whether every node has the same resources and nodes for the group, in its file and in its agent. */
+function isAgreedOn(world: Watched, { name, resources, candidates }: GroupConfig): boolean {
   const agrees = ({ groups }: Config) =>
-    canonical(groups.find((each) => each.name === name)?.resources) === canonical(resources);
+    groups.some((each) =>
+      each.name === name &&
+      canonical([each.resources, each.candidates]) === canonical([resources, candidates])
+    );
   const pushed = world.variants.find(({ hash }) => hash === clusterOf(world)?.config);
   return agrees(pushed ?? world.variants[0]!) &&
     world.machines.filter((each) => names(world.file, each.name)).every(({ variant, lastRun }) =>
@@ -76,6 +98,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (record === undefined) return false;
   if (own === undefined || !group.candidates.includes(machine.name) || record.stopped) return false;
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
+  if (costOfChecks(machine, group) === Infinity) return false;
   // A failure without a cause is no excuse.
   if (own.failed !== null && world.harmed.has(machine.name)) return false;
   // In maintenance nothing is started, but what runs must go on.

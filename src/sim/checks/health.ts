@@ -108,6 +108,7 @@ function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   }
   const owner = ownerOf(world, name);
   if (owner === null) return `no node runs ${name}`;
+  if (!group.candidates.includes(owner.name)) return `${name} may not run on ${owner.name}`;
   const misplaced = togetherWith?.find((other) => ownerOf(world, other) !== owner) ??
     neverWith?.find((other) => ownerOf(world, other) === owner);
   if (misplaced !== undefined) {

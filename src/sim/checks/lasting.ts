@@ -8,7 +8,7 @@ import type { GroupConfig } from "../../config/types.ts";
 import { volumesOf } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
-import { ableToRun, type Watched } from "./duty.ts";
+import { ableToRun, mustLeave, type Watched } from "./duty.ts";
 import { isRetired, ownerOf } from "./health.ts";
 
 /** Deadtimes that a group may be down while it could run: `initdead`, a fence and timeouts add up. */
@@ -63,6 +63,8 @@ class GroupWatch {
   #downSince: number | null = null;
   /** Since when it has had its place, under the present faults. */
   #placedAt = 0;
+  /** Since when it has run on a node that its checks rule out. */
+  #misplacedSince: number | null = null;
   #place = "";
   #starts = 0;
 
@@ -85,6 +87,7 @@ class GroupWatch {
     const { now, options: { deadtime } } = this.#world;
     const { name, after } = this.#group;
     this.#countStarts(isNew);
+    if (this.#isMisplaced(isNew)) return false;
     const able = ableToRun(this.#world, this.#group);
     const problem = able === undefined ? null : this.#problem();
     if (problem === null || isNew) this.#downSince = null;
@@ -98,6 +101,18 @@ class GroupWatch {
       `${problem} from ${this.#downSince.toFixed(0)} to ${now.toFixed(0)} ms, although ` +
         `${able!.name} could serve it; ${able!.name} shows ${shown.state}: ${shown.why.why.text}`,
     );
+  }
+
+  #isMisplaced(isNew: boolean): boolean {
+    const { now, options: { deadtime } } = this.#world;
+    const { name, checks } = this.#group;
+    const owner = checks && ownerOf(this.#world, name);
+    const why = owner && mustLeave(this.#world, this.#group, owner);
+    if (!why || isNew) this.#misplacedSince = null;
+    if (!why) return false;
+    this.#downSince = null;
+    if (now - (this.#misplacedSince ??= now) < PATIENCE * deadtime) return true;
+    throw new Violation("P4", `${name} stays on ${owner.name} although ${why}`);
   }
 
   #countStarts(isNew: boolean): void {

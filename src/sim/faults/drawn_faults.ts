@@ -8,7 +8,7 @@
 
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { Chance } from "../ground/chance.ts";
-import { names, volumesOf } from "../ground/configuration.ts";
+import { CHECKS, names, volumesOf } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/options.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -222,6 +222,9 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
       unreachable: 1 + chance.below(world.options.ping),
       for: during(1, 12),
     },
+  ],
+  check: ({ node, chance, during }) => [
+    { fault: "readings", node, failing: [chance.pick(CHECKS).name], for: during(0.1, 8) },
   ],
   unfit: ({ node, during }) => [{ fault: "readings", node, unfit: true, for: during() }],
   unready: ({ node, during }) => [{ fault: "readings", node, unready: true, for: during() }],

@@ -8,6 +8,7 @@ import { diffConfigs } from "../../config/changes/diff.ts";
 import { Chance } from "../ground/chance.ts";
 import { fileOf } from "../ground/configuration.ts";
 import {
+  EVERYWHERE,
   formatLayout,
   type LaidGroup,
   type Layout,
@@ -85,6 +86,19 @@ const EDITS: readonly Edit[] = [
   taking((word) => word.startsWith("job"), true),
 ];
 
+/** Switches `everywhere` of the last group, or changes its `nodes`. It has only a process. */
+const PLACEMENT_EDITS: readonly Edit[] = [
+  ({ groups }) => {
+    const group = groups.at(-1)!;
+    return changed(groups, group, { prefer: group.prefer === EVERYWHERE ? "n2" : EVERYWHERE });
+  },
+  ({ groups, chance }) => {
+    const group = groups.at(-1)!;
+    const others = [undefined, ["n1"], ["n2"]].filter((nodes) => `${nodes}` !== `${group.nodes}`);
+    return changed(groups, group, { nodes: chance.pick(others) });
+  },
+];
+
 function edited(layout: Layout, chance: Chance, edits: readonly Edit[]): Layout {
   const { groups } = layout;
   const used = groups.flatMap(({ resources }) => resources);
@@ -108,15 +122,19 @@ function edited(layout: Layout, chance: Chance, edits: readonly Edit[]): Layout 
 
 /** Plans all edits of a world, so that the last one begins shortly before its last faults. */
 export function planEdits(world: World, later: Later): void {
-  const { seed, edits, deadtime, duration, layout, spare, mode } = world.options;
+  const { seed, edits, deadtime, duration, layout, spare, mode, theme } = world.options;
   const chance = Chance.named(seed, "edits");
+  const choices = () =>
+    theme === "instances"
+      ? PLACEMENT_EDITS
+      : mode === "fencing" && chance.is(0.4)
+      ? [addGroup]
+      : EDITS;
   let [before, current] = [parseLayout(layout), parseLayout(layout)];
   for (let left = edits; left > 0; left--) {
     const rollsBack = left < edits && chance.is(0.4);
     const next = {
-      ...(rollsBack
-        ? before
-        : edited(current, chance, mode === "fencing" && chance.is(0.4) ? [addGroup] : EDITS)),
+      ...(rollsBack ? before : edited(current, chance, choices())),
       // A former voter is not taken back without new state.
       spare: current.spare || (spare && left === 1),
     };

@@ -11,6 +11,7 @@ import { EIO } from "../hardware/disk.ts";
 import type { World } from "../world.ts";
 import type { Later } from "./drawn_faults.ts";
 import type { Fault } from "./faults.ts";
+import { CHECKS } from "../ground/configuration.ts";
 
 /** All three steps are over after so many deadtimes. */
 export const LAST_FAULTS_TIME = 8;
@@ -119,9 +120,15 @@ const FAILURES: readonly Step[] = [
   cutSomeWays,
 ];
 
+const failChecks: Step = ({ chance, node }) => {
+  const failing = new Set([chance.pick(CHECKS).name, chance.pick(CHECKS).name]);
+  return { fault: "readings", node, failing: [...failing], for: null };
+};
+
 /** By theme: the failures that end half of its worlds. */
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
+  checks: [failChecks],
   ties: [cutSomeWays],
   volumes: [stopOwner],
 };
@@ -135,7 +142,7 @@ export function drawLastFaults(world: World, later: Later): void {
     // Never at the very moment of anything else: a list of faults is replayed by its times.
     if (fault !== null) later(delay + chance.between(1e-6, 1e-3), fault);
   };
-  take(chance.pick(WEAKENINGS));
+  take(world.options.checks && chance.is(0.5) ? failChecks : chance.pick(WEAKENINGS));
   const { begin, moments } = chance.pick(OPERATIONS);
   const moment = moments.length > 0 && chance.is(0.8) ? chance.pick(moments) : null;
   const failure = chance.pick((chance.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);

@@ -9,11 +9,18 @@ import type {
   ResourceConfig,
   VolumeConfig,
 } from "../../config/types.ts";
-import { type LaidGroup, parseLayout, VOLUMES } from "./layout.ts";
+import { EVERYWHERE, type LaidGroup, parseLayout, VOLUMES } from "./layout.ts";
 import type { Options } from "./options.ts";
+import { withInstances } from "../../config/groups/everywhere.ts";
+import type { CheckUse } from "../../config/check_types.ts";
 
 /** Names of the groups that have volumes, in order; `aux` has none. */
 const GROUPS = ["web", "files"];
+/** The checks of group web, in worlds that have any. The weights outweigh the ping targets. */
+export const CHECKS: readonly CheckUse[] = [{ name: "link" }, { name: "proxy", weight: 10 }, {
+  name: "load",
+  weight: 5,
+}];
 /** Without a layout, each group has one address, by its position in this list. */
 const ADDRESSED = [...GROUPS, "aux", "app", "batch"];
 
@@ -65,7 +72,9 @@ function simulatedGroups(
     simulatedGroup({ name, prefer: "n1", resources: [...volumes, "job", "ip"] }, options);
   if (options.layout !== "") {
     const { groups } = parseLayout(options.layout);
-    return tied(groups.map((group) => simulatedGroup(group, options)), options, plain);
+    const everywhere = groups.filter(({ prefer }) => prefer === EVERYWHERE).map(({ name }) => name);
+    const all = tied(groups.map((group) => simulatedGroup(group, options)), options, plain);
+    return withInstances(all, new Set(everywhere));
   }
   const groupOf = (index: number) => GROUPS[options.together ? 0 : index]!;
   const groups = [...new Set(volumeNames.map((_, index) => groupOf(index)))].map((name) =>
@@ -75,7 +84,10 @@ function simulatedGroups(
   return tied(groups, options, plain);
 }
 
-function simulatedGroup({ name, prefer, resources }: LaidGroup, options: Options): GroupConfig {
+function simulatedGroup(
+  { name, prefer, resources, nodes }: LaidGroup,
+  options: Options,
+): GroupConfig {
   const { deadtime, failbackAfter, replicas, runners } = options;
   const hasVolume = resources.some((each) => VOLUMES.includes(each));
   return {
@@ -85,7 +97,9 @@ function simulatedGroup({ name, prefer, resources }: LaidGroup, options: Options
     failureTimeout: options.failureTimeout * deadtime,
     ping: pingTargets(options),
     resources: resources.map((each) => simulatedResource(each, name, options)),
-    candidates: Array.from({ length: hasVolume ? replicas : runners }, (_, i) => `n${i + 1}`),
+    ...(options.checks && name === "web" && { checks: CHECKS }),
+    candidates: nodes ??
+      Array.from({ length: hasVolume ? replicas : runners }, (_, i) => `n${i + 1}`),
   };
 }
 

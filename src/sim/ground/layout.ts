@@ -3,15 +3,22 @@
  * `web@n1=data,job1,ip1;app@n2=ip2`, the group web prefers n1 and has a volume, a process and an
  * address. A final `;spare` replaces the last witness with the spare witness. Equal texts produce
  * equal files, so a rollback restores the former hash.
+ *
+ * `proxy@*=job2` has `everywhere = true`. A suffix such as `/n1+n3` after the resources is the key `nodes`.
  */
 
 /** The volumes that exist on the disks, whether a file names them or not. */
 export const VOLUMES: readonly string[] = ["data", "logs"];
 
+/** In place of the preferred node: the group runs on all its nodes. */
+export const EVERYWHERE = "*";
+
 /** One group of a layout. */
 export interface LaidGroup {
   readonly name: string;
+  /** A node, or {@link EVERYWHERE}. */
   readonly prefer: string;
+  readonly nodes?: readonly string[] | undefined;
   /** Names of volumes, `jobN` for processes and `ipN` for addresses, in the order of their start. */
   readonly resources: readonly string[];
 }
@@ -27,14 +34,16 @@ export interface Layout {
 export function parseLayout(text: string): Layout {
   const parts = text.split(";");
   const groups = parts.filter((part) => part !== "spare").map((part) => {
-    const [name = "", prefer = "", resources = ""] = part.split(/[@=]/);
-    return { name, prefer, resources: resources.split(",") };
+    const [name = "", prefer = "", resources = "", nodes] = part.split(/[@=/]/);
+    return { name, prefer, resources: resources.split(","), nodes: nodes?.split("+") };
   });
   return { groups, spare: parts.includes("spare") };
 }
 
 /** The text of a layout. */
 export function formatLayout({ groups, spare }: Layout): string {
-  const parts = groups.map(({ name, prefer, resources }) => `${name}@${prefer}=${resources}`);
+  const parts = groups.map(({ name, prefer, resources, nodes }) =>
+    `${name}@${prefer}=${resources}${nodes ? `/${nodes.join("+")}` : ""}`
+  );
   return [...parts, ...(spare ? ["spare"] : [])].join(";");
 }

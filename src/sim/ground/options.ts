@@ -16,6 +16,7 @@ const THEMED_FAULTS = [
   "groupFails",
   "reinstallWitness",
   "forcePromotion",
+  "check",
 ] as const;
 
 /** Everything that may go wrong. */
@@ -176,6 +177,8 @@ export interface Options {
   readonly failureTimeout: number;
   /** Number of ping targets. */
   readonly ping: number;
+  /** Whether group web has a required check and two weighted ones. */
+  readonly checks: boolean;
   readonly bootAlone: boolean;
   readonly afterSplitBrain: SplitBrainPolicy;
 }
@@ -232,6 +235,7 @@ export const PLAIN: Options = {
   failbackAfter: 0,
   failureTimeout: 60,
   ping: 0,
+  checks: false,
   bootAlone: false,
   afterSplitBrain: "disconnect",
 };

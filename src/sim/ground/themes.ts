@@ -7,7 +7,17 @@ import { Chance } from "./chance.ts";
 import { drawOptions, type FaultName, type Options, PLAIN } from "./options.ts";
 
 /** Every {@linkcode Theme}. */
-export const THEMES = ["era", "pair", "push", "ties", "placement", "log", "volumes"] as const;
+export const THEMES = [
+  "era",
+  "pair",
+  "push",
+  "ties",
+  "placement",
+  "log",
+  "volumes",
+  "checks",
+  "instances",
+] as const;
 
 /** The subject of a world. */
 export type Theme = typeof THEMES[number];
@@ -77,6 +87,26 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
     replicas: chance.is(0.15) ? 1 : 2,
     power: "many",
     sometimes: [...OUTAGES, "move", "reach", "unfit", "unready", "groupFails", "selfFence"],
+  }),
+  checks: (chance) => ({
+    layout: chance.pick([WEB, WEB, NO_VOLUME]),
+    checks: true,
+    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 2, 3]), guards: chance.is(0.3) }),
+    ties: chance.pick(["", "", "", "app:togetherWith:web"]),
+    failback: chance.pick(["never", "now"] as const),
+    ping: chance.pick([0, 2]),
+    always: ["check"],
+    sometimes: [...OUTAGES, "move", "reach", "standby", "restart", "replicationCut"],
+  }),
+  instances: (chance) => ({
+    layout: `${chance.pick([WEB, NO_VOLUME])};proxy@${chance.pick(["*", "*", "n2"])}=job2`,
+    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 3]) }),
+    ...(chance.is(0.6)
+      ? { edits: chance.pick([1, 2]), sometimes: ["kill", "isolate", "pairCut", "move"] }
+      : {
+        ties: chance.pick(["", "web:after:proxy", "proxy:after:web"]),
+        sometimes: [...OUTAGES, "standby", "stopGroup", "maintenance", "groupFails"],
+      }),
   }),
   // The activity log has 12 slots, and the volume 20 extents.
   log: (chance) => ({

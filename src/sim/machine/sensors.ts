@@ -6,11 +6,14 @@
 import type { PastFailure } from "../../cluster/protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
+import { resultKey } from "../../config/ties/check_results.ts";
 
 /** What is wrong with a machine, beside its disks and services. */
 export interface Readings {
   /** How many ping targets do not answer. */
   readonly unreachable: number;
+  /** The named checks that fail. */
+  readonly failing: readonly string[];
   /** An interface with a virtual IP address has lost its carrier. */
   readonly unplugged: boolean;
   /** It may run no group, as with a required watchdog that cannot be armed. */
@@ -22,6 +25,7 @@ export interface Readings {
 /** Nothing is wrong. */
 export const GOOD_READINGS: Readings = {
   unreachable: 0,
+  failing: [],
   unplugged: false,
   unfit: false,
   unready: false,
@@ -33,6 +37,8 @@ export class Sensors {
   readings = GOOD_READINGS;
   /** For the next run: the failure for which the machine reset itself. */
   barred: PastFailure | null = null;
+  /** The agent whose checks have had their first results. */
+  #checked: Host["agent"] = null;
 
   constructor(machine: Host) {
     this.#machine = machine;
@@ -44,6 +50,15 @@ export class Sensors {
     this.barred = null;
     if (barred !== null) this.#machine.agent?.dispatch({ type: "failedBefore", ...barred });
     this.#tell({ ...GOOD_READINGS, unreachable: -1 });
+    const { agent, world: { schedule, options } } = this.#machine;
+    if (!agent?.state.config.groups.some(({ checks }) => checks)) return;
+    // Every second agent has slow checks.
+    const isSlow = options.checks && agent.state.self.incarnation % 2 === 0;
+    schedule.after(isSlow ? 1.5 * options.deadtime : 1, () => {
+      if (this.#machine.agent !== agent) return;
+      this.#checked = agent;
+      this.#machine.onMain(() => this.#tellResults());
+    });
   }
 
   /** Some readings change. */
@@ -53,13 +68,26 @@ export class Sensors {
     this.#machine.onMain(() => this.#tell(before));
   }
 
+  #tellResults(): void {
+    const { agent, world: { options } } = this.#machine;
+    const { unreachable, failing } = this.readings;
+    if (agent === null) return;
+    const groups = agent === this.#checked ? agent.state.config.groups : [];
+    const results = [
+      ...pingTargets(options).map((target, index) => [target, index >= unreachable]),
+      ...groups.flatMap(({ checks = [] }) => checks).map((
+        { name },
+      ) => [resultKey(name), !failing.includes(name)]),
+    ];
+    agent.dispatch({ type: "reach", targets: Object.fromEntries(results) });
+  }
+
   #tell(before: Readings): void {
     const { agent, world: { options } } = this.#machine;
-    const { unreachable, unplugged, unfit, unready } = this.readings;
+    const { unreachable, failing, unplugged, unfit, unready } = this.readings;
     if (agent === null) return;
-    if (options.ping > 0 && unreachable !== before.unreachable) {
-      const targets = pingTargets(options).map((target, index) => [target, index >= unreachable]);
-      agent.dispatch({ type: "reach", targets: Object.fromEntries(targets) });
+    if (options.ping > 0 && unreachable !== before.unreachable || failing !== before.failing) {
+      this.#tellResults();
     }
     if (unplugged !== before.unplugged) agent.dispatch({ type: "carrier", present: !unplugged });
     if (unfit !== before.unfit) {

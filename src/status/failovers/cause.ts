@@ -56,6 +56,10 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
   const to = record?.owner?.node ?? node;
   if (to !== node && record?.wanted === to) return planned(3, "an administrator requested it");
   if (diskText) return failover(2, diskText);
+  if (before?.rating.failed) return failover(2, `check ${before.rating.failed} failed on ${node}`);
+  if ((factsOf(facts, to)?.rating.penalty ?? 0) < (before?.rating.penalty ?? 0)) {
+    return failover(2, `a check failed on ${node}`);
+  }
   if (to === node) return planned(0, `${node} released it`);
   if ((factsOf(facts, to)?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
     return failover(2, `${to} reaches more ping targets`);

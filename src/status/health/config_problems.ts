@@ -1,7 +1,7 @@
 /** The problems of configuration files, and of the scripts and certificates that they name. */
 import type { StatusDocument } from "../types.ts";
 import { copy, listed, manual, problem, remedy, restart, run } from "./problem.ts";
-import type { Report, Survey } from "./survey.ts";
+import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 
 const DEFAULT_FILE = "/etc/bascule/bascule.toml";
@@ -38,7 +38,7 @@ export function restartSequence(
   { nodes, groups }: Pick<StatusDocument, "nodes" | "groups">,
   hash: string,
 ): string[] {
-  const isActive = (name: string) => Number(groups.some(({ owner }) => owner === name));
+  const isActive = (name: string) => Number(isActiveNode(groups, name));
   return nodes.filter(({ state, config }) => state !== "offline" && config && config !== hash)
     .map(({ name }) => name).sort((a, b) => isActive(a) - isActive(b));
 }

@@ -68,6 +68,9 @@ class Aftermath {
 
   /** Whether the group would be serving again without an administrator. */
   serves(group: GroupStatus): boolean {
+    if (group.instanceOf !== undefined) {
+      return this.#survey.servingInstances(group).some((each) => this.#stays(each));
+    }
     if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
     // The other nodes place their groups without regard to one that continues without quorum.
     const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
@@ -86,6 +89,7 @@ class Aftermath {
 
   /** Explains why no other node would take over a group. */
   reason(group: GroupStatus): string {
+    if (group.instanceOf !== undefined) return "no other instance would keep running";
     if (this.#survey.document.maintenance) return "the cluster is in maintenance mode";
     const others = (group.candidates ?? []).filter(({ node }) => node !== group.owner);
     if (others.length === 0) return "no other node is configured to run it";

@@ -11,6 +11,7 @@ const ABOUT_TO_START = [
   "resync-first",
   "quorum-new",
   "booting",
+  "check-pending",
   "other-takes",
   "after-you",
   "awaits-fence",
@@ -18,8 +19,9 @@ const ABOUT_TO_START = [
 
 /** Returns the problems of a group. `isExplained`: another problem says why it is not serving. */
 export function groupProblems(survey: Survey, group: GroupStatus, isExplained: boolean): Problem[] {
-  const state = isExplained || survey.isServing(group) ? [] : [stateProblem(survey, group)];
-  const hasFailed = state[0]?.code === "group-failed";
+  const state = isExplained || survey.isServing(group) ? [] : stateProblems(survey, group);
+  const hasFailed = state[0]?.code === "group-failed" ||
+    state[0]?.code === "instance-down" && group.state === "failed";
   return [
     ...state,
     ...(hasFailed ? [] : [...bans(group), ...failedResources(survey, group)]),
@@ -32,6 +34,24 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
       })
     ),
     ...strays(survey, group),
+  ];
+}
+
+/** An instance that is not serving causes no outage while another instance is. */
+function stateProblems(survey: Survey, group: GroupStatus): Problem[] {
+  const found = stateProblem(survey, group);
+  const others = survey.servingInstances(group).map(({ owner }) => owner!);
+  if (others.length === 0) return [found];
+  const { stops: _stops, ...rest } = found;
+  const consequence = `${group.instanceOf} is running only on ${listed(others)}`;
+  if (found.code === "group-stopped" || found.code === "group-in-transition") {
+    return [{ ...rest, consequence }];
+  }
+  // The node has a problem of its own then.
+  if (isEmptied(survey, group) || !survey.isOnline(group.candidates?.[0]?.node ?? "")) return [];
+  const { summary, remedies, planned = false } = found;
+  return [
+    problem("instance-down", "group", group.name, { summary, consequence, remedies, planned }),
   ];
 }
 

@@ -18,6 +18,7 @@ export function nodeProblems(survey: Survey): Problem[] {
   return [
     ...(document.maintenance ? [maintenance(survey)] : []),
     ...online.flatMap((node) => [...roleProblems(survey, node), ...hostProblems(node)]),
+    ...online.flatMap((node) => failingChecks(survey, node)),
     ...survey.reports("state-directory").map(stateDirectory),
     ...survey.reports("watchdog-resetting").map(({ node }) =>
       problem("watchdog-resetting", "node", node, {
@@ -42,7 +43,10 @@ function maintenance({ document, offline }: Survey): Problem {
   const end = run(node, "End maintenance mode", "bascule maintenance off");
   // A node decides alone only after its peer was fenced or has stopped cleanly.
   const lost = offline.filter(({ name }) =>
-    quorum.solo !== node && groups.some(({ state, owner }) => state === "unknown" && owner === name)
+    quorum.solo !== node &&
+    groups.some(({ state, owner, instanceOf }) =>
+      state === "unknown" && owner === name && instanceOf === undefined
+    )
   );
   const names = listed(lost.map(({ name }) => name));
   const obstacle = `. ${names} is unreachable and may still be running a group, so ` +
@@ -114,6 +118,34 @@ function hostProblems({ name, unfit, voteTime = 0, reach = {} }: NodeStatus): Pr
     }));
   }
   return found;
+}
+
+function failingChecks({ document }: Survey, node: NodeStatus): Problem[] {
+  const { name, state, stopping, checks = {} } = node;
+  return Object.keys(checks).filter((check) => !checks[check]).map((check) => {
+    const users = (fits: (weight?: number) => boolean) =>
+      listed(
+        document.groups.filter(({ checks, candidates }) =>
+          checks?.some((use) => use.name === check && fits(use.weight)) &&
+          candidates?.some((each) => each.node === name)
+        ).map((group) => group.name),
+      );
+    const [barred, weighted] = [users((weight) => weight === undefined), users(Boolean)];
+    const effects = [
+      ...(barred ? [`${name} cannot run ${barred}`] : []),
+      ...(weighted ? [`${name} is less preferred for ${weighted}`] : []),
+    ];
+    return problem("check-failing", "node", name, {
+      at: check,
+      summary: `Check ${check} fails on ${name}`,
+      consequence: effects.join(". ") || "The check does not affect where groups run",
+      remedies: [
+        remedy("Make the check pass", manual(name, 'Fix the cause that "bascule events" shows')),
+      ],
+      // The check may test an instance, which is stopped then.
+      planned: state === "standby" || stopping === true,
+    });
+  });
 }
 
 function stateDirectory({ node, detail }: Report): Problem {

@@ -20,9 +20,11 @@ export class Survey {
   readonly #reports: readonly Report[];
   /** The receiver, sender and link of all heartbeats that do not arrive. */
   readonly #missed: ReadonlySet<string>;
+  readonly #instances: ReadonlyMap<string | undefined, readonly GroupStatus[]>;
 
   constructor(document: StatusDocument) {
     this.document = document;
+    this.#instances = Map.groupBy(document.groups, ({ instanceOf }) => instanceOf);
     const isOnline = ({ name, state }: NodeStatus) => state !== "offline" || name === document.node;
     this.online = document.nodes.filter(isOnline);
     this.offline = document.nodes.filter((node) => !isOnline(node));
@@ -132,10 +134,17 @@ export class Survey {
       !this.reports("group-frozen", name).some(({ node }) => node === owner);
   }
 
+  /** For an instance, returns the instances of its group that are serving. */
+  servingInstances({ instanceOf }: GroupStatus): GroupStatus[] {
+    if (instanceOf === undefined) return [];
+    return this.#instances.get(instanceOf)!.filter((each) => this.isServing(each));
+  }
+
   /** The names of the groups that should be serving but are not. */
   get stopped(): string[] {
     return this.document.groups
       .filter((group) => !this.isServing(group) && !isStoppedByOperator(group))
+      .filter((group) => this.servingInstances(group).length === 0)
       .map(({ name }) => name);
   }
 }
@@ -150,4 +159,9 @@ export function replicaNodes({ role, peers }: VolumeStatus, node: string): strin
   const others = peers.map((peer) => peer.node);
   // A node that does not serve a replica lists all of them.
   return role === "Unknown" || others.includes(node) ? others : [node, ...others];
+}
+
+/** Whether a node is the active node of a group. Instances do not count, because they never move. */
+export function isActiveNode(groups: readonly GroupStatus[], node: string): boolean {
+  return groups.some(({ owner, instanceOf }) => owner === node && instanceOf === undefined);
 }

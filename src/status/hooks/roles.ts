@@ -1,8 +1,12 @@
 /** Derives the role of a node for a group, which is what hooks report. */
-import type { GroupStatus } from "../types.ts";
+import type { GroupStatus, NodeStatus } from "../types.ts";
 
 /** Returns the role of the reporting node, or null while the group is starting or stopping on it. */
-export function roleOf(group: GroupStatus, node: string): "active" | "passive" | "fault" | null {
+export function roleOf(
+  group: GroupStatus,
+  node: string,
+  results: NodeStatus["checks"] = {},
+): "active" | "passive" | "fault" | null {
   const { owner, state, resources, failed = {} } = group;
   if (owner === node && state === "running") return "active";
   if (owner === node && state === "frozen") return "fault";
@@ -13,5 +17,8 @@ export function roleOf(group: GroupStatus, node: string): "active" | "passive" |
   );
   if (!isDown) return null;
   const isUnclean = resources.some((each) => each.state === "unclean");
-  return isUnclean || Object.hasOwn(failed, node) ? "fault" : "passive";
+  const isIneligible = group.checks?.some(({ name, weight }) =>
+    weight === undefined && results[name] === false
+  );
+  return isUnclean || isIneligible || Object.hasOwn(failed, node) ? "fault" : "passive";
 }

@@ -9,6 +9,7 @@ import type { Problem } from "../health_types.ts";
 import { Sightings, topicOf } from "../notify/sightings.ts";
 import type { StatusDocument } from "../types.ts";
 import { roleOf } from "./roles.ts";
+import { writtenName } from "../../config/ties/instances.ts";
 
 /** An event of a group or of a problem, for one hook. */
 export interface Call {
@@ -51,11 +52,12 @@ export class Triggers {
     for (const [key, { hook }] of this.#last) {
       if (!hooks.some(({ name }) => name === hook)) this.#last.delete(key);
     }
+    const results = document.nodes.find(({ name }) => name === document.node)?.checks;
     const roles = document.groups.flatMap((group): Call[] => {
       const about = group.name;
-      const event = groups.includes(about) ? roleOf(group, document.node) : null;
+      const event = groups.includes(about) ? roleOf(group, document.node, results) : null;
       if (event === null) return [];
-      return hooks.filter((hook) => hook.groups?.includes(about) !== false)
+      return hooks.filter((hook) => hook.groups?.includes(writtenName(about)) !== false)
         .map(({ name }) => ({ hook: name, event, about, variables: { BASCULE_GROUP: about } }));
     });
     if (document.health !== undefined) this.#sightings.update(document.health.problems, now, delay);
@@ -96,7 +98,9 @@ function selects({ problems, groups, volumes }: HookConfig, problem: Problem): b
   if (problems?.includes(code) === false) return false;
   if (groups === undefined && volumes === undefined) return true;
   return kind === "volume" && volumes?.includes(name) ||
-    [...stops, ...kind === "group" ? [name] : []].some((group) => groups?.includes(group));
+    [...stops, ...kind === "group" ? [name] : []].some((group) =>
+      groups?.includes(writtenName(group))
+    );
 }
 
 function callOf(hook: HookConfig, { id, code, subject, severity, summary }: Problem): Call {

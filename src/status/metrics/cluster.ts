@@ -13,6 +13,19 @@ const NODES: Scope<NodeStatus> = {
   items: ({ nodes }) => nodes.map((node) => [[node.name], node]),
 };
 
+/** The last results of an offline node are omitted, because they may be outdated. */
+function results(label: string, key: "checks" | "reach"): Scope<boolean> {
+  return {
+    labels: ["node", label],
+    items: ({ nodes }) =>
+      nodes.filter(({ state }) => state !== "offline").flatMap((node) =>
+        Object.entries(node[key] ?? {}).map(([name, passes]) =>
+          [[node.name, name], passes] as const
+        )
+      ),
+  };
+}
+
 /** A link that the scraped node does not have is omitted, because it would always be down. */
 const LINKS: Scope<LinkStatus> = {
   labels: ["peer", "link", "address"],
@@ -51,6 +64,16 @@ export const CLUSTER_METRICS: Metrics = {
     NODES,
     "1 if the node is reachable and in standby mode, otherwise 0.",
     ({ state }) => state === "standby",
+  ),
+  check_passing: gauge(
+    results("check", "checks"),
+    "1 if the named check passes on the node, otherwise 0.",
+    (passes) => passes,
+  ),
+  ping_reachable: gauge(
+    results("target", "reach"),
+    "1 if the node reaches the ping target, otherwise 0.",
+    (passes) => passes,
   ),
   link_up: gauge(
     LINKS,

@@ -56,13 +56,18 @@ function nodeTitle({ document, port }: Dashboard, { name, links }: NodeStatus): 
   return element("a", { href: `http://${host}:${port}/` }, name);
 }
 
-function nodeFacts({ name, state, role, links, reach = {}, heardAgo }: NodeStatus): string[] {
+function nodeFacts(
+  { name, state, role, links, reach = {}, checks = {}, heardAgo }: NodeStatus,
+): string[] {
   const facts = role === "witness" && name !== role ? [role] : [];
   if (state === "offline") {
     const last = heardAgo == null ? null : `last heartbeat ${spanText(heardAgo)} ago`;
     return [...facts, last ?? "no heartbeat received"];
   }
   facts.push(`${links.filter(({ up }) => up).length} of ${count(links.length, "link")} up`);
+  for (const [check, passes] of Object.entries(checks)) {
+    facts.push(`check ${check} ${passes ? "passes" : "fails"}`);
+  }
   const targets = Object.values(reach);
   if (targets.length === 0) return facts;
   const reached = targets.filter(Boolean).length;
@@ -77,6 +82,7 @@ function groupItem(
 ): Element {
   const { name, state, owner, reason } = group;
   const readiness = health.failover.find((each) => each.group === name);
+  const spare = group.instanceOf === undefined ? "Can fail over now" : "Also runs on another node";
   const move = document.failovers?.recent.find((each) => each.group === name);
   const tone = owner === null && state === "stopped" ? "error" : toneOf(state);
   // A group is running only while all its resources have been started.
@@ -90,7 +96,7 @@ function groupItem(
     state === "running" && readiness !== undefined && element(
       "p",
       { class: `readiness ${readiness.ready ? "good" : "warning"}` },
-      readiness.ready ? "Can fail over now" : `Cannot fail over: ${readiness.reason}`,
+      readiness.ready ? spare : `Cannot fail over: ${readiness.reason}`,
     ),
     move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
   );

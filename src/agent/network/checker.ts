@@ -1,0 +1,153 @@
+/** Runs the named checks of this node, and reports their results after `rise` and `fall`. */
+import type { CheckConfig, CommandCheck } from "../../config/check_types.ts";
+import { canonical } from "../../config/syntax/canonical.ts";
+import { formatDuration } from "../../config/syntax/units.ts";
+import { resultKey, type Results } from "../../config/ties/check_results.ts";
+import { interfaceByName } from "../../os/net/netlink.ts";
+import { runCommand } from "../../resource/process/child.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import { instanceName } from "../../config/ties/instances.ts";
+
+/** What a checker reports, and what it needs to know. */
+export interface CheckerEvents {
+  /** All results so far. It is called on changes only. */
+  results(results: Results): void;
+  /** Whether a group runs on this node, or null while it is being adopted or started. */
+  runs(group: string): boolean | null;
+  /** A check has begun to fail, or passes again. */
+  changed(name: string, passes: boolean, detail: string): void;
+}
+
+interface Attempt {
+  readonly succeeded: boolean;
+  readonly detail: string;
+}
+
+/** The checks of one node. It has no timer while there are none. */
+export class Checker {
+  readonly #node: string;
+  readonly #events: CheckerEvents;
+  /** By the canonical text of the check's settings. */
+  readonly #loops = new Map<string, AbortController>();
+  readonly #passes = new Map<string, boolean>();
+
+  /** Runs nothing before `follow`. */
+  constructor(node: string, events: CheckerEvents) {
+    this.#node = node;
+    this.#events = events;
+  }
+
+  /** Runs these checks from now on. A changed check keeps its result until `rise` or `fall` is met. */
+  follow(checks: readonly CheckConfig[]): void {
+    const wanted = new Map(checks.map((check) => [canonical(check), check]));
+    for (const [key, loop] of this.#loops) {
+      if (wanted.has(key)) continue;
+      loop.abort();
+      this.#loops.delete(key);
+    }
+    for (const [key, check] of wanted) {
+      if (this.#loops.has(key)) continue;
+      const loop = new AbortController();
+      this.#loops.set(key, loop);
+      void this.#repeat(check, loop.signal);
+    }
+    const gone = new Set(this.#passes.keys()).difference(new Set(checks.map(({ name }) => name)));
+    for (const name of gone) this.#passes.delete(name);
+    if (gone.size > 0) this.#report();
+  }
+
+  /** Ends all checks, and kills the commands that are running. */
+  close(): void {
+    for (const loop of this.#loops.values()) loop.abort();
+    this.#loops.clear();
+  }
+
+  async #repeat(check: CheckConfig, signal: AbortSignal): Promise<void> {
+    const { name, interval, invert, rise, fall } = check;
+    const attempt = this.#probeOf(check, signal);
+    for (let contrary = 0; !signal.aborted;) {
+      const began = performance.now();
+      const { succeeded, detail } = await attempt();
+      if (signal.aborted) return;
+      const [before, passes] = [this.#passes.get(name), succeeded !== invert];
+      contrary = passes === before ? 0 : contrary + 1;
+      // The first result counts immediately, because the node takes no group without one.
+      if (before === undefined || contrary >= (passes ? rise : fall)) {
+        contrary = 0;
+        this.#passes.set(name, passes);
+        if (passes !== (before ?? true)) this.#events.changed(name, passes, detail);
+        this.#report();
+      }
+      await pause(Math.max(0, began + interval - performance.now()), signal);
+    }
+  }
+
+  #probeOf(check: CheckConfig, signal: AbortSignal): () => Attempt | Promise<Attempt> {
+    if ("command" in check) return commandProbe(check, this.#node, signal);
+    if ("interface" in check) {
+      const { interface: named } = check;
+      return () => carrierOf(typeof named === "string" ? named : named[this.#node]!);
+    }
+    const name = instanceName(check.instance, this.#node);
+    return async () => {
+      // A failure during the adoption would move groups away from an agent that restarts in place.
+      while (this.#events.runs(name) === null && !this.#passes.has(check.name) && !signal.aborted) {
+        await pause(check.interval, signal);
+      }
+      const succeeded = this.#events.runs(name) === true;
+      return { succeeded, detail: `${name} is ${succeeded ? "running" : "not running"}` };
+    };
+  }
+
+  #report(): void {
+    const entries = [...this.#passes].map(([name, passes]) => [resultKey(name), passes]);
+    this.#events.results(Object.fromEntries(entries));
+  }
+}
+
+function carrierOf(name: string): Attempt {
+  try {
+    const found = interfaceByName(name);
+    const state = !found
+      ? "does not exist"
+      : !found.up
+      ? "is down"
+      : found.running
+      ? "has a carrier"
+      : "has no carrier";
+    return { succeeded: found?.running ?? false, detail: `interface ${name} ${state}` };
+  } catch (error) {
+    return failure(error);
+  }
+}
+
+/** An attempt ends at the timeout even if its command cannot be killed. No second command joins that one. */
+function commandProbe(
+  { name, command, user, timeout }: CommandCheck,
+  node: string,
+  signal: AbortSignal,
+): () => Promise<Attempt> {
+  const environment = { BASCULE_NODE: node, BASCULE_CHECK: name };
+  const options = { command, environment, ...(user !== undefined && { user }), onLine: () => {} };
+  const late = failure(`${command[0]} did not finish within ${formatDuration(timeout)}`);
+  let running: Promise<Attempt> | null = null;
+  return async () => {
+    const over = new AbortController();
+    const abort = () => over.abort();
+    signal.addEventListener("abort", abort);
+    const run = async () => {
+      await running;
+      if (over.signal.aborted) return late;
+      return running = runCommand(options, over.signal)
+        .then(({ code, text }) => ({ succeeded: code === 0, detail: text }), failure);
+    };
+    const result = await Promise.race([run(), pause(timeout, over.signal).then(() => late)]);
+    signal.removeEventListener("abort", abort);
+    abort();
+    return result;
+  };
+}
+
+function failure(error: unknown): Attempt {
+  return { succeeded: false, detail: error instanceof Error ? error.message : String(error) };
+}

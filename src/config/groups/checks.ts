@@ -1,0 +1,177 @@
+/** Reads `[checks.NAME]`, and the `checks` of a group. */
+import type { CheckConfig, CheckUse } from "../check_types.ts";
+import { interfaces } from "./interfaces.ts";
+import type { Problems } from "../syntax/problem.ts";
+import {
+  array,
+  boolean,
+  duration,
+  fail,
+  integer,
+  placed,
+  type Reader,
+  readTable,
+  table,
+  type TableReader,
+  text,
+} from "../syntax/schema.ts";
+import { didYouMean } from "../syntax/suggest.ts";
+import type { TomlTable } from "../syntax/toml.ts";
+import type { GroupConfig } from "../types.ts";
+import { checkPlainName } from "../values/names.ts";
+import { argv, userName } from "../values/program.ts";
+import type { NodeSet } from "../sections/nodes.ts";
+import { isInstance, writtenName } from "../ties/instances.ts";
+
+/** All declared checks by name. A check that has errors is undefined. */
+export type CheckSet = ReadonlyMap<string, CheckConfig | undefined>;
+
+const DEFAULTS = { commandInterval: 2000, stateInterval: 250, timeout: 5000 } as const;
+/** The results share a map of at most 1024 entries in the heartbeat with the ping targets. */
+const MAX_CHECKS = 256;
+
+/** Reads all checks. */
+export function readChecks(
+  checks: TomlTable | undefined,
+  nodes: NodeSet,
+  problems: Problems,
+): CheckSet {
+  if (checks !== undefined && checks.entries.size > MAX_CHECKS) {
+    problems.error(checks.at, `there are more than ${MAX_CHECKS} checks; combine some of them`);
+  }
+  // The order in the file has no effect, so it must not change the hash.
+  const entries = [...checks?.entries ?? []].sort(([a], [b]) => a < b ? -1 : 1);
+  return new Map(entries.map(([name, entry]) => {
+    checkPlainName(name, entry.at, problems);
+    const body = table(entry.value, problems);
+    return [name, body && readTable(body, problems, (reader) => readCheck(name, reader, nodes))];
+  }));
+}
+
+function readCheck(name: string, reader: TableReader, nodes: NodeSet): CheckConfig | undefined {
+  const interval = reader.optional("interval", duration(100))?.value;
+  const base = {
+    name,
+    rise: reader.optional("rise", integer(1, 100))?.value ?? 1,
+    fall: reader.optional("fall", integer(1, 100))?.value ?? 1,
+    invert: reader.optional("invert", boolean)?.value ?? false,
+  };
+  reader.refused(
+    "weight",
+    `each group sets its own weight; write checks = [{ name = "${name}", weight = 10 }] in the group`,
+  );
+  const device = reader.optional("interface", interfaces(nodes));
+  const instance = reader.optional("instance", text);
+  const kind = ["interface", "instance"].find((key) => reader.has(key));
+  if (kind !== undefined) {
+    for (const key of ["command", "timeout", "user", "instance"].filter((each) => each !== kind)) {
+      reader.refused(
+        key,
+        `this does not apply to a check of an ${kind}; remove this key or ${kind}`,
+      );
+    }
+    const subject = device ? { interface: device.value } : instance && { instance: instance.value };
+    return subject && { ...base, interval: interval ?? DEFAULTS.stateInterval, ...subject };
+  }
+  const command = reader.required(
+    "command",
+    absoluteCommand,
+    '["/path/to/program"], or interface = "eth0"',
+  );
+  const timeout = reader.optional("timeout", duration(100))?.value ?? DEFAULTS.timeout;
+  const user = reader.optional("user", userName);
+  return command && {
+    ...base,
+    interval: interval ?? DEFAULTS.commandInterval,
+    command: command.value,
+    timeout,
+    ...(user && { user: user.value }),
+  };
+}
+
+const absoluteCommand: Reader<readonly string[]> = (value, problems) => {
+  const words = argv(value, problems);
+  if (words?.[0] === undefined || words[0].startsWith("/")) return words;
+  return fail(value, "the program is not an absolute path; start it with /", problems);
+};
+
+const checkUse: Reader<CheckUse> = (value, problems) => {
+  if (value.kind === "string") return { name: value.value };
+  if (value.kind !== "table") {
+    return fail(
+      value,
+      'this is not a check; write "NAME" or { name = "NAME", weight = 10 }',
+      problems,
+    );
+  }
+  return readTable(value, problems, (reader) => {
+    const name = reader.required("name", text, '"haproxy"');
+    const weight = reader.optional("weight", integer(0, 1000));
+    return name && { name: name.value, ...(weight && { weight: weight.value }) };
+  });
+};
+
+/** Reads the key `checks` of a group that can run on `candidates`. */
+export function readGroupChecks(
+  reader: TableReader,
+  candidates: readonly string[],
+  checks: CheckSet,
+  problems: Problems,
+): CheckUse[] {
+  const uses = reader.optional("checks", array(placed(checkUse), 0, "checks"))?.value ?? [];
+  const seen = new Set<string>();
+  for (const { value: { name }, at } of uses) {
+    if (!checks.has(name)) {
+      const hint = didYouMean(name, [...checks.keys()]) || "; define it in a [checks.NAME] table";
+      problems.error(at, `there is no check ${JSON.stringify(name)}${hint}`);
+    } else if (seen.has(name)) problems.error(at, `${name} is listed twice; remove one`);
+    seen.add(name);
+    const check = checks.get(name);
+    const byNode = check && "interface" in check && check.interface;
+    if (typeof byNode !== "object") continue;
+    for (const node of candidates.filter((each) => !Object.hasOwn(byNode, each))) {
+      problems.error(
+        at,
+        `check ${name} has no interface on ${node}, which can run the group; add "${node}" = "eth0"`,
+      );
+    }
+  }
+  return uses.map(({ value }) => value);
+}
+
+/** Reports the checks that never run, and those that test an instance that can never be running. */
+export function reviewChecks(
+  checks: TomlTable | undefined,
+  groups: readonly GroupConfig[],
+  problems: Problems,
+): void {
+  // A group that has errors may be missing from the list.
+  if (problems.failed) return;
+  const used = new Set(groups.flatMap(({ checks = [] }) => checks.map(({ name }) => name)));
+  for (const [name, { at, value }] of checks?.entries ?? []) {
+    const tested = value.kind === "table" ? value.entries.get("instance")?.value : undefined;
+    if (tested?.kind === "string") {
+      const group = groups.find((each) =>
+        isInstance(each.name) && writtenName(each.name) === tested.value
+      );
+      if (group === undefined) {
+        problems.error(
+          tested.at,
+          `there is no group ${
+            JSON.stringify(tested.value)
+          } with everywhere = true; specify such a group`,
+        );
+      } else if (group.checks?.some((use) => use.name === name)) {
+        problems.error(
+          tested.at,
+          `${tested.value} would wait for itself; remove ${name} from its checks`,
+        );
+      }
+    }
+    if (used.has(name)) continue;
+    problems.warning(
+      at,
+      `no group lists this check, so it never runs; add checks = ["${name}"] to a group`,
+    );
+  }
+}

@@ -1,0 +1,79 @@
+/** Validates the groups that have `everywhere = true`, and replaces each with its instances. */
+import type { Problems } from "../syntax/problem.ts";
+import type { Field, TableReader } from "../syntax/schema.ts";
+import { instanceName } from "../ties/instances.ts";
+import type { GroupConfig, ResourceConfig } from "../types.ts";
+import type { WrittenTie } from "./group_ties.ts";
+import { isBind } from "./bind_mounts.ts";
+
+/** The name of an instance is part of file names, which have at most 255 bytes. */
+const LONGEST_NAME = 128;
+const NEVER_MOVES = "a group with everywhere = true never moves";
+
+/** Reports the keys and resources that a group cannot have if it runs on several nodes at once. */
+export function checkEverywhere(
+  { name, candidates, checks = [] }: GroupConfig,
+  { value: resources, at }: Field<readonly ResourceConfig[]>,
+  reader: TableReader,
+  problems: Problems,
+): void {
+  for (const key of ["prefer", "failback", "ping", "requires_fence"]) {
+    reader.refused(key, `${NEVER_MOVES}; remove this key`);
+  }
+  if (checks.some(({ weight }) => weight)) {
+    reader.refused("checks", `${NEVER_MOVES}, so a weight has no effect; remove the weight`);
+  }
+  for (const { id } of resources.filter(isExclusive)) {
+    problems.error(
+      at,
+      `${id} must not be active on several nodes at once; move it to a group without ` +
+        "everywhere = true",
+    );
+  }
+  const long = candidates.find((node) => instanceName(name, node).length > LONGEST_NAME);
+  if (long === undefined) return;
+  reader.refused(
+    "everywhere",
+    `the name ${instanceName(name, long)} has more than ${LONGEST_NAME} characters; shorten it`,
+  );
+}
+
+function isExclusive(resource: ResourceConfig): boolean {
+  if (resource.kind !== "mount") return resource.kind === "ip" || resource.kind === "volume";
+  return !isBind(resource);
+}
+
+/** Whether a constraint is allowed. Reports a colocation that involves one of these groups. */
+export function checkTie(
+  { group, key, value, at }: WrittenTie,
+  everywhere: ReadonlySet<string>,
+  problems: Problems,
+): boolean {
+  const spread = [group, value].find((name) => everywhere.has(name));
+  if (key === "after" || spread === undefined) return true;
+  problems.error(
+    at,
+    `${spread} has everywhere = true, so it cannot be part of a colocation constraint; use ` +
+      `a check with instance = "${spread}", or the key nodes`,
+  );
+  return false;
+}
+
+/** Replaces the groups named in `everywhere` with their instances, also in every `after`. */
+export function withInstances(
+  groups: readonly GroupConfig[],
+  everywhere: ReadonlySet<string>,
+): GroupConfig[] {
+  const nodesOf = new Map(groups.map(({ name, candidates }) => [name, candidates]));
+  return groups.flatMap((group): GroupConfig[] =>
+    !everywhere.has(group.name) ? [group] : group.candidates.map((node) => (
+      { ...group, name: instanceName(group.name, node), candidates: [node], prefer: [], ping: [] }
+    ))
+  ).map(({ after: written = [], ...group }) => {
+    const after = written.flatMap((name) =>
+      !everywhere.has(name) ? [name] : nodesOf.get(name)!
+        .filter((node) => group.candidates.includes(node)).map((node) => instanceName(name, node))
+    );
+    return after.length === 0 ? group : { ...group, after };
+  });
+}

@@ -1,0 +1,77 @@
+/**
+ * Rates a node for a group by the results of its pings and checks. A node reports both in one map, the
+ * `reach` of its heartbeats, and both count towards one score.
+ */
+import type { CheckConfig } from "../check_types.ts";
+import type { Config, GroupConfig } from "../types.ts";
+
+/** By ping target or {@link resultKey}: whether it passes. A missing entry has no result yet. */
+export type Results = Readonly<Record<string, boolean>>;
+
+/** No IP address begins like this. */
+const PREFIX = "check:";
+
+/** The key of a check in the results. */
+export function resultKey(check: string): string {
+  return PREFIX + check;
+}
+
+/** Separates the results of the ping targets from those of the checks, which are given by name. */
+export function splitResults(results: Results): { reach: Results; checks?: Results } {
+  const entries = Object.entries(results);
+  const checks = entries.filter(([key]) => key.startsWith(PREFIX));
+  return checks.length === 0 ? { reach: results } : {
+    reach: Object.fromEntries(entries.filter(([key]) => !key.startsWith(PREFIX))),
+    checks: Object.fromEntries(checks.map(([key, passes]) => [key.slice(PREFIX.length), passes])),
+  };
+}
+
+/** What the checks of a group show about a node. */
+export interface Rating {
+  /** The sum of the weights of the checks that fail. */
+  readonly penalty: number;
+  /** A required check that fails. */
+  readonly failed?: string | undefined;
+  /** A check whose first result is still to come. */
+  readonly pending?: string | undefined;
+}
+
+/** The rating of a node on which every check passes. */
+export const FLAWLESS: Rating = { penalty: 0 };
+
+/**
+ * Rates a node. A node with a different configuration may never run a check. It is then neither
+ * waited for nor excluded, but it does not get the check's points.
+ */
+export function ratingOf(
+  { checks }: GroupConfig,
+  results: Results | undefined,
+  sameConfig = true,
+): Rating {
+  if (checks === undefined) return FLAWLESS;
+  let penalty = 0;
+  let failed, pending;
+  for (const { name, weight } of checks) {
+    const passes = results?.[resultKey(name)];
+    if (passes || weight === 0) continue;
+    if (passes === undefined && sameConfig) pending ??= name;
+    else if (weight !== undefined) penalty += weight;
+    else if (passes === false) failed ??= name;
+  }
+  return { penalty, failed, pending };
+}
+
+/** A node's score: one point for each ping target that it reaches or has not measured, less its penalty. */
+export function scoreOf(
+  { ping }: GroupConfig,
+  { reaches, penalty = 0 }: { readonly reaches: number | null; readonly penalty?: number },
+): number {
+  return (reaches ?? ping.length) - penalty;
+}
+
+/** The checks that a node runs: those of the groups for which it is a candidate. */
+export function checksOn({ groups, checks = [] }: Config, node: string): CheckConfig[] {
+  const own = groups.filter(({ candidates }) => candidates.includes(node));
+  const used = new Set(own.flatMap(({ checks = [] }) => checks.map(({ name }) => name)));
+  return checks.filter(({ name }) => used.has(name));
+}

@@ -1,0 +1,52 @@
+/** Named checks with real commands and interfaces. */
+import assert from "node:assert/strict";
+import { Checker } from "../../src/agent/network/checker.ts";
+import type { CheckConfig } from "../../src/config/check_types.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
+
+const BASE = { name: "c", interval: 10, rise: 1, fall: 1, invert: false };
+/** A killed command is reaped after its checker has been closed. */
+const UNSANITIZED = { sanitizeOps: false, sanitizeResources: false };
+
+/** Runs a check until its result has changed `count` times, and returns these changes. */
+async function changesOf(check: CheckConfig, count = 1): Promise<string> {
+  const changes: string[] = [];
+  const enough = new AbortController();
+  const checker = new Checker("a", {
+    runs: () => false,
+    results: () => {},
+    changed: (_, passes, detail) => changes.push(`${passes} ${detail}`) === count && enough.abort(),
+  });
+  checker.follow([check]);
+  await pause(30_000, enough.signal);
+  checker.close();
+  return changes.join("\n");
+}
+
+Deno.test("only consecutive results count towards fall and rise", UNSANITIZED, async () => {
+  const file = Deno.makeTempFileSync();
+  const script =
+    'echo >>$0; n=$(wc -l <$0); echo "$BASCULE_CHECK $n"; exit $(echo 01101110100 | cut -c$n)';
+  const command = ["/bin/sh", "-c", script, file];
+  const changes = await changesOf({ ...BASE, command, timeout: 20_000, fall: 3, rise: 2 }, 2);
+  Deno.removeSync(file);
+  assert.match(changes, /^false .*code 1: c 7\ntrue .*code 0: c 11$/);
+});
+
+Deno.test("a command that hangs or is missing fails its check", UNSANITIZED, async () => {
+  const hangs = { ...BASE, interval: 60_000, fall: 5, command: ["/bin/sleep", "20"], timeout: 100 };
+  assert.match(await changesOf(hangs), /^false .*did not finish within 100ms/);
+  assert.match(
+    await changesOf({ ...hangs, command: ["/nowhere"], timeout: 20_000 }),
+    /^false .*nowhere/,
+  );
+});
+
+Deno.test("an interface check uses the name for its own node, and can be inverted", async () => {
+  const missing = { ...BASE, interface: { a: "missing0", b: "lo" } };
+  assert.equal(await changesOf(missing), "false interface missing0 does not exist");
+  assert.equal(
+    await changesOf({ ...BASE, interface: "lo", invert: true }),
+    "false interface lo has a carrier",
+  );
+});

@@ -1,0 +1,128 @@
+/** The placement of groups by named checks. */
+import assert from "node:assert/strict";
+import { resultKey } from "../../src/config/ties/check_results.ts";
+import { DEADTIME, type Shape } from "./configs.ts";
+import { CHECKED, edited, execute, logged, MODES, reason, started } from "./operator.ts";
+import { places, settled, tied } from "./tied_world.ts";
+import { World } from "./world.ts";
+
+const GATE = "192.0.2.254";
+const checks = [{ name: "link" }, { name: "proxy", weight: 10 }, { name: "load", weight: 2 }, {
+  name: "note",
+  weight: 0,
+}];
+const checked = (shape: Shape = {}) => settled(tied({ web: { checks } }, shape));
+
+/** Exactly these checks and ping targets fail on a node from now on. */
+function fail(world: World, node: string, ...names: string[]): void {
+  const results = checks.map(({ name }) => [resultKey(name), !names.includes(name)]);
+  const targets = { ...Object.fromEntries(results), [GATE]: !names.includes(GATE) };
+  world.event(node, { type: "reach", targets });
+}
+
+Deno.test("a required check moves a group, stops it if it fails everywhere, and bans no node", () => {
+  const world = checked();
+  fail(world, "a", "link");
+  world.until("b serves", () => world.owner() === "b", DEADTIME / 2);
+  fail(world, "b", "link");
+  assert.equal(places(world), "-");
+  assert.match(reason(world, "w"), /a fails the required check link; b fails the required/);
+  fail(world, "a");
+  world.until("a serves", () => world.owner() === "a", DEADTIME / 2);
+  assert.equal(logged(world, "start"), 3);
+});
+
+Deno.test("weights and ping targets add up to one score, and equal scores move nothing", () => {
+  const world = checked({ ping: [GATE] });
+  fail(world, "b");
+  fail(world, "a", "note");
+  assert.equal(places(world), "a");
+  fail(world, "b", "load", GATE);
+  fail(world, "a", "proxy");
+  world.until("b serves", () => world.owner() === "b", DEADTIME / 2);
+  assert.match(execute(world, "w", { type: "move", group: "web", to: "a" })!, /a check .* on a/);
+  world.run(10 * DEADTIME);
+  fail(world, "b", "proxy");
+  assert.equal(places(world), "b");
+  assert.equal(logged(world, "start"), 2);
+  fail(world, "b", "proxy", GATE);
+  assert.equal(places(world), "b", "a ping target waits for ping_settle");
+  assert.equal(places(world), "a");
+});
+
+Deno.test("a delayed failback counts from the recovery of the check", () => {
+  for (const name of ["link", "proxy"]) {
+    const world = checked({ failback: { after: 6 * DEADTIME } });
+    fail(world, "a", name);
+    world.run(10 * DEADTIME);
+    fail(world, "a");
+    assert.deepEqual([places(world), places(world)], ["b", "a"]);
+  }
+});
+
+Deno.test("a node without a result keeps its groups, but does not receive any", () => {
+  const world = settled(
+    tied({ web: { checks }, app: { togetherWith: ["web"] } }, { failback: "now" }),
+  );
+  world.event("a", { type: "reach", targets: {} });
+  assert.equal(places(world), "a a");
+  fail(world, "a", "link");
+  assert.equal(places(world), "b b");
+  world.event("a", { type: "reach", targets: {} });
+  assert.equal(places(world), "b b");
+  assert.equal(logged(world, "start"), 4);
+});
+
+Deno.test("a new group waits for the first results of its preferred node", () => {
+  const world = new World({ config: tied({ web: { checks } }) });
+  world.startAll();
+  world.run(2);
+  world.event("a", { type: "reach", targets: {} });
+  assert.equal(places(world), "-");
+  fail(world, "a");
+  assert.equal(places(world), "a");
+});
+
+Deno.test("a node that fails a required check still passes on the newest data", () => {
+  const world = checked();
+  world.crash("b");
+  world.run(15 * DEADTIME);
+  fail(world, "a", "link");
+  assert.equal(places(world), "-");
+  world.start("b");
+  world.until("b serves", () => world.owner() === "b", 10 * DEADTIME);
+  assert.equal(logged(world, "running"), 2);
+});
+
+Deno.test("checks move nothing in maintenance mode", () => {
+  const world = checked();
+  assert.equal(execute(world, "w", { type: "maintenance", on: true }), null);
+  world.run(DEADTIME);
+  fail(world, "a", "link");
+  assert.equal(places(world), "a");
+  assert.equal(execute(world, "w", { type: "maintenance", on: false }), null);
+  assert.equal(places(world), "b");
+});
+
+Deno.test("a node whose file lacks the checks gets no points, but takes over", () => {
+  const world = checked();
+  world.crash("b");
+  world.copy(edited(tied({}), "without checks", () => ({})), ["b"]);
+  world.start("b");
+  fail(world, "a", "proxy");
+  world.run(10 * DEADTIME);
+  assert.equal(places(world), "a");
+  fail(world, "a", "link");
+  assert.equal(places(world), "b");
+});
+
+Deno.test("the node whose check fails loses the fencing race", () => {
+  for (const name of ["link", "proxy"]) {
+    const world = started(tied({ web: { checks } }, MODES.fencing), CHECKED);
+    assert.equal(places(world), "a");
+    world.cut("a", ["b"]);
+    world.run(DEADTIME / 2);
+    fail(world, "a", name);
+    world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
+  }
+});

@@ -1,0 +1,114 @@
+/** Instances, `nodes` and named checks with real agents. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { metricsText } from "../../src/status/metrics/text.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+
+/** Each instance of proxy holds a lock, which the check tests. */
+const additions = (directory: string) =>
+  `checks = [{ name = "proxy", weight = 10 }]
+[checks.proxy]
+command = ["/bin/sh", "-c", "flock -n ${directory}/proxy@$BASCULE_NODE true"]
+invert = true
+interval = "200ms"
+[groups.proxy]
+everywhere = true
+[[groups.proxy.resources]]
+kind = "process"
+name = "proxy"
+command = ["/bin/sh", "-c", "echo I am $BASCULE_GROUP; exec flock -F ${directory}/$BASCULE_GROUP sleep 999"]
+[hooks.up]
+on = ["active"]
+groups = ["proxy"]
+command = ["/bin/sh", "-c", "touch ${directory}/up-$BASCULE_GROUP"]
+[checks.loopback]
+interface = "lo"
+[checks.instance]
+instance = "proxy"
+[groups.batch]
+nodes = ["beta"]
+checks = ["loopback", "instance"]
+resources = [{ kind = "process", name = "batch", command = ["/bin/sleep", "999"] }]
+`;
+
+function untilRunning(cluster: Cluster, expected: string): Promise<void> {
+  return cluster.until(
+    `the groups run on ${expected}`,
+    async () =>
+      (await cluster.witness.status())?.groups.map(({ state, owner }) =>
+        state === "running" ? owner : "-"
+      ).join(" ") === expected,
+  );
+}
+
+e2eTest(
+  "a group follows the check of a service that runs everywhere",
+  [],
+  () =>
+    withCluster({ group: ['failback = "now"'] }, async (cluster) => {
+      const { alpha, beta, witness } = cluster;
+      const run = (...words: string[]) => must(beta.command(...words));
+      await cluster.start();
+      Deno.writeTextFileSync(cluster.configuration, additions(cluster.network.directory), {
+        append: true,
+      });
+      cluster.reconfigure(['"lo"', '"typo0"']);
+      assert.match(
+        (await beta.bascule("config", "push")).stderr,
+        /check loopback would fail on beta/,
+      );
+      cluster.reconfigure(['"typo0"', '"lo"']);
+      await run("config", "push");
+      await untilRunning(cluster, "alpha alpha beta beta");
+      await cluster.until(
+        "all is well",
+        async () => (await beta.status())?.health?.verdict === "OK",
+      );
+      await cluster.until("the hook has run", () =>
+        existsSync(`${cluster.network.directory}/up-proxy@beta`));
+      assert.match(await run("logs", "proxy"), /I am proxy@beta/);
+      assert.match((await beta.bascule("move", "proxy")).stderr, /cannot be moved/);
+
+      await run("stop", "proxy@alpha");
+      await untilRunning(cluster, "beta - beta beta");
+      assert.match(
+        (await witness.bascule("status")).stdout,
+        /Check proxy fails on alpha[^]*proxy +beta +alpha/,
+      );
+      assert.match(
+        await run("explain", "web"),
+        /proxy \(weight 10\): passes on beta, FAILS on alpha/,
+      );
+      assert.match(
+        metricsText((await witness.status())!),
+        /check_passing\{node="alpha",check="proxy"\} 0/,
+      );
+      assert.match(
+        await run("restart"),
+        /web kept running\nproxy@beta kept running\nbatch kept running/,
+      );
+      assert.equal(await run("start", "proxy"), "proxy is running on alpha, beta\n");
+      await untilRunning(cluster, "alpha alpha beta beta");
+      assert.equal(await run("restart", "proxy"), "proxy was restarted on beta\n");
+
+      const stopped = beta.journal().filter(({ rule, group }) =>
+        rule === "stop" && group === "batch"
+      );
+      assert.deepEqual(stopped, []);
+      await run("stop", "proxy@beta");
+      await untilRunning(cluster, "alpha alpha - -");
+      await run("start", "proxy@beta");
+      await beta.powerCut();
+      await must(alpha.command("stop", "proxy"));
+      await untilRunning(cluster, "alpha - - -");
+      assert.equal(await must(alpha.command("start", "proxy")), "proxy is running on alpha\n");
+      const { problems } = (await alpha.status())!.health!;
+      assert.deepEqual(
+        problems.flatMap(({ stops = [] }) =>
+          stops
+        ),
+        ["batch"],
+      );
+    }),
+);

@@ -1,0 +1,58 @@
+/** Mutations of the rules for named checks and for the instances of a group. */
+
+import type { Mutation } from "./mutation.ts";
+
+/** What has to detect a mutation. */
+type Finder = Pick<Mutation, "seeds" | "theme" | "test">;
+
+const CHECK_WORLDS: Finder = { seeds: 300, theme: "checks" };
+const INSTANCE_WORLDS: Finder = { seeds: 600, theme: "instances" };
+const CHECKS: Finder = { seeds: 1, test: "tests/cluster/checks_test.ts" };
+const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
+
+const DECIDE = "ownership/decide.ts";
+const CANDIDATES = "ownership/candidates.ts";
+const RESERVATIONS = "register/reservations.ts";
+const BOTH = "isInstance(group) && isInstance(reservation.group)";
+
+/** The files are in `src/cluster`. */
+const ROWS: readonly (readonly [string, Finder, file: string, before: string, after: string])[] = [
+  ["a-failing-owner-stays", CHECK_WORLDS, DECIDE, "own.rating.failed !== undefined", "false"],
+  ["a-failing-node-takes", CHECK_WORLDS, CANDIDATES, "if (failed !== undefined)", "if (false)"],
+  ["weights-move-nothing", CHECK_WORLDS, CANDIDATES, "facts?.rating.penalty ?? 0", "0"],
+  ["an-unchecked-node-takes", CHECKS, CANDIDATES, "if (pending !== undefined)", "if (false)"],
+  ["no-resync-from-a-failing-node", CHECKS, "ownership/resync_first.ts", ", failed: undefined", ""],
+  [
+    "a-failing-node-fences-first",
+    CHECKS,
+    "voters/fence_time.ts",
+    "ratesWorse(state, group, peer)",
+    "false",
+  ],
+  ["an-instance-reserves-nothing", INSTANCE_WORLDS, RESERVATIONS, BOTH, BOTH.replace("&&", "||")],
+  ["instances-exclude-each-other", INSTANCES, RESERVATIONS, BOTH, "false"],
+  [
+    "after-every-instance",
+    INSTANCES,
+    "groups/start_order.ts",
+    "!isForeignInstance(name, node)",
+    "true",
+  ],
+  [
+    "an-instance-makes-a-node-active",
+    INSTANCES,
+    "voters/fence_time.ts",
+    "!isInstance(config.name)",
+    "true",
+  ],
+];
+
+/** In order of their numbers. */
+export const PLACEMENT_MUTATIONS: readonly Mutation[] = ROWS.map(
+  ([name, finder, file, before, after], index) => ({
+    number: 861 + index,
+    name,
+    ...finder,
+    patches: [{ file: `src/cluster/${file}`, before, after }],
+  }),
+);
