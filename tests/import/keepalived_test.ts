@@ -92,17 +92,8 @@ Deno.test("import: host names replace router IDs and placeholders", () => {
   }
 });
 
-Deno.test("import: a missing include and a reversed check are listed at the top", () => {
+Deno.test("import: a missing include is listed at the top", () => {
   assert.match(topOf(imported(conf("a", "include parts/*"))), /"include parts\/\*": no such file/);
-  assert.match(
-    topOf(imported(conf("a", ""))),
-    /keepalived moved the addresses when their interface/,
-  );
-  assert.doesNotMatch(imported(conf("a", "dont_track_primary")), /keepalived moved/);
-  const script = "vrrp_script c {\nscript /c\nweight 0 reverse\n}\n";
-  const text = imported(script + conf("a", "track_script {; c; }"));
-  assert.match(topOf(text), /reversed checks are not supported/);
-  assert.doesNotMatch(text, /status = /);
 });
 
 Deno.test("import: a check keeps its counts", () => {
@@ -110,6 +101,6 @@ Deno.test("import: a check keeps its counts", () => {
   const servers = [{ name: "a", addresses: ["10.0.0.1"] }, { name: "b", addresses: ["10.0.0.2"] }];
   const old = script + conf("a", "track_script {; c; }; notify_master /up");
   const text = importedWith({ servers, survivor: true }, old);
-  assert.match(text, /monitor_timeout = "2s", fall = 3, rise = 2, restarts = 0 \}/);
+  assert.match(text, /timeout = "2s", fall = 3, rise = 2 \}/);
   assert.deepEqual(errorsOf(text), []);
 });

@@ -133,7 +133,7 @@ Deno.test("import: what a keepalived.conf includes is part of it, and no other n
     "lb1",
     "node2",
   ]);
-  assert.match(text, /status = \["\/bin\/up"\]/);
+  assert.match(text, /command = \["\/bin\/up"\]/);
 });
 
 Deno.test("import: a keepalived.conf for all nodes says what each reads", () => {
@@ -171,18 +171,6 @@ Deno.test("import: each script that keepalived told of a change is told, by its 
   }
   assert.match(text, /command = \["\/bin\/g", "GROUP", "G", "MASTER", "0"\]/);
   assert.match(text, /"up"\], user = "ops"/);
-});
-
-Deno.test("import: a check that only weighed is said to take the addresses away", () => {
-  const check = (script: string, track: string) =>
-    imported(`vrrp_script c {\n  script /bin/c\n  ${script}\n}
-vrrp_instance V {\n  virtual_ipaddress {\n    10.0.0.5/24\n  }\n  track_script {\n    c ${track}\n  }\n}\n`);
-  for (const weighs of [check("weight -4", ""), check("fall 3", "weight 5")]) {
-    assert.match(weighs, /weight -?\d": weights are not supported, .* keepalived kept them/);
-  }
-  const strict = check("fall 3", "");
-  assert.doesNotMatch(strict, /weight/);
-  assert.match(strict, /fall = 3, restarts = 0 \}/);
 });
 
 Deno.test("import: a file with comments only is no obstacle", () => {
@@ -253,7 +241,7 @@ Deno.test("import: what only one node's keepalived.conf has is named at the top,
   router_id ${id}\n}\nvrrp_instance V {\n  interface ${card}\n  priority ${card.length}
   virtual_ipaddress {\n    10.0.0.5/24\n${more}  }\n}\n${rest}`;
   const own = `vrrp_script c {\n  script /bin/c\n}
-vrrp_instance W {\n  track_script {\n    c\n  }\n}\n`;
+vrrp_instance W {\nvirtual_ipaddress {\n10.0.0.7/24\n}\n  track_script {\n    c\n  }\n}\n`;
   const text = imported(side("a", "eth0", ""), side("b", "ens33", "    10.0.0.6/24\n", own));
   const top = topOf(text);
   assert.match(
@@ -262,7 +250,7 @@ vrrp_instance W {\n  track_script {\n    c\n  }\n}\n`;
   );
   assert.match(text, /interface = \{ a = "eth0", b = "ens33" \}/);
   assert.doesNotMatch(top, /"priority/);
-  assert.match(text, /name = "c-W".*status = \["\/bin\/c"\]/);
+  assert.match(text, /c = \{ command = \["\/bin\/c"\][^]*groups.W\][^]*checks = .*"c"/);
 });
 
 Deno.test("import: a check of a keepalived group, and each instance's own address, are taken over", () => {
@@ -274,7 +262,7 @@ Deno.test("import: a check of a keepalived group, and each instance's own addres
   group {\n    A\n    B\n  }\n  track_script {\n    c\n  }\n}\n${instance("A", 1)}${
     instance("B", 2)
   }`);
-  assert.match(text, /name = "c-G"/);
+  assert.match(text, /checks = .*"c"/);
   assert.match(text, /links = \["udp:\/\/10\.1\.0\.1:6940", "udp:\/\/10\.2\.0\.1:6940"\]/);
   assert.match(text, /links = \["udp:\/\/10\.1\.0\.2:6940", "udp:\/\/10\.2\.0\.2:6940"\]/);
 });
@@ -293,7 +281,7 @@ Deno.test("import: Pacemaker's rules and patterns prefer and forbid nodes as pla
   for (const constraint of forbidden) {
     assert.match(
       imported(cib(unit("web"), constraint)),
-      /"rsc_location l": web can now also run on b/,
+      /nodes = \["a"\]/,
     );
   }
   assert.match(

@@ -33,7 +33,7 @@ Deno.test("import: XML, crm and all layouts of pcs give the same configuration",
   assert.match(text, /\[groups\.mail\]\nfailback = "never"\nnever_with = \["report"\]/);
   assert.match(
     text,
-    /\[groups\.report\]\nprefer = \["node1"\]\nfailback = "now"\nafter = \["web"\]/,
+    /\[groups\.report\]\nnodes = \["node1"\]\nfailback = "never"\nafter = \["web"\]/,
   );
 });
 
@@ -82,7 +82,10 @@ Deno.test("import: an address keeps its timeouts, and old parameter names their 
 Deno.test("import: each difference in behaviour is listed at the top", () => {
   const drbd = "primitive d ocf:linbit:drbd params drbd_resource=r0\n";
   const cases: [string, RegExp][] = [
-    [`${units("s", "x")}clone all s\norder o inf: all x`, /left out all: all started before x/],
+    [
+      `${units("s", "x")}clone all s meta globally-unique=true\norder o inf: all x`,
+      /left out all: all started before x/,
+    ],
     [`${drbd}clone both d meta promotable=true promoted-max=2`, /two Primaries are not possible/],
     [`${units("x")}location l x rule -inf: not_defined pingd`, /no ping targets; list them/],
     [`${units("x")}location l x rule 5: site eq north`, /"rsc_location l": only rules that/],

@@ -12,7 +12,8 @@ import { explain } from "../tree/reasons.ts";
 import { takeDuration, takeInteger } from "../tree/values.ts";
 import { REASONS } from "./reasons.ts";
 import { addHooks } from "./notify.ts";
-import { addCheck } from "./scripts.ts";
+import { addChecks } from "./tracking.ts";
+import type { Rank } from "./weights.ts";
 import { mirror, readLinks, type Side, sidesOf } from "./sides.ts";
 import { addAddresses, addRoutes } from "./addresses.ts";
 
@@ -52,13 +53,6 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   }
   for (const instance of free) addGroup([instance], undefined, sides.length, draft);
   readIntervals(instances, draft);
-  if (instances.some(([{ section }]) => section.all("dont_track_primary").length === 0)) {
-    draft.open.add(
-      "set ping in [cluster] to a router or another host that clients use. keepalived moved the " +
-        "addresses when their interface lost its link, but without ping targets, bascule moves " +
-        "them only if the node loses all its links",
-    );
-  }
   const explainAll = ({ children }: Item): void => {
     explain(children, REASONS);
     children.forEach(explainAll);
@@ -123,7 +117,7 @@ function addGroup(
   const sync = syncs?.[0];
   const firsts = instances.map(([first]) => first);
   const group = draft.group((sync ?? firsts[0]!).section.value);
-  readPreference(instances, group, draft);
+  const ranks = readPreference(instances, group, draft);
   for (const versions of instances) {
     addAddresses(versions, group, draft);
     if (versions.length === fileCount) continue;
@@ -132,14 +126,7 @@ function addGroup(
   for (const [{ section }] of instances) addRoutes(section, group, draft);
   const parts = sync === undefined ? firsts : [...firsts, sync];
   for (const each of syncs ? [...instances, syncs] : instances) addHooks(each, group, draft);
-  const checked = new Map<string, Item>();
-  for (const { side, section } of parts) {
-    for (const tracked of contentsOf(section, "track_script")) {
-      if (checked.get(tracked.name)?.text === tracked.text) tracked.take(Infinity);
-      else addCheck({ draft, group, side }, tracked);
-      checked.set(tracked.name, tracked);
-    }
-  }
+  addChecks(instances, syncs, ranks, group, draft);
   if (group.resources.length === 0) {
     for (const { section } of parts) section.differs("it has no addresses, so it is not a group");
   }
@@ -178,8 +165,12 @@ function rankOf({ side, section: { children } }: Version) {
   };
 }
 
-/** Sets `prefer` and `failback`. */
-function readPreference(instances: readonly Versions[], group: GroupDraft, draft: Draft): void {
+/** Sets `prefer` and `failback`, and returns the ranks of the nodes, the highest first. */
+function readPreference(
+  instances: readonly Versions[],
+  group: GroupDraft,
+  draft: Draft,
+): readonly Rank[] {
   const [ranks = [], ...others] = instances.map((versions) =>
     versions.map(rankOf).sort((a, b) => b.priority - a.priority || +b.isMaster - +a.isMaster)
   );
@@ -202,4 +193,5 @@ function readPreference(instances: readonly Versions[], group: GroupDraft, draft
         `${best.node.name} is known; import the keepalived.conf of every node`,
     );
   }
+  return ranks;
 }

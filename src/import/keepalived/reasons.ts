@@ -22,7 +22,6 @@ export const REASONS = [
     "an address is announced again after 5 s and 10 s, and once in each announce_interval",
   ),
   notNeeded("accept", "the active node always accepts packets for its virtual IP addresses"),
-  notNeeded("dont_track_primary", "a group does not move when its interface loses its link"),
   notNeeded("dynamic_interfaces", "an interface needs to exist only when the group starts"),
   notCarried(
     "enable_script_security",
@@ -42,13 +41,8 @@ export const REASONS = [
       "once in each announce_interval",
   ),
   notCarried(
-    "track_interface",
-    "the group does not move when one of these interfaces loses its link; list ping targets " +
-      "behind them as ping in [cluster]",
-  ),
-  notCarried(
     "(vrrp_)?track_(process|file|bfd)|bfd_instance",
-    "this is not tracked; make the service a resource of the group, which monitors it",
+    "this is not tracked; write a command for it in [checks], or make the service a resource",
   ),
   notCarried(
     "notify_(deleted|master_rx_lower_pri)|(vrrp_)?notify_fifo(_script)?",

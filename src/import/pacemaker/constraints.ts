@@ -80,7 +80,12 @@ export interface Colocations {
   readonly parts: readonly (readonly Primitive[])[];
   /** `yielding` must not run on the same node as `other`. */
   readonly rivals: readonly { constraint: Item; yielding: Primitive; other: Primitive }[];
+  /** `follower` runs only on a node where an instance of `clone` is running. */
+  readonly followers: readonly { constraint: Item; follower: Primitive; clone: Primitive }[];
 }
+
+const WITH_CLONE =
+  "this no longer applies to the clone. To run a group where an instance is running, give the group a check with instance = …";
 
 /** Reads all colocation constraints. */
 export function readColocations(constraints: readonly Item[], resources: Resources): Colocations {
@@ -93,6 +98,8 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
     return leader;
   };
   const rivals: Colocations["rivals"][number][] = [];
+  const followers: Colocations["followers"][number][] = [];
+  const isCloned = ({ top }: Primitive) => resources.clones.has(top);
   for (const constraint of constraints) {
     const sets = membersOf(constraint, [["rsc", "from"], ["with-rsc", "to"]], "role");
     const found = resolve(constraint, sets.flatMap(({ ids }) => ids), resources, 2);
@@ -106,10 +113,20 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
       constraint.lose("a group runs where its volumes are Primary, never with a Secondary");
     } else if (sets.length === 1 && !sets[0]!.isSequential) {
       constraint.lose("a single set that is not sequential did not colocate its members either");
+    } else if (score >= INFINITY && set === undefined && isCloned(others[0]!)) {
+      followers.push({ constraint, follower: first!, clone: others[0]! });
     } else if (score >= INFINITY) {
-      for (const other of others) {
-        if (leaderOf(other) !== leaderOf(first!)) leaders.set(leaderOf(other), leaderOf(first!));
+      const members = [first!, ...others];
+      // A clone that had to run with a single resource had only one running instance.
+      const joined = members.filter((each) => set === undefined || !isCloned(each));
+      for (const other of joined) {
+        if (leaderOf(other) !== leaderOf(joined[0]!)) {
+          leaders.set(leaderOf(other), leaderOf(joined[0]!));
+        }
       }
+      if (joined.length < members.length) constraint.differs(WITH_CLONE);
+    } else if ([first!, ...others].some(isCloned)) {
+      constraint.lose(WITH_CLONE);
     } else if (score <= -INFINITY && set === undefined) {
       rivals.push({ constraint, yielding: first!, other: others[0]! });
     } else {
@@ -122,7 +139,7 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
       );
     }
   }
-  return { parts: [...Map.groupBy(resources.primitives, leaderOf).values()], rivals };
+  return { parts: [...Map.groupBy(resources.primitives, leaderOf).values()], rivals, followers };
 }
 
 /** Reads one ordering constraint. */

@@ -1,10 +1,11 @@
-/** Reads location constraints, which determine the preferred nodes and the use of ping targets. */
+/** Reads location constraints, which determine the allowed and preferred nodes, and the use of ping targets. */
 
 import type { Draft, GroupDraft, NodeDraft } from "../result/draft.ts";
 import type { Item } from "../tree/item.ts";
 import { enter, INFINITY, isPassiveRole, takeAttribute, takeScore } from "./cib.ts";
 import { membersOf, resolve } from "./constraints.ts";
 import type { Primitive, Resources } from "./resources.ts";
+import { truthOf } from "../tree/values.ts";
 
 /** What the location constraints specify for one group. */
 export interface Placement {
@@ -62,10 +63,30 @@ export function readLocation(constraint: Item, scope: Scope): void {
     if (nodes !== undefined) apply(nodes, takeScore(rule.attribute("score")));
     else if (isSimple && attributes.every(isPing)) {
       for (const group of groups) placements.get(group)!.usesPing = true;
+      if ([...groups].some(({ everywhere }) => everywhere)) {
+        constraint.differs("instances run regardless of ping targets; give the group a check");
+      }
       readPingRule(constraint, rule, draft);
     } else {
       constraint.lose("only rules that test the node name or the ping attribute are supported");
     }
+  }
+}
+
+/** With `symmetric-cluster=false`, a group may run only on the nodes that a constraint names. */
+export function readOptIn(
+  symmetric: Item | undefined,
+  group: GroupDraft,
+  { draft, placements }: Scope,
+): void {
+  if (symmetric === undefined || truthOf(symmetric.value) !== false) return;
+  symmetric.take(1);
+  const { scores } = placements.get(group)!;
+  for (const node of draft.nodes.filter((each) => group.canRunOn(each) && !scores.has(each))) {
+    if (group.volumes.size === 0) group.banned.add(node);
+    else {symmetric.differs(
+        `${group.name} can now also run on ${node.name}, which stores its volumes`,
+      );}
   }
 }
 
@@ -95,14 +116,18 @@ function addScore(
   const before = scores.get(node) ?? 0;
   const isBanned = Math.min(before, score) <= -INFINITY;
   scores.set(node, isBanned ? -INFINITY : Math.min(INFINITY, before + score));
-  if (score < 0) {
+  // Pacemaker starts nothing on a node whose score is negative, but other scores can outweigh a finite one.
+  if (isBanned && group.volumes.size === 0) group.banned.add(node);
+  else if (score < 0) {
     constraint.differs(
-      `${group.name} can now also run on ${node.name}, which is only less preferred. Install the ` +
-        `group's software on ${node.name}, or make it a witness if it must not run any group`,
+      `${group.name} can now also run on ${node.name}` +
+        (group.volumes.size > 0
+          ? ", which is only less preferred, because a node that stores a group's volumes cannot be excluded"
+          : "; to exclude that node, set nodes in the group"),
     );
   }
   if (/^cli-(prefer|ban|standby)-/.test(constraint.value)) {
-    constraint.differs("this is left over from a manual move; check prefer of the group");
+    constraint.differs("this is left over from a manual move; check prefer and nodes of the group");
   }
 }
 

@@ -14,10 +14,11 @@ import type { Item } from "../tree/item.ts";
 import { takeDuration, truthOf } from "../tree/values.ts";
 import { enter, INFINITY, type Pairs, pairsOf, takeAttribute, takeScore } from "./cib.ts";
 import { type Edge, inStartOrder, readColocations, readOrder, tieGroups } from "./constraints.ts";
-import { type Placement, readLocation } from "./locations.ts";
+import { type Placement, readLocation, readOptIn } from "./locations.ts";
 import { addPrimitive, isVolume } from "./primitive.ts";
 import { explainCib } from "./reasons.ts";
 import { type Primitive, Resources } from "./resources.ts";
+import { followClones, reportCloneLimits } from "./clones.ts";
 
 /** Translates the tree of a CIB. */
 export function importPacemaker(roots: readonly Item[], draft: Draft): void {
@@ -49,7 +50,13 @@ export function importPacemaker(roots: readonly Item[], draft: Draft): void {
   operationDefaults.get("timeout")?.dismiss("no imported operation inherits it");
   const resources = new Resources(contents("resources"), resourceDefaults, draft);
   readFencing(resources.fenceDevices, sections("fencing-topology"), properties, draft);
-  addGroups(resources, contents("constraints"), operationDefaults, draft);
+  addGroups(
+    resources,
+    contents("constraints"),
+    operationDefaults,
+    properties.get("symmetric-cluster"),
+    draft,
+  );
   roots.forEach(explainCib);
 }
 
@@ -81,10 +88,11 @@ function addGroups(
   resources: Resources,
   constraints: readonly Item[],
   defaults: Pairs,
+  symmetric: Item | undefined,
   draft: Draft,
 ): void {
   const named = (name: string) => constraints.filter((each) => each.name === name);
-  const { parts, rivals } = readColocations(named("rsc_colocation"), resources);
+  const { parts, rivals, followers } = readColocations(named("rsc_colocation"), resources);
   const edges: Edge[] = [
     ...resources.sequences.flatMap((all) =>
       all.slice(1).map((then, at) => ({ first: all[at]!, then }))
@@ -99,6 +107,7 @@ function addGroups(
     const main = part.find(({ top }) => top.name === "group") ??
       part.findLast((primitive) => !isVolume(primitive)) ?? part[0]!;
     const group = draft.group(main.top.value);
+    group.everywhere = part.every(({ top }) => resources.clones.has(top));
     placements.set(group, { scores: new Map(), usesPing: false });
     const sorted = part.toSorted((a, b) => rankOf(a) - rankOf(b));
     for (const primitive of inStartOrder(sorted, edgesTo)) {
@@ -111,8 +120,11 @@ function addGroups(
   for (const location of named("rsc_location")) readLocation(location, scope);
   for (const part of parts) {
     const group = groupOf.get(part[0]!)!;
+    readOptIn(symmetric, group, scope);
     readPlacement(part, group, placements.get(group)!, draft);
   }
+  followClones(followers, scope);
+  reportCloneLimits(scope);
   reportStopped(resources.primitives);
   if (unmonitored.length === 0) return;
   draft.open.add(
@@ -137,10 +149,13 @@ function readPlacement(
 ): void {
   const scoreOf = (node: typeof nodes[number]) => scores.get(node) ?? 0;
   const ranked = nodes.filter((node) => scores.has(node) || group.canRunOn(node))
+    .filter((node) => !group.banned.has(node))
     .sort((a, b) => scoreOf(b) - scoreOf(a));
   const values = ranked.map(scoreOf);
   const [best = 0, worst = 0] = [values[0], values.at(-1)];
-  group.prefer = best === worst ? [] : ranked.filter((it) => scoreOf(it) > Math.min(0, worst));
+  group.prefer = best === worst || group.everywhere
+    ? []
+    : ranked.filter((it) => scoreOf(it) > Math.min(0, worst));
   // Each resource adds its own stickiness to the score of the node on which the group runs.
   const stickiness = part.reduce((sum, { meta }) => sum + takeScore(meta.get(STICKINESS)), 0);
   const second = values[1] ?? best;
@@ -153,7 +168,7 @@ function readPlacement(
     item.differs("a group has one failure_timeout, which is the longest of its resources");
   }
   // Ping targets affected only the resources that had a rule for them.
-  if (cluster.ping.size > 0 && !usesPing) group.settings.set("ping", "[]");
+  if (cluster.ping.size > 0 && !usesPing && !group.everywhere) group.settings.set("ping", "[]");
 }
 
 function reportStopped(primitives: readonly Primitive[]): void {

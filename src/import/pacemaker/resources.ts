@@ -4,7 +4,7 @@ import type { Draft } from "../result/draft.ts";
 import { addPing } from "../result/services.ts";
 import { type Item, OVERRIDDEN } from "../tree/item.ts";
 import { hyphenated } from "../tree/reasons.ts";
-import { takeInteger, truthOf } from "../tree/values.ts";
+import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
 
 /** A primitive or a bundle that becomes a resource. */
@@ -29,6 +29,13 @@ export interface Reference {
   readonly unneeded?: string;
 }
 
+/** Options of a clone, the value that describes instances, and the difference for the other value. */
+const CLONE_OPTIONS = [
+  ["interleave", true, "a later group waits only for the instance on its own node"],
+  ["ordered", false, "the instances start and stop independently of each other"],
+  ["notify", false, "the resource agent is not notified when other instances start or stop"],
+] as const;
+
 /** The result of reading all resources. */
 export class Resources {
   readonly primitives: Primitive[] = [];
@@ -37,6 +44,8 @@ export class Resources {
   readonly references = new Map<string, Reference>();
   /** The primitives of each Pacemaker group. */
   readonly sequences: (readonly Primitive[])[] = [];
+  /** The clones that become groups with `everywhere = true`, each with its `clone-max`. */
+  readonly clones = new Map<Item, Item | undefined>();
   /** The node attributes that ping resources set. */
   readonly pingAttributes = new Set(["pingd"]);
   readonly #templates: ReadonlyMap<string, Item>;
@@ -70,21 +79,35 @@ export class Resources {
       const leaves = leavesOf(element);
       const types = leaves.map((leaf) => this.#agentOf(leaf).type);
       const isFencing = leaves.every((leaf) => this.#agentOf(leaf).kind === "stonith");
-      if (!isFencing && !types.every((type) => type === "drbd" || isPing(type))) {
-        element.lose(whyNoClone(element, own, types.join(", ")));
+      const isBuiltIn = isFencing || types.every((type) => type === "drbd" || isPing(type));
+      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, types.join(", "));
+      if (obstacle !== undefined) {
+        element.lose(obstacle);
         // A group of cloned resources can contain the ping resource.
         for (const leaf of leaves.filter((_, index) => isPing(types[index]!))) {
           this.#readPrimitive(leaf, top, inherited);
         }
         return this.#skip(element);
       }
-      readCloneOptions(own);
+      if (isBuiltIn) readCloneOptions(own);
+      else this.#readClone(element, own);
     }
     const meta = new Map([...inherited, ...own]);
     const primitives = members.flatMap((member) => this.#read(member, top, meta));
     if (element.name === "group") this.sequences.push(primitives);
     const unneeded = this.references.get(members[0]?.value ?? "")?.unneeded;
     return { primitives, ...primitives.length === 0 && unneeded && { unneeded } };
+  }
+
+  /** A clone with a single instance becomes an ordinary group. */
+  #readClone(element: Item, meta: Pairs): void {
+    const most = meta.get("clone-max");
+    if (most === undefined || takeInteger(most) !== 1) this.clones.set(element, most);
+    for (const name of ["promotable", "clone-node-max"]) meta.get(name)?.take(1);
+    for (const [name, usual, how] of CLONE_OPTIONS) {
+      const pair = meta.get(name);
+      if (pair !== undefined && truthOf(pair.takeValue()) !== usual) pair.differs(how);
+    }
   }
 
   /** Lets constraints refer to the contents of an element that is not carried over. */
@@ -144,8 +167,16 @@ export class Resources {
     if (hosts !== undefined) addPing(this.draft, hosts, hosts.takeValue().match(/[^\s,]+/g) ?? []);
     this.pingAttributes.add(parameters.get("name")?.takeValue() ?? "pingd");
     parameters.get("multiplier")?.dismiss("nodes are compared by the number of targets they reach");
-    const timing = "ping_interval (1 s) and ping_settle (10 s) in [cluster] set the timing";
-    for (const name of ["dampen", "attempts", "timeout"]) parameters.get(name)?.lose(timing);
+    const timing = "ping_interval (1 s) and ping_settle in [cluster] set the timing";
+    const dampen = parameters.get("dampen");
+    if (dampen !== undefined) {
+      const { cluster } = this.draft;
+      cluster.pingSettle ??= Math.max(3000, takeDuration(dampen));
+      if (cluster.pingSettle !== takeDuration(dampen)) {
+        dampen.differs("all groups share the ping_settle of [cluster], which is at least 3 s");
+      }
+    }
+    for (const name of ["attempts", "timeout"]) parameters.get(name)?.lose(timing);
     for (const op of sources.flatMap(operationsOf)) dismissOperation(op, timing);
     const role = meta.get("target-role");
     if (/^stopped$/i.test(role?.takeValue() ?? "")) role!.differs("the targets are pinged anyway");
@@ -214,14 +245,16 @@ function readCloneOptions(meta: Pairs): void {
   }
 }
 
-function whyNoClone(element: Item, meta: Pairs, types: string): string {
+function whyNoClone(element: Item, meta: Pairs, types: string): string | undefined {
+  const perNode = meta.get("clone-node-max")?.value ?? "1";
   return element.name.startsWith("master") || truthOf(meta.get("promotable")?.value)
     ? `this is a promotable clone of ${types}, but bascule promotes only volumes. Put its data on ` +
       "a volume and run a single instance in the group that has its virtual IP address; never " +
       "start it on both nodes"
-    : /Filesystem|IPaddr|controld|o2cb|lvmlockd|clvm/.test(types)
-    ? `this clone of ${types} needs all nodes to be active at once, which bascule does not ` +
+    : /Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)
+    ? `this clone of ${types} shares storage or an address between nodes, which bascule does not ` +
       "support. Do not start it at boot; use a single instance in a group instead"
-    : `clones are not supported, so nothing starts or monitors ${types}. It ran on every node, ` +
-      "so let systemd start it at boot";
+    : truthOf(meta.get("globally-unique")?.value) || perNode !== "1"
+    ? `the instances of this clone of ${types} differ from each other; write one group for each`
+    : undefined;
 }

@@ -8,6 +8,7 @@
 import { isPlainName } from "../../config/values/names.ts";
 import type { Device, Level, MethodDraft } from "./fence_devices.ts";
 import type { Item } from "../tree/item.ts";
+import { type Settings, tomlTable } from "./toml.ts";
 
 /** Facts that are not in the files, but that this machine may know. */
 export interface Surroundings {
@@ -24,6 +25,7 @@ export interface ClusterDraft {
   deadtime?: number;
   warntime?: number;
   initdead?: number;
+  pingSettle?: number;
   /** The `failback` of the groups that have none of their own. */
   failback?: string;
   watchdog?: string;
@@ -92,6 +94,12 @@ export class GroupDraft {
   failback: string | undefined;
   /** Further keys and their values in TOML. */
   readonly settings = new Map<string, string>();
+  /** Whether it runs on all its nodes at once. */
+  everywhere = false;
+  /** The nodes that must not run it. */
+  readonly banned = new Set<NodeDraft>();
+  /** The weights of its checks, by name. */
+  readonly checks = new Map<string, number | "required">();
   readonly after = new Set<GroupDraft>();
   readonly neverWith = new Set<GroupDraft>();
   readonly resources: ResourceDraft[] = [];
@@ -118,6 +126,8 @@ export class Draft {
   readonly nodes: NodeDraft[] = [];
   readonly volumes: VolumeDraft[] = [];
   readonly groups: GroupDraft[] = [];
+  /** The names of the checks, by their inline tables. */
+  readonly checks = new Map<string, string>();
   /** The hooks by name, as inline tables. */
   readonly hooks = new Map<string, string>();
   /** Values that are missing or were guessed, for the top of the file. */
@@ -203,8 +213,15 @@ export class Draft {
     return this.groups.at(-1)!;
   }
 
+  /** The name of the check with these settings, which is added if it is new. */
+  check(wanted: string, settings: Settings): string {
+    const table = tomlTable(settings);
+    if (!this.checks.has(table)) this.checks.set(table, this.freeName("check", wanted));
+    return this.checks.get(table)!;
+  }
+
   /** A valid name, similar to the wanted one, that nothing else of this kind has. */
-  freeName(kind: "group" | "volume" | "resource" | "hook", wanted: string): string {
+  freeName(kind: "group" | "volume" | "resource" | "hook" | "check", wanted: string): string {
     const plain = plainName(wanted) || kind;
     let name = plain;
     while (this.#counts.has(`${kind} ${name}`)) {

@@ -120,7 +120,14 @@ function checkGroups(draft: Draft): void {
           "because it is a witness or does not store the group's volumes",
       );
     }
-    group.prefer = group.prefer.filter((node) => group.canRunOn(node));
+    group.prefer = group.prefer.filter((node) => group.canRunOn(node) && !group.banned.has(node));
+    if (
+      group.banned.size > 0 && draft.nodes.every((node) => node.witness || group.banned.has(node))
+    ) {
+      draft.open.add(
+        `group ${group.name} was not allowed on any data node, but it can now run on all of them: set its nodes, or remove it`,
+      );
+    }
   }
   const used = new Set(groups.flatMap(({ volumes }) => [...volumes]));
   for (const { name } of draft.volumes.filter((volume) => !used.has(volume))) {

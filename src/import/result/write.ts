@@ -44,6 +44,7 @@ export function writeConfiguration(
     ...nodes.flatMap((node) => nodeLines(node, cluster.fence)),
     ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
     ...volumes.flatMap(volumeLines),
+    ...checkLines(draft),
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
     ...draft.hooks.size === 0 ? [] : ["", "[hooks]"],
     ...[...draft.hooks].map(([name, table]) => `${tomlKey(name)} = ${table}`),
@@ -102,6 +103,7 @@ function clusterLines({ cluster }: Draft): string[] {
     ...duration("warntime", warntime),
     ...duration("initdead", initdead),
     ...ping.size === 0 ? [] : [`ping = ${tomlArray([...ping])}`],
+    ...duration("ping_settle", cluster.pingSettle),
     ...watchdog === undefined ? [] : [`watchdog = ${tomlText(watchdog)}`],
     `quorum = ${tomlText(cluster.quorum)}`,
   ];
@@ -170,15 +172,33 @@ function isWritten({ resources }: GroupDraft): boolean {
   return resources.length > 0;
 }
 
-function groupLines(group: GroupDraft, { cluster }: Draft): string[] {
+function checkLines({ checks, groups }: Draft): string[] {
+  const used = new Set(groups.filter(isWritten).flatMap((group) => [...group.checks.keys()]));
+  const lines = [...checks].filter(([, name]) => used.has(name)).map(([table, name]) =>
+    `${tomlKey(name)} = ${table}`
+  );
+  return lines.length === 0 ? [] : ["", "[checks]", ...lines];
+}
+
+function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
   const { name, prefer, failback = cluster.failback, settings, resources } = group;
+  const able = nodes.filter((node) => group.canRunOn(node));
+  const allowed = able.filter((node) => !group.banned.has(node));
+  const checks = [...group.checks].map(([check, weight]) =>
+    weight === "required"
+      ? tomlText(check)
+      : tomlTable([["name", tomlText(check)], ["weight", String(weight)]])
+  );
   const list = (key: string, items: readonly { readonly name: string }[]) =>
     items.length === 0 ? [] : [`${key} = ${tomlArray(items.map((each) => each.name))}`];
   return [
     "",
     `[groups.${tomlKey(name)}]`,
+    ...group.everywhere ? ["everywhere = true"] : [],
+    ...allowed.length < able.length ? list("nodes", allowed) : [],
     ...list("prefer", prefer),
-    ...failback === undefined ? [] : [`failback = ${tomlText(failback)}`],
+    ...failback === undefined || group.everywhere ? [] : [`failback = ${tomlText(failback)}`],
+    ...checks.length === 0 ? [] : [`checks = [${checks.join(", ")}]`],
     ...list("after", [...group.after].filter(isWritten)),
     ...list("never_with", [...group.neverWith].filter(isWritten)),
     ...[...settings].map(([key, value]) => `${key} = ${value}`),

@@ -1,0 +1,197 @@
+/** Translates the scripts and interfaces that keepalived tracks into named checks. */
+
+import type { Draft, GroupDraft } from "../result/draft.ts";
+import {
+  optionalText,
+  type Settings,
+  tomlArray,
+  tomlDuration,
+  tomlTable,
+  tomlText,
+} from "../result/toml.ts";
+import { contentsOf, effective, type Item } from "../tree/item.ts";
+import { refuseValue, takeDuration, takeInteger } from "../tree/values.ts";
+import { commandOf, userOf } from "./scripts.ts";
+import type { Side } from "./sides.ts";
+import { effectOf, MAX_PRIORITY, ONLY_REPORTED, type Rank } from "./weights.ts";
+
+/** The limit of `fall` and `rise`. */
+const MAX_COUNT = 100;
+/** The shortest interval and timeout of a check, in milliseconds. */
+const SHORTEST = 100;
+
+/** Each node's version of an instance or a sync group. The first one is translated. */
+type Versions = readonly { readonly side: Side; readonly section: Item }[];
+
+/** A check with keepalived's weight, for which 0 means that it is required. */
+interface Tracked {
+  readonly check: string;
+  readonly weight: number;
+  readonly source: Item;
+}
+
+/** Adds the checks of a group, which consists of these instances and perhaps a sync group. */
+export function addChecks(
+  instances: readonly Versions[],
+  sync: Versions | undefined,
+  ranks: readonly Rank[],
+  group: GroupDraft,
+  draft: Draft,
+): void {
+  const allowances = sync?.[0]?.section.all("sync_group_tracking_weight", "global_tracking");
+  for (const item of allowances ?? []) item.take();
+  const all = instances.flatMap((versions) => ownInterfaces(versions, draft));
+  for (const versions of sync ? [...instances, sync] : instances) {
+    const ignoresWeights = versions !== sync && allowances?.length === 0;
+    for (const tracked of trackedInterfaces(versions, draft)) {
+      if (ignoresWeights && tracked.weight !== 0) {
+        tracked.source.differs(
+          "keepalived ignores the weight in a sync group, so the check is required",
+        );
+      }
+      all.push(ignoresWeights ? { ...tracked, weight: 0 } : tracked);
+    }
+    for (const tracked of trackedScripts(versions[0]!, draft)) {
+      if (ignoresWeights && tracked.weight !== 0) {
+        tracked.source.differs(
+          `keepalived ignores a weighted script of an instance in a sync group. ${ONLY_REPORTED}`,
+        );
+        group.checks.set(tracked.check, 0);
+      } else all.push(tracked);
+    }
+  }
+  const distinct = [...Map.groupBy(all, ({ check }) => check).values()].map(strictest);
+  const weighted = distinct.filter(({ weight }) => weight !== 0);
+  const { moves, differences } = effectOf(ranks, weighted.map(({ weight }) => weight));
+  for (const { source } of weighted) for (const how of differences) source.differs(how);
+  for (const { check, weight } of distinct) {
+    group.checks.set(check, weight === 0 ? "required" : moves ? Math.abs(weight) : 0);
+  }
+}
+
+/** A group lists a check only once. */
+function strictest(uses: readonly Tracked[]): Tracked {
+  const chosen = uses.find(({ weight }) => weight === 0) ?? uses[0]!;
+  for (const { source } of uses.filter(({ weight }) => weight !== chosen.weight)) {
+    source.differs("the group already tracks this, so this weight is ignored");
+  }
+  return chosen;
+}
+
+/** keepalived tracks the interface of an instance, and those of its addresses, without being told to. */
+function ownInterfaces(versions: Versions, draft: Draft): Tracked[] {
+  const { section: source } = versions[0]!;
+  const primary = versions.flatMap(({ section }) =>
+    effective(section.children, "interface")?.value ?? []
+  );
+  const isUntracked = source.all("dont_track_primary").map((item) => item.take()).length > 0;
+  const others = contentsOf(source, "virtual_ipaddress", "virtual_ipaddress_excluded").flatMap(
+    (line) => {
+      const [device, exempt] = [line.args.indexOf("dev"), line.args.indexOf("no_track")];
+      if (exempt >= 0) line.takeAt(exempt);
+      return device < 0 || exempt >= 0 ? [] : line.args[device + 1] ?? [];
+    },
+  ).filter((name) => name !== primary[0]).map((name) => [name]);
+  return [...isUntracked || primary.length < versions.length ? [] : [primary], ...others]
+    .map((names) => ({ check: interfaceCheck(names, versions, false, draft), weight: 0, source }));
+}
+
+function trackedInterfaces(versions: Versions, draft: Draft): Tracked[] {
+  const linesOf = ({ section }: Versions[number]) =>
+    section.all("track_interface").flatMap(({ children }) => children);
+  const [first = [], ...others] = versions.map(linesOf);
+  const texts = (lines: readonly Item[]) => lines.map(({ text }) => text).sort().join();
+  // Lists that differ only in the names describe the same networks on different hardware.
+  const isRenamed = others.some((lines) => texts(lines) !== texts(first)) &&
+    others.every((lines) =>
+      lines.length === first.length &&
+      lines.every(({ args }, at) => `${args}` === `${first[at]!.args}`)
+    );
+  const lists = versions.slice(0, isRenamed ? undefined : 1).map(({ section }) =>
+    contentsOf(section, "track_interface")
+  );
+  return lists[0]!.map((source, index) => {
+    const lines = lists.map((list) => list[index]!.take());
+    const { weight = 0, invert = false } = lines.map((line) => weightOf(line))[0]!;
+    const check = interfaceCheck(lines.map(({ name }) => name), versions, invert, draft);
+    return { check, weight: invert ? -weight : weight, source };
+  });
+}
+
+/** `labels` has one name for all nodes, or one for each version. */
+function interfaceCheck(
+  labels: readonly string[],
+  versions: Versions,
+  invert: boolean,
+  draft: Draft,
+): string {
+  const names = labels.map((label) => label.split(":")[0]!);
+  const value = new Set(names).size === 1
+    ? tomlText(names[0]!)
+    : tomlTable(versions.map(({ side }, index) => [side.node.name, tomlText(names[index]!)]));
+  return draft.check(names[0]!, [
+    ["interface", value],
+    ...invert ? [["invert", "true"] as const] : [],
+  ]);
+}
+
+function trackedScripts({ side, section }: Versions[number], draft: Draft): Tracked[] {
+  return contentsOf(section, "track_script").flatMap((source) => {
+    const script = side.scripts.get(source.name);
+    const setting = (name: string) => script && effective(script.take(1).children, name);
+    const [line, preset] = [setting("script"), setting("weight")];
+    const command = line && commandOf(line);
+    if (command === undefined) {
+      source.lose(
+        script
+          ? "the check is missing from the group, because its script could not be imported"
+          : "no vrrp_script has this name",
+      );
+      return [];
+    }
+    const { weight = 0, invert = false } = {
+      ...preset && weightOf(preset, 0),
+      ...weightOf(source.take()),
+    };
+    const interval = timeOf(setting("interval")) ?? 1000;
+    setting("init_fail")?.differs(
+      "the first result of a check counts immediately, regardless of rise",
+    );
+    const check = draft.check(source.name, [
+      ["command", tomlArray(command)],
+      ...optionalText("user", userOf(setting("user"), 0) ?? userOf(side.user, 0)),
+      ["interval", tomlDuration(interval)],
+      // keepalived's default timeout is the interval.
+      ["timeout", tomlDuration(timeOf(setting("timeout")) ?? interval)],
+      // keepalived counts the results before it reverses them.
+      ...countOf("fall", setting(invert ? "rise" : "fall")),
+      ...countOf("rise", setting(invert ? "fall" : "rise")),
+      ...invert ? [["invert", "true"] as const] : [],
+    ]);
+    return [{ check, weight: invert ? -weight : weight, source }];
+  });
+}
+
+/** Translates `weight N [reverse]`, where N is the argument at this index. */
+function weightOf(item: Item, at = 1): { weight?: number; invert?: boolean } {
+  if ([item.name, ...item.args][at] !== "weight") return {};
+  const [number = "", direction = ""] = item.take(at + 1).args.slice(at);
+  if (!/^[+-]?\d+$/.test(number) || Math.abs(+number) > MAX_PRIORITY) {
+    refuseValue(item, `given a whole number from -${MAX_PRIORITY} to ${MAX_PRIORITY}`);
+  }
+  if (!/^(no_?)?reverse$/.test(direction)) return { weight: +number };
+  item.takeAt(at + 1);
+  return { weight: +number, invert: direction === "reverse" };
+}
+
+function timeOf(item: Item | undefined): number | undefined {
+  const time = item && takeDuration(item);
+  if (time && time < SHORTEST) item!.differs(`the minimum is ${SHORTEST} ms`);
+  return time ? Math.max(time, SHORTEST) : undefined;
+}
+
+function countOf(key: string, item: Item | undefined): Settings {
+  const count = item === undefined ? 1 : takeInteger(item);
+  if (count > MAX_COUNT) item!.differs(`the maximum is ${MAX_COUNT}`);
+  return count > 1 ? [[key, String(Math.min(count, MAX_COUNT))]] : [];
+}

@@ -1,0 +1,75 @@
+/**
+ * Compares keepalived's weights with its priorities. keepalived adds them up, whereas a score takes
+ * precedence over `prefer`. Both choose the same node if every difference that the weights can make
+ * is greater than the differences between the priorities.
+ */
+
+/** The settings of one node for an instance. */
+export interface Rank {
+  readonly priority: number;
+  /** `never` for nopreempt, a duration for preempt_delay, otherwise `now`. */
+  readonly failback: string;
+}
+
+/** Whether the weights could move the addresses, and how the translation differs. */
+export interface Effect {
+  readonly moves: boolean;
+  readonly differences: readonly string[];
+}
+
+/** keepalived limits weights and effective priorities to this value. */
+export const MAX_PRIORITY = 254;
+
+/** The end of the report about a weight that had no effect. */
+export const ONLY_REPORTED =
+  "The check has weight = 0, so its failure is only reported. To move the group, give it a higher weight";
+
+/** `ranks` is sorted by descending priority. `weights` have keepalived's signs. */
+export function effectOf(ranks: readonly Rank[], weights: readonly number[]): Effect {
+  if (ranks.length < 2) {
+    return {
+      moves: true,
+      differences: [
+        "a failing check moves the group. keepalived did so only if the weight exceeded the difference between the priorities; import the keepalived.conf of every node",
+      ],
+    };
+  }
+  const idle = (why: string) => ({
+    moves: false,
+    differences: [`the weight never moved the addresses, because ${why}. ${ONLY_REPORTED}`],
+  });
+  if (ranks.slice(1).every(({ failback }) => failback === "never")) return idle("of nopreempt");
+  const sum = (sign: number) =>
+    weights.reduce((total, each) => total + Math.max(0, sign * each), 0);
+  const gaps = ranks.slice(1).map(({ priority }, index) => ranks[index]!.priority - priority);
+  if (sum(1) + sum(-1) <= Math.min(...gaps)) {
+    return idle("it does not exceed the difference between the priorities");
+  }
+  const [highest, lowest] = [ranks[0]!.priority, ranks.at(-1)!.priority];
+  const exceptions = [
+    smallestDifference(weights) <= highest - lowest &&
+    `ignored differences that did not exceed those between the priorities (up to ${
+      highest - lowest
+    })`,
+    ranks.some(({ failback }) => failback !== "now") && "also observed nopreempt and preempt_delay",
+    (highest + sum(1) > MAX_PRIORITY || lowest - sum(-1) < 1) &&
+    `limited priorities to the range from 1 to ${MAX_PRIORITY}`,
+  ].filter(Boolean);
+  return {
+    moves: true,
+    differences: exceptions.map((how) =>
+      `the group moves as soon as another node has better check results, whereas keepalived ${how}`
+    ),
+  };
+}
+
+/** The smallest positive difference between the scores of two nodes. */
+function smallestDifference(weights: readonly number[]): number {
+  // The bound keeps the work small, and errs towards a report.
+  if (weights.length > 16) return 1;
+  let sums = new Set([0]);
+  for (const weight of weights) {
+    sums = new Set([...sums].flatMap((sum) => [sum, sum + weight, sum - weight]));
+  }
+  return Math.min(...[...sums].filter((sum) => sum > 0));
+}
