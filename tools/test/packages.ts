@@ -29,6 +29,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "iproute2": ["ip", "ss", "tc"],
   "iputils-arping": ["arping"],
   "iputils-ping": ["ping"],
+  "keepalived": ["keepalived"],
   "kmod": ["depmod"],
   "libc6-dev": ["cc"],
   "libnbd-bin": ["nbdcopy", "nbdinfo", "nbdfuse"],
