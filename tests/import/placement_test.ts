@@ -63,6 +63,8 @@ Deno.test("import: the interface of an instance is tracked, and names can differ
     /wana = \{ interface = \{ a = "wana", b = "wanb" \} \}[^]*checks = \["eth0", "wana"\]/,
   );
   assert.doesNotMatch(top, /NOT CARRIED/);
+  const vmac = "virtual_router_id 5; use_vmac; virtual_ipaddress {; 10.0.0.6/24 dev vrrp.5; }";
+  assert.deepEqual(keepalived(101, vmac).groups[0]!.checks, [{ name: "eth0" }]);
   assert.equal(keepalived(101, "dont_track_primary").checks, undefined);
 });
 

@@ -85,7 +85,9 @@ function announcementsOf(versions: readonly Version[]): Settings {
 }
 
 /** `use_vmac [NAME] [MAC]`. The default address is that of RFC 5798, section 7.3. */
-function virtualMacOf(section: Item) {
+export function virtualMacOf(
+  section: Item,
+): { name: string; mac: string; isIpv6: boolean } | undefined {
   const item = effective(section.children, "use_vmac");
   const routerId = item && effective(section.children, "virtual_router_id");
   if (item === undefined || routerId === undefined) return undefined;

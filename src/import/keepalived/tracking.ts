@@ -14,6 +14,7 @@ import { refuseValue, takeDuration, takeInteger } from "../tree/values.ts";
 import { commandOf, userOf } from "./scripts.ts";
 import type { Side } from "./sides.ts";
 import { effectOf, MAX_PRIORITY, ONLY_REPORTED, type Rank } from "./weights.ts";
+import { virtualMacOf } from "./addresses.ts";
 
 /** The limit of `fall` and `rise`. */
 const MAX_COUNT = 100;
@@ -85,13 +86,15 @@ function ownInterfaces(versions: Versions, draft: Draft): Tracked[] {
     effective(section.children, "interface")?.value ?? []
   );
   const isUntracked = source.all("dont_track_primary").map((item) => item.take()).length > 0;
+  // keepalived created this interface, so it no longer exists.
+  const vmac = virtualMacOf(source)?.name;
   const others = contentsOf(source, "virtual_ipaddress", "virtual_ipaddress_excluded").flatMap(
     (line) => {
       const [device, exempt] = [line.args.indexOf("dev"), line.args.indexOf("no_track")];
       if (exempt >= 0) line.takeAt(exempt);
       return device < 0 || exempt >= 0 ? [] : line.args[device + 1] ?? [];
     },
-  ).filter((name) => name !== primary[0]).map((name) => [name]);
+  ).filter((name) => name !== primary[0] && name !== vmac).map((name) => [name]);
   return [...isUntracked || primary.length < versions.length ? [] : [primary], ...others]
     .map((names) => ({ check: interfaceCheck(names, versions, false, draft), weight: 0, source }));
 }
