@@ -121,7 +121,7 @@ export function importConfiguration(
 
 /** Passwords in command lines: `password=…`, `--password …`, `user:…@` in a URL, `mysql -p…`. */
 const PASSWORD =
-  /(?:passw(?:or)?d|secret|token)=[^\s…]|--passw|:\/\/[^\s/:]{1,64}:[^\s/@]{1,64}@|(?:mysql|redis-cli|curl)[^\n]{0,200}[ "](?:-p[^\s"]|-[au][ "])/i;
+  /(?:passw(?:or)?d|_pwd|secret|token)=[^\s…]|--passw|sshpass[ ",]+-p|ipmitool[^\n]{0,200}[ "]-P|:\/\/[^\s/:]{1,64}:[^\s/@]{1,64}@|(?:mysql|redis-cli|curl)[^\n]{0,200}[ "](?:-p[^\s"]|-[au][ "])/i;
 
 function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; roots: Item[] } {
   const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));

@@ -22,6 +22,7 @@ Deno.test("import: keepalived's virtual MAC address, announcements and routes", 
     'destination = "10.1.0.0/16", gateway = "10.0.0.9", source = "10.0.0.5", metric = 5, table = 7 },',
   ]);
   assert.match(topOf(text), /blackhole.* or 10.0.0.9": the route is not added/);
+  assert.match(topOf(text), /table 7": the group fails if the route cannot be added/);
 });
 
 Deno.test("import: the labels and routes of Pacemaker and Heartbeat", () => {

@@ -194,10 +194,10 @@ Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => 
   assert.match(mounts, /device = "\/dev\/disk\/by-uuid\/12-ab"/);
 });
 
-Deno.test("import: an address of a single host gets the network by which its interface is found", () => {
+Deno.test("import: an address of a single host keeps its prefix length", () => {
   const address = (more: string) =>
     imported(cib(ocf("ip", "IPaddr2", pair("ip", "10.0.0.3") + pair("cidr_netmask", "32") + more)));
-  assert.match(address(""), /- the prefix length of 10\.0\.0\.3\/24 is a guess/);
+  assert.match(address(""), /"ip:10\.0\.0\.3\/32"/);
   assert.match(address(pair("nic", "eth0")), /address = "10\.0\.0\.3\/32", interface = "eth0"/);
 });
 

@@ -23,8 +23,12 @@ export const REASONS = [
     "verify-alg|csums-alg|csums-after-crash-only|data-integrity-alg",
     "replication, resync and verification use built-in checksums",
   ),
+  notCarried(
+    "rate|resync-rate",
+    "the resync rate is not fixed and can fill the network; to limit it, set rate_max in resync",
+  ),
   notNeeded(
-    "rate|resync-rate|c-(plan-ahead|fill-target|delay-target|min-rate)",
+    "c-(plan-ahead|fill-target|delay-target|min-rate)",
     "the resync rate adapts to the load of the clients; to limit it, set rate_max in resync",
   ),
   notNeeded(
@@ -47,7 +51,7 @@ export const REASONS = [
   notNeeded(
     "fencing (dont-care|resource-only)|" +
       "(fence-peer|outdate-peer|unfence-peer|after-resync-target) " +
-      "\\S*/(crm-(un)?fence-peer(\\.9)?\\.sh|drbd-peer-outdater)",
+      "\\S*/(crm-(un)?fence-peer(\\.9)?\\.sh|drbd-peer-outdater)(?!.*[;&|])",
     "the cluster tracks which replicas are in sync, and it never promotes an outdated replica",
   ),
   notCarried(

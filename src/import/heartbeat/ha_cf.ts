@@ -18,7 +18,7 @@ const TIMES = ["keepalive", "deadtime", "warntime", "initdead"] as const;
 const REASONS = [
   notNeeded("use_logd|logfile|debugfile|logfacility|debug|syslogmsgfmt|conn_logd_time", LOGS),
   notNeeded("udpport", UNICAST),
-  notNeeded(
+  notCarried(
     "baud",
     "serial links run at 115200 bit/s; for a different speed, write serial:/dev/ttyS0,57600",
   ),
@@ -79,6 +79,10 @@ export function importHaCf(roots: readonly Item[], draft: Draft): void {
   const failsBack = failback === undefined || /^legacy$/i.test(failback.takeValue()) ||
     takeTruth(failback) === (failback.name === "auto_failback");
   cluster.failback = failsBack ? "now" : "never";
+  for (const baud of items.filter(({ name }) => name === "baud")) {
+    if (draft.lines.length === 0) baud.dismiss("there is no serial link");
+    else if (baud.value === "115200") baud.take(1);
+  }
   readPingUsers(items, hasPacemaker, draft);
   explain(items, REASONS);
 }

@@ -6,6 +6,7 @@ import {
   addAddress,
   addMount,
   addVolumes,
+  checkStorageAgent,
   interfaceOf,
   isMountable,
   isUsualBroadcast,
@@ -30,6 +31,11 @@ const DELAY = { start: 10, stop: 30, margin: 30 } as const;
 export function importHaresources(files: readonly SourceFile[], draft: Draft): readonly Item[] {
   const members = draft.nodes.filter(({ isMember }) => isMember).map(({ name }) => name);
   const seen = new Set<string>();
+  if (draft.cluster.failback === undefined) {
+    draft.open.add(
+      "import ha.cf as well: without it, no group fails back, although Heartbeat did by default",
+    );
+  }
   return files.map((file) => {
     const root = rootOf(file);
     for (const [first, ...words] of wordLines(file)) {
@@ -82,13 +88,15 @@ export function addScript(target: Target, script: string, args: readonly string[
     if (args.length > count) source.differs(`${args.slice(count).join("::")} was left out`);
   };
   const [device = "", path = "", type, options] = args;
+  const isVolume = script === "drbddisk" || script === "drbdupper";
+  if (!isVolume) checkStorageAgent(target, script);
   if (script === "IPaddr" || script === "IPaddr2") {
     ignoreFrom(1);
     addHeartbeatAddress(target, args[0] ?? "");
   } else if (script === "IPv6addr") {
     // Two colons are part of the address.
     addHeartbeatAddress(target, args.join("::"));
-  } else if (script === "drbddisk" || script === "drbdupper") {
+  } else if (isVolume) {
     ignoreFrom(1);
     addVolumes(target, args[0] ?? "all");
   } else if (script === "Filesystem" && isMountable({ device, path, type, options })) {

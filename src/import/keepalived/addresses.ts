@@ -110,8 +110,11 @@ export function addRoutes(section: Item, group: GroupDraft, draft: Draft): void 
     const route = routeOf([source.name, ...source.args]);
     // The kernel finds the renamed interface from the gateway.
     if (route && route.interface === virtualMacOf(section)?.name) route.interface = undefined;
-    if (route && addRoute({ draft, group, source }, route)) source.take(Infinity);
-    else {
+    if (route && addRoute({ draft, group, source }, route)) {
+      source.take(Infinity).differs(
+        "the group fails if the route cannot be added, whereas keepalived kept the addresses",
+      );
+    } else {
       source.lose(
         "the route is not added, because a route resource has only a destination, one gateway, an " +
           "interface, a source, a metric and a table number; write a resource of kind command",

@@ -71,7 +71,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   return sides.map(({ root }) => root);
 }
 
-/** Sections correspond if they have the same name, and instances also if they share a router ID. */
+/** Sections correspond if they share a router ID, and otherwise if they have the same name. */
 function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
   const all: [Version, ...Version[]][] = [];
   const known = new Map<string, [Version, ...Version[]]>();
@@ -82,7 +82,9 @@ function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
       }
       if (kind !== "vrrp_script") section.take(1);
       const id = section.all("virtual_router_id").at(-1)?.value;
-      const keys = [`name ${section.value}`, ...id === undefined ? [] : [`id ${id}`]];
+      // VRRP knows only the router ID, but instances on different networks can have the same one.
+      const name = `name ${section.value}`;
+      const keys = id === undefined ? [name] : [`id ${id} ${name}`, `id ${id}`, name];
       let versions = keys.map((key) => known.get(key))
         .find((each) => each?.every((version) => version.side !== side));
       if (versions === undefined) all.push(versions = [{ side, section }]);
@@ -151,7 +153,7 @@ function rankOf({ side, section: { children } }: Version) {
   if (!isMaster) nopreempt?.take();
   else {
     // See the notes on nopreempt and preempt_delay in keepalived.conf(5).
-    nopreempt?.differs("keepalived ignores this with state MASTER, so the group fails back");
+    nopreempt?.differs("keepalived ignores this with state MASTER, and so does the import");
     if (wait > 0) {
       delay!.differs("keepalived ignores this with state MASTER, and so does the import");
     }

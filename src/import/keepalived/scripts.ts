@@ -24,5 +24,9 @@ export function commandOf(item: Item): readonly string[] | undefined {
   }
   const command = item.takeValue().trim();
   const isPlain = command.startsWith("/") && !/["'$`|&;<>()*?\\]/.test(command);
+  // keepalived ran this without a shell. "pgrep -f" would find the shell, and always succeed.
+  if (!isPlain && /^(\S*\/)?p(grep|kill) ([^|&;'"]|'[^']*'|"[^"]*")*$/.test(command)) {
+    return ["/bin/sh", "-c", `exec ${command}`];
+  }
   return isPlain ? command.split(/\s+/) : ["/bin/sh", "-c", command];
 }

@@ -45,12 +45,25 @@ export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Si
     if (node.isLabel && routerId?.value === name) routerId.take(1);
     routerId?.dismiss("it is only a label in keepalived's messages");
     user?.dismiss("no script that runs as this user is imported");
+    if (user === undefined && hasScriptWithoutUser(root)) {
+      draft.open.add(
+        "scripts without a user run as root. If the account keepalived_script exists, keepalived " +
+          "used that instead; in that case, set user on the checks and hooks",
+      );
+    }
     const scripts = new Map(root.all("vrrp_script").map((script) => [script.value, script]));
     for (const script of root.all("vrrp_script")) {
       script.dismissAll("no imported instance tracks this script");
     }
     return { root, node, user, scripts };
   });
+}
+
+function hasScriptWithoutUser(root: Item): boolean {
+  return root.all("vrrp_script").some((script) => script.all("user").length === 0) ||
+    root.all("vrrp_instance", "vrrp_sync_group").some(({ children }) =>
+      children.some(({ name, args }) => name.startsWith("notify") && args.length === 1)
+    );
 }
 
 /** Takes the links from the unicast addresses, and adds the nodes whose files are missing. */
@@ -97,8 +110,10 @@ export function mirror(model: Item, copy: Item): void {
   const byText = new Map(model.children.map((item) => [item.text, item]));
   const texts = new Set(copy.children.map(({ text }) => text));
   for (const item of copy.children) {
-    if (item.isClaimed) continue;
     const same = byText.get(item.text);
+    // The table of reasons also matches settings that were translated from the model.
+    if (same?.used !== undefined && item.used === undefined) item.losses.clear();
+    if (item.isClaimed) continue;
     if (same === undefined) {
       item.lose(
         `this differs between the nodes, and ${model.place.file} was imported; add it manually ` +

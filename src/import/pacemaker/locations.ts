@@ -58,7 +58,7 @@ export function readLocation(constraint: Item, scope: Scope): void {
     const attributes = tests.map((test) => test.attribute("attribute")?.value ?? "");
     const isSimple = tests.length > 0 &&
       rule.children.every((child) => child.form === "attribute" || child.name === "expression");
-    const isPing = (it: string) => resources.pingAttributes.has(it) || /ping/i.test(it);
+    const isPing = (it: string) => resources.pingAttributes.has(it) || /(?<![a-z])ping/i.test(it);
     const nodes = isSimple ? nodesOf(rule, draft) : undefined;
     if (nodes !== undefined) apply(nodes, takeScore(rule.attribute("score")));
     else if (isSimple && attributes.every(isPing)) {
@@ -140,8 +140,12 @@ function nodesOf(rule: Item, { nodes }: Draft): readonly NodeDraft[] | undefined
     tests.every(([attribute, operation]) => attribute === "#uname" && /^(eq|ne)$/.test(operation!));
   if (!isByName) return undefined;
   const isAny = takeExpressions(rule) === "or";
+  const short = (text = "") => text.toLowerCase().split(".")[0];
+  for (const [, , value] of tests) {
+    if (nodes.some(({ name }) => short(name) === short(value))) continue;
+    rule.differs(`the files define no node ${value}; check prefer and nodes of the group`);
+  }
   return nodes.filter(({ name }) => {
-    const short = (text = "") => text.toLowerCase().split(".")[0];
     const results = tests.map(([, is, value]) => (short(value) === short(name)) === (is === "eq"));
     return isAny ? results.includes(true) : !results.includes(false);
   });
@@ -165,6 +169,11 @@ function readPingRule(constraint: Item, rule: Item, { cluster }: Draft): void {
     constraint.differs(
       "the group moves to a node that reaches more ping targets, but it keeps running if no node " +
         "reaches any",
+    );
+  } else {
+    constraint.differs(
+      "the group always moves to the node that reaches the most ping targets, regardless of " +
+        "this rule's condition, its score and the stickiness",
     );
   }
 }

@@ -126,6 +126,7 @@ function addGroups(
   followClones(followers, scope);
   reportCloneLimits(scope);
   reportStopped(resources.primitives);
+  reportRecovery(parts, groupOf, draft);
   if (unmonitored.length === 0) return;
   draft.open.add(
     `Pacemaker did not monitor ${unmonitored.join(", ")}, but bascule checks every resource and ` +
@@ -169,6 +170,33 @@ function readPlacement(
   }
   // Ping targets affected only the resources that had a rule for them.
   if (cluster.ping.size > 0 && !usesPing && !group.everywhere) group.settings.set("ping", "[]");
+}
+
+/** These differences follow from defaults, so no item of the file would show them. */
+function reportRecovery(
+  parts: readonly (readonly Primitive[])[],
+  groupOf: ReadonlyMap<Primitive, GroupDraft>,
+  { open }: Draft,
+): void {
+  const services = parts.map((part) => part.filter((each) => !isVolume(each)));
+  const merged = services.filter((part) => part.some(({ top }) => top !== part[0]!.top));
+  if (merged.length > 0) {
+    open.add(
+      `colocated resources were merged into ${
+        merged.map(([it]) => groupOf.get(it!)!.name).join(", ")
+      }: check the order. ` +
+        "A restart of one resource now restarts those after it, and a resource that cannot run " +
+        "anywhere stops its whole group",
+    );
+  }
+  const lacks = (name: string) => services.flat().some(({ meta }) => !meta.has(name));
+  const defaults = [
+    ...lacks("migration-threshold") ? ["fails over after 3 restarts in 5 minutes (restarts)"] : [],
+    ...lacks("failure-timeout") ? ["retries a failed node after 10 minutes (failure_timeout)"] : [],
+  ];
+  if (defaults.length > 0) {
+    open.add(`check the defaults: unlike Pacemaker, bascule ${defaults.join(" and ")}`);
+  }
 }
 
 function reportStopped(primitives: readonly Primitive[]): void {

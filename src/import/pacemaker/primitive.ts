@@ -7,6 +7,7 @@ import {
   addMount,
   addVolumes,
   announceCount,
+  checkStorageAgent,
   interfaceOf,
   isMountable,
   isUsualBroadcast,
@@ -48,6 +49,7 @@ export function addPrimitive(
   const timing = timingOf(primitive, defaults);
   const target = { draft, group, source, settings: timing.settings };
   const count = group.resources.length;
+  if (kind !== "heartbeat") checkStorageAgent(target, type);
   const isStandard = kind === "ocf" && provider === "heartbeat";
   if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
   else if (isStandard && BUILT_IN.get(type)?.(target, parameters)) {

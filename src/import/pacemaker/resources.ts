@@ -164,6 +164,11 @@ export class Resources {
 
   #readPing(sources: readonly Item[], parameters: Pairs, meta: Pairs): void {
     const hosts = parameters.get("host_list");
+    if (this.draft.cluster.ping.size > 0) {
+      hosts?.differs(
+        "all ping targets are merged in [cluster]; a group can have its own ping list",
+      );
+    }
     if (hosts !== undefined) addPing(this.draft, hosts, hosts.takeValue().match(/[^\s,]+/g) ?? []);
     this.pingAttributes.add(parameters.get("name")?.takeValue() ?? "pingd");
     parameters.get("multiplier")?.dismiss("nodes are compared by the number of targets they reach");

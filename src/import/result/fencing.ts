@@ -121,7 +121,7 @@ export function chooseFencing(draft: Draft): void {
     cluster.quorum = "fencing";
   }
   const requiresFence = isComplete && cluster.quorum === "majority";
-  for (const { name, sharedDisks, settings } of groups) {
+  for (const { name, sharedDisks, settings } of groups.filter((each) => !each.everywhere)) {
     if (requiresFence && sharedDisks.length > 0) settings.set("requires_fence", "true");
     for (const disk of sharedDisks) {
       open.add(

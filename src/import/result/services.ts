@@ -58,13 +58,10 @@ export function addAddress(target: Target, { ip, prefix, device, label }: Addres
   if (family === undefined || !(given >= 1 && given <= host)) {
     return source.lose("the address is malformed, so it is missing from the group");
   }
-  // Without an interface, the prefix must identify the network on which the address belongs.
-  const isGuess = prefix === "" || given === host && device === undefined;
-  const whole = `${ip}/${isGuess ? usual : given}`;
-  if (isGuess) {
+  const whole = `${ip}/${given}`;
+  if (prefix === "") {
     draft.open.add(
-      `the prefix length of ${whole} is a guess; compare it with the output of "ip address"` +
-        (prefix === "" ? "" : `, or keep /${host} and specify the interface`),
+      `the prefix length of ${whole} is a guess; compare it with the output of "ip address"`,
     );
   }
   const more: Settings = [
@@ -182,6 +179,27 @@ function warnOfDevice(
     draft.open.add(
       `check that ${device} is stored on a volume of group ${group.name}. Otherwise it is not ` +
         "replicated. If it is shared storage, configure fencing and set requires_fence = true",
+    );
+  }
+}
+
+/** Reports a script or resource agent that is kept, but that is dangerous under bascule. */
+export function checkStorageAgent({ draft, group, source }: Target, type: string): void {
+  if (
+    /^(LVM(-activate)?|ZFS|Raid1|mdraid|iscsi|ServeRAID|ICP|LinuxSCSI|VirtualDomain|Xen)$/.test(
+      type,
+    )
+  ) {
+    if (group.volumes.size === 0) group.sharedDisks.push(`the ${type} storage`);
+    else {
+      source.differs(
+        `${type} must now use /dev/nbd… instead of /dev/drbd…, and never the backing disk; check its own configuration`,
+      );
+    }
+  } else if (/drbd(?!links)/i.test(type) && draft.volumes.length > 0) {
+    source.differs(
+      "this script seems to operate DRBD, which must never run on the disks of bascule's volumes; " +
+        'replace it with "volume:NAME"',
     );
   }
 }
