@@ -126,3 +126,33 @@ Deno.test("the node whose check fails loses the fencing race", () => {
     world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
   }
 });
+
+Deno.test("colocated groups that were moved to a node leave it once when its score falls", () => {
+  for (const [group, failing] of [["web", "proxy"], ["app", "proxy"], ["web", GATE]] as const) {
+    for (const volume of [true, false]) {
+      const world = settled(
+        tied({ web: { checks }, app: { togetherWith: ["web"] } }, { ping: [GATE], volume }),
+      );
+      for (const node of ["a", "b"]) fail(world, node);
+      world.run(DEADTIME);
+      assert.equal(execute(world, "w", { type: "move", group, to: "b" }), null);
+      assert.equal(places(world), "b b");
+      fail(world, "b", failing);
+      world.run(3 * DEADTIME);
+      assert.equal(places(world), "a a");
+      assert.equal(logged(world, "start"), 6);
+    }
+  }
+});
+
+Deno.test("a group does not displace a rival or a more important partner for a better score", () => {
+  for (const [tie, expected] of [["neverWith", "a b"], ["togetherWith", "a a"]] as const) {
+    const world = settled(tied({ app: { checks, [tie]: ["web"] } }));
+    fail(world, world.owner("app")!, "proxy");
+    assert.equal(places(world), expected);
+    assert.equal(logged(world, "start"), 2);
+    fail(world, world.owner("app")!, "link");
+    assert.equal(places(world), tie === "neverWith" ? "b a" : "b b");
+    assert.equal(logged(world, "start"), 4);
+  }
+});

@@ -45,6 +45,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "!isInstance(config.name)",
     "true",
   ],
+  ["a-move-outranks-the-score", CHECKS, "groups/places.ts", "isBest ? claim", "true ? claim"],
 ];
 
 /** In order of their numbers. */

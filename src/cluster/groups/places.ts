@@ -42,7 +42,12 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   if (record?.stopped || isUnread(state, group)) return { ...claim, nodes: [] };
   const able = ableNodes(input);
   const at = occupiedBy(state, group);
-  if (at === undefined) return { ...claim, nodes: able };
+  if (at === undefined) {
+    // A move must not bring groups back to the node that they have just left for a better one.
+    const isBest = claim.wanted !== undefined && claim.wanted === able[0] &&
+      !failsLeader(state, group, claim.wanted);
+    return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
+  }
   const facts = factsOf(input, at);
   // Its node would not come to the same result, or has yet to adopt it.
   if (!facts?.alive || !facts.sameConfig || !sameRun(record?.owner, facts)) {
@@ -55,6 +60,14 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false, rating }) === null;
   const wanted = claim.wanted === at ? undefined : claim.wanted;
   return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
+}
+
+/** Whether the first of a group's partners has better check results on its best node than on `node`. */
+function failsLeader(state: ClusterState, { ties }: Group, node: string): boolean {
+  const leader = ties.placed.find((name) => ties.partners.includes(name))!;
+  const input = gatherFacts(state, state.groups.get(leader)!);
+  const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
+  return penaltyOn(ableNodes(input)[0]) < penaltyOn(node);
 }
 
 /** Whether nothing is known of its record yet. */

@@ -59,7 +59,7 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
   const places = placesAround(state, group);
   const to = places.get(group.config.name);
   if (to === node) {
-    return own.to !== undefined && !mayLead(state, group, own.to) ? serving(input) : own;
+    return own.to !== undefined && !mayLead(state, group, own) ? serving(input) : own;
   }
   if (own.action === "release" && own.to === to) return own;
   if (own.why.rule === "check-required") return leaveFailing(factsOf(input, node)!, to);
@@ -77,10 +77,11 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
 }
 
 /** For failback and scores only the first of partners moves, with all of them, and drives no rival away. */
-function mayLead(state: ClusterState, group: Group, to: string): boolean {
+function mayLead(state: ClusterState, group: Group, { to, why }: Decision): boolean {
   const { config: { name }, ties } = group;
-  const isPinned = groupsNamed(state, ties.partners).some((each) =>
-    each !== group && knownGroup(state, each)?.wanted === state.self.node
-  );
+  const isPinned = why.rule !== "check-score" &&
+    groupsNamed(state, ties.partners).some((each) =>
+      each !== group && knownGroup(state, each)?.wanted === state.self.node
+    );
   return !isPinned && placesAround(state, group, { leaves: true }).get(name) === to;
 }
