@@ -51,6 +51,7 @@ const IMPURE_CODE =
   /(?<![.\w$])(?:Deno|async|await|Promise|Date|performance|console|globalThis|set(?:Timeout|Interval|Immediate)|queueMicrotask|fetch|FinalizationRegistry|WeakRef)\b(?!\s*\??:)|\bMath\s*\.\s*random|\bimport\s*(?:\(|\.\s*meta)|(?<![.\w$])crypto\s*\./;
 
 const PURE_BUILTINS = ["node:zlib", "node:crypto", "node:buffer"];
+const PURE_LIBRARIES = ["@noble/hashes/hmac.js", "@noble/hashes/sha2.js"];
 
 Deno.test("pure folders hold no word that reaches outside", () => {
   const within = (path: string) => isPure(path) || path.startsWith("src/import/");
@@ -65,7 +66,7 @@ Deno.test("pure folders hold no word that reaches outside", () => {
 
 Deno.test("pure folders import pure files and pure built-ins only", () => {
   const problems = IMPORTS.filter(({ from, to }) =>
-    isPure(from) && !isPure(to) && !PURE_BUILTINS.includes(to)
+    isPure(from) && !isPure(to) && ![...PURE_BUILTINS, ...PURE_LIBRARIES].includes(to)
   ).map(({ from, to }) => `${from} imports ${to}`);
   assertNone(problems, "a pure file must import nothing impure");
 });

@@ -15,11 +15,11 @@ import { createHash } from "node:crypto";
 import { Claims } from "./values/claims.ts";
 import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
-import { HEARTBEAT_ROOM, heartbeatBytes, slowLine } from "./sections/heartbeat_room.ts";
+import { heartbeatBytes, slowLine, whyTooLarge } from "./sections/heartbeat_room.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
-import { type Place, type Problem, Problems } from "./syntax/problem.ts";
+import { type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table, type TableReader } from "./syntax/schema.ts";
 import { readPower } from "./sections/power.ts";
 import { readStatus } from "./sections/status.ts";
@@ -87,14 +87,12 @@ export function parseConfig(
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
       problems.warning(groupsTable!.at, hidden);
     }
-    const room = checkRoom(
-      { nodes: nodes.nodes, volumes: volumes.volumes, groups },
-      groupsTable?.at,
-      problems,
-    );
+    const listed = { nodes: nodes.nodes, volumes: volumes.volumes, groups };
+    const tooLarge = whyTooLarge(listed);
+    if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);
     const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
     if (written === undefined) return undefined;
-    const slow = slowLine(nodes.nodes, room, written.deadtime);
+    const slow = slowLine(nodes.nodes, heartbeatBytes(listed), written.deadtime);
     if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
     const { ping: _ofGroups, ...cluster } = written;
     const checked = {
@@ -109,23 +107,6 @@ export function parseConfig(
   });
   const list = problems.list();
   return config === undefined || problems.failed ? { problems: list } : { config, problems: list };
-}
-
-/** Returns the size of a heartbeat, and reports at the groups if it is too large. */
-function checkRoom(
-  parts: Pick<Config, "nodes" | "volumes" | "groups">,
-  at: Place | undefined,
-  problems: Problems,
-): number {
-  const room = heartbeatBytes(parts);
-  if (at !== undefined && room > HEARTBEAT_ROOM) {
-    problems.error(
-      at,
-      `${parts.groups.length} groups and ${parts.volumes.length} volumes with these names do not ` +
-        "fit into a heartbeat; use fewer of them or shorter names, or split the cluster",
-    );
-  }
-  return room;
 }
 
 /** A missing table leaves no key, so the hash is the same as in versions that do not know it. */

@@ -22,7 +22,8 @@
  * datagram that was recorded before either agent restarted cannot be decrypted.
  */
 import { Buffer } from "node:buffer";
-import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+import { createCipheriv, createDecipheriv } from "node:crypto";
+import { hmacOf } from "./sha256.ts";
 import type { NodeRun } from "../cluster/protocol/messages.ts";
 
 /** The version of the exchange, which an agent announces in its heartbeats. */
@@ -141,7 +142,7 @@ export class Reassembly {
 
 function keyFor(key: Uint8Array, { cluster, from, to }: Direction): Uint8Array {
   const context = [cluster, from.node, from.incarnation, to.node, to.incarnation];
-  return createHmac("sha256", key).update(["bascule exchange", ...context].join("\0")).digest();
+  return hmacOf(key, Buffer.from(["bascule exchange", ...context].join("\0")));
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

@@ -21,18 +21,23 @@
  * 28     8   seq, at most 2^53 - 1
  * 36     4   m: bytes of the body
  * 40     n   node name, UTF-8
- * 40+n   m   body: the message as JSON, UTF-8
+ * 40+n   m   body: the message as JSON, UTF-8; or a zero byte and that text in DEFLATE (RFC 1951)
  * 40+n+m 32  HMAC-SHA256 (RFC 2104) with the key of that id over everything before
  * ```
+ *
+ * A long body is compressed for a recipient whose heartbeats say `inflates`, and for any recipient if
+ * the datagram would otherwise be too long.
  *
  * The MAC is checked before the body is parsed. Replayed frames and frames from older incarnations
  * are authentic, so the cluster core is responsible for dropping them.
  *
  * @module
  */
-import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+import { createHash, timingSafeEqual } from "node:crypto";
+import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { Frame } from "../cluster/protocol/messages.ts";
 import { checkMessage } from "./messages.ts";
+import { hmacOf } from "./sha256.ts";
 import { name, ShapeError } from "./shape.ts";
 
 /** Largest datagram in bytes; below the 65 507 that UDP over IPv4 carries. */
@@ -45,6 +50,16 @@ const HEADER_BYTES = 40;
 const MAC_BYTES = 32;
 const NODE_MAX = 255;
 const CLUSTER_BYTES = 8;
+/** Longer bodies are compressed, because the loss of any IP fragment loses the whole datagram. */
+const LONG_BODY = 4096;
+/** The most bytes of a body after decompression. */
+const MAX_BODY = 1 << 20;
+/** The first byte of a compressed body. No JSON text begins with it. */
+const COMPRESSED = 0;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const clusterHashes = new Map<string, Uint8Array>();
 
 /** Why a datagram was not taken, in the order of the checks. */
 export type FrameError = "short" | "magic" | "version" | "cluster" | "key" | "hmac" | "body";
@@ -56,7 +71,10 @@ export type OpenedFrame =
 
 /** First 8 bytes of SHA-256 of the cluster's name: tells clusters apart on a shared network. */
 export function clusterHash(clusterName: string): Uint8Array {
-  return createHash("sha256").update(clusterName, "utf8").digest().subarray(0, CLUSTER_BYTES);
+  const hash = clusterHashes.get(clusterName) ??
+    createHash("sha256").update(clusterName, "utf8").digest().subarray(0, CLUSTER_BYTES);
+  clusterHashes.set(clusterName, hash);
+  return hash;
 }
 
 /**
@@ -68,10 +86,13 @@ export function sealFrame(
   key: Uint8Array,
   clusterName: string,
   frame: Frame,
+  recipientInflates = false,
 ): Uint8Array {
-  const encoder = new TextEncoder();
   const node = encoder.encode(frame.node);
-  const body = encoder.encode(JSON.stringify(frame.body));
+  const json = encoder.encode(JSON.stringify(frame.body));
+  const room = MAX_DATAGRAM - HEADER_BYTES - node.length - MAC_BYTES;
+  const isLong = json.length > (recipientInflates ? LONG_BODY : room) && json.length <= MAX_BODY;
+  const body = isLong ? compressed(json) : json;
   const total = HEADER_BYTES + node.length + body.length + MAC_BYTES;
   if (node.length < 1 || node.length > NODE_MAX) {
     throw new Error(`a frame's node name has 1 to ${NODE_MAX} bytes, this has ${node.length}`);
@@ -101,7 +122,7 @@ export function sealFrame(
   view.setUint32(36, body.length);
   datagram.set(node, HEADER_BYTES);
   datagram.set(body, HEADER_BYTES + node.length);
-  datagram.set(macOf(key, datagram.subarray(0, total - MAC_BYTES)), total - MAC_BYTES);
+  datagram.set(hmacOf(key, datagram.subarray(0, total - MAC_BYTES)), total - MAC_BYTES);
   return datagram;
 }
 
@@ -137,7 +158,7 @@ export function openFrame(
   const key = keys.get(keyId);
   if (key === undefined) return refused("key", `the receiving node has no key ${keyId}`);
   const signed = datagram.subarray(0, size - MAC_BYTES);
-  if (!timingSafeEqual(macOf(key, signed), datagram.subarray(size - MAC_BYTES))) {
+  if (!timingSafeEqual(hmacOf(key, signed), datagram.subarray(size - MAC_BYTES))) {
     return refused("hmac", `authentication with key ${keyId} failed`);
   }
   const incarnation = view.getBigUint64(20);
@@ -149,7 +170,9 @@ export function openFrame(
     return refused("body", `a node name of ${nodeBytes} bytes`);
   }
   const node = decoded(signed.subarray(HEADER_BYTES, HEADER_BYTES + nodeBytes));
-  const json = decoded(signed.subarray(HEADER_BYTES + nodeBytes));
+  const body = expanded(signed.subarray(HEADER_BYTES + nodeBytes));
+  if (body === undefined) return refused("body", "the body cannot be decompressed");
+  const json = decoded(body);
   if (node === undefined || json === undefined) return refused("body", "the text is not UTF-8");
   try {
     const frame: Frame = {
@@ -176,16 +199,29 @@ export function claimedSender(datagram: Uint8Array): string | undefined {
   return decoded(datagram.subarray(HEADER_BYTES, HEADER_BYTES + Math.min(bytes, NODE_MAX)));
 }
 
-function decoded(bytes: Uint8Array): string | undefined {
+function compressed(json: Uint8Array): Uint8Array {
+  const deflated = deflateRawSync(json, { level: 2 });
+  const body = new Uint8Array(1 + deflated.length);
+  body[0] = COMPRESSED;
+  body.set(deflated, 1);
+  return body;
+}
+
+function expanded(body: Uint8Array): Uint8Array | undefined {
+  if (body[0] !== COMPRESSED) return body;
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return inflateRawSync(body.subarray(1), { maxOutputLength: MAX_BODY });
   } catch {
     return undefined;
   }
 }
 
-function macOf(key: Uint8Array, signed: Uint8Array): Uint8Array {
-  return createHmac("sha256", key).update(signed).digest();
+function decoded(bytes: Uint8Array): string | undefined {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
 }
 
 function refused(error: FrameError, detail: string): OpenedFrame {

@@ -179,6 +179,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
     list(object({ code: name, name: text(0, TEXT_MAX), detail: text(0, TEXT_MAX) }, "drop")),
   ),
   exchange: optional(count),
+  inflates: optional(flag),
   outsider: optional(object({ node: name, incarnation: count }, "drop")),
   deadtime: count,
   voterId: id,

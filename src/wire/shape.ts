@@ -51,9 +51,11 @@ export function text(min: number, max: number): Shape<string> {
       : refuse(path, `a string of ${min} to ${max} characters`, value);
 }
 
+const nameText = text(1, NAME_MAX);
+
 /** A name: never empty, never long, and never `__proto__`, which no map can hold safely. */
 export const name: Shape<string> = (value, path) => {
-  const checked = text(1, NAME_MAX)(value, path);
+  const checked = nameText(value, path);
   if (checked === "__proto__") throw new ShapeError(`${path} must not be "__proto__"`);
   return checked;
 };

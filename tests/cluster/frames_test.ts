@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import type { Frame } from "../../src/cluster/protocol/messages.ts";
-import { HEARTBEAT_ROOM, heartbeatBytes } from "../../src/config/sections/heartbeat_room.ts";
-import { sealFrame } from "../../src/wire/frame.ts";
+import { whyTooLarge } from "../../src/config/sections/heartbeat_room.ts";
+import { MAX_DATAGRAM, openFrame, sealFrame } from "../../src/wire/frame.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
@@ -119,28 +120,50 @@ Deno.test("late and dead are said once each, by name", () => {
 
 Deno.test("the fullest heartbeat of a cluster that the configuration allows fits a datagram", () => {
   // Breaks when groups that fail for many words, all at a time, end the agent.
+  const noise = (seed: string) => createHash("sha512").update(seed).digest();
   const names = (count: number) =>
-    Array.from({ length: count }, (_, i) => `${i}`.padStart(64, "g"));
+    Array.from({ length: count }, (_, i) => noise(`${i}`).toString("base64url").slice(0, 64));
   const shape = (count: number) => makeConfig({ volume: false, groups: names(count) });
-  let most = 1;
-  while (heartbeatBytes(shape(most + 1)) <= HEARTBEAT_ROOM) most++;
-  let largest = 0;
+  let most = 100;
+  while (whyTooLarge(shape(most + 1)) === null) most++;
+  const { frame } = frames(settled(), "a", "b").findLast(({ frame }) =>
+    frame.body.type === "HEARTBEAT"
+  )!;
+  const each = (value: (name: string, n: number) => unknown, prefix = "") =>
+    Object.fromEntries(
+      names(most).map((name) => [prefix + name, value(name, noise(name).readUInt16BE())]),
+    );
+  const run = { node: "a".repeat(64), incarnation: 1_800_000_000_000 };
+  const reason = (name: string) =>
+    String.fromCharCode(
+      ...noise(name).subarray(0, 4096 / most).values().map((n) => 0x4e00 + 77 * n),
+    );
+  const body = {
+    ...frame.body,
+    known: each((_, n) => ({ version: n, ballot: { n: 7 * n, ...run } }), "group:"),
+    grants: each((_, n) => ({ ...run, epoch: 3 * n, seq: 123_456_789, window: 1000 })),
+    asks: each((_, n) => 3 * n),
+    failed: each((name, n) => ({ reason: reason(name), count: 3, againIn: n })),
+    layout: each((name) => [noise(name).toHex().slice(0, 8)]),
+    starting: names(most),
+  };
   const key = new Uint8Array(32);
-  const world = new World({
-    config: shape(most),
-    wire: (frame) => {
-      largest = Math.max(largest, sealFrame(1, key, "c", frame).length);
-      return frame;
-    },
-  });
-  world.startAll();
-  world.until("a runs all", () => names(most).every((name) => world.owner(name) === "a"), 20_000);
-  for (const group of names(most)) {
-    world.event("a", { type: "failed", group, reason: "無".repeat(2000) });
-  }
-  world.run(DEADTIME);
-  assert.equal(Object.keys(world.view("b").groups[1]!.failed).length, 1);
-  assert.ok(most > 30 && largest > HEARTBEAT_ROOM / 2, `${most} groups, ${largest} bytes`);
+  const datagram = sealFrame(1, key, "c", { ...frame, body } as Frame);
+  assert.ok(JSON.stringify(body).length > MAX_DATAGRAM && datagram.length < 0.8 * MAX_DATAGRAM);
+  const opened = openFrame(new Map([[1, key]]), "c", datagram).frame!;
+  assert.deepEqual(JSON.parse(JSON.stringify(opened.body)), JSON.parse(JSON.stringify(body)));
+});
+
+Deno.test("a long frame that fits a datagram is compressed only for a node that can read that", () => {
+  const { frame } = frames(settled(), "a", "b").findLast(({ frame }) =>
+    frame.body.type === "HEARTBEAT"
+  )!;
+  const long = { ...frame, body: { ...frame.body, unfit: "x".repeat(4000) } };
+  const key = new Uint8Array(32);
+  const [plain, short] = [false, true].map((inflates) => sealFrame(1, key, "c", long, inflates));
+  assert.ok(plain!.length > 4000 && short!.length < 1000);
+  const keys = new Map([[1, key]]);
+  assert.deepEqual(openFrame(keys, "c", short!), openFrame(keys, "c", plain!));
 });
 
 Deno.test("a node whose runs were counted anew is told why nobody hears it", () => {

@@ -89,6 +89,9 @@ Deno.test("more groups than a heartbeat has room for are refused before an agent
   const [problem] = problemsOf(`${SAMPLE}\n${groups.join("\n")}\n`);
   assert.match(
     problem ?? "",
-    /201 groups and 2 volumes with these names do not fit into a heartbeat/,
+    /has 201 groups, but the limit is 200/,
   );
+  assert.deepEqual(problemsOf(`${SAMPLE}\n${groups.slice(1).join("\n")}\n`), []);
+  const long = groups.slice(1).join("\n").replaceAll("groups.g", `groups.${"g".repeat(60)}`);
+  assert.match(problemsOf(`${SAMPLE}\n${long}\n`)[0]!, /these names do not fit into a heartbeat/);
 });

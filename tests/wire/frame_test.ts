@@ -221,7 +221,7 @@ Deno.test("a sender hears at once of a frame that nobody would take", () => {
   const failed = Object.fromEntries(
     Array.from({ length: 30 }, (_, index) => [
       `g${index}`,
-      { reason: "x".repeat(2500), count: 1 },
+      { reason: crypto.getRandomValues(new Uint8Array(2500)).toBase64(), count: 1 },
     ]),
   );
   assert.throws(

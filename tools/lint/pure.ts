@@ -16,9 +16,11 @@ export const PURE_PATHS =
 /** The one folder that may call foreign functions. */
 const FFI_HOME = /(^|\/)src\/os\//;
 
-/** Built-in modules that compute and nothing else: the names a pure file may import; null: all. */
+/** Outside modules that compute and nothing else: the names a pure file may import; null: all. */
 export const PURE_BUILTINS: Readonly<Record<string, readonly string[] | null>> = {
-  "node:zlib": ["crc32"],
+  "@noble/hashes/hmac.js": ["hmac"],
+  "@noble/hashes/sha2.js": ["sha256"],
+  "node:zlib": ["crc32", "deflateRawSync", "inflateRawSync"],
   "node:crypto": [
     "createHash",
     "createCipheriv",

@@ -16,6 +16,7 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { stampOf } from "../../os/disk/file_stamp.ts";
+import { every } from "../../os/process/periodic.ts";
 import type { RemovedKey } from "../../status/types.ts";
 import { removedKeyText } from "../../status/removed_keys.ts";
 import { type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
@@ -43,7 +44,7 @@ export class KeyRing {
   readonly #path: string;
   readonly #ports: KeyRingPorts;
   readonly #now: () => number;
-  readonly #timer = setInterval(() => this.look(), INTERVAL);
+  readonly #stopLooking = every(INTERVAL, () => this.look());
   /** What the file held when it was good. */
   #file: ClusterKeys;
   /** The keys of the file, and removed ones that a node still uses. */
@@ -103,7 +104,7 @@ export class KeyRing {
   }
 
   /** The datagram of a frame for any node. Nodes with the same keys share one. */
-  sealer(frame: Frame): (node: string) => Uint8Array {
+  sealer(frame: Frame, inflates = (_node: string) => false): (node: string) => Uint8Array {
     const { body } = frame;
     const sealed = new Map<string, Uint8Array>();
     return (node) => {
@@ -112,8 +113,9 @@ export class KeyRing {
       // A single key is known by what it seals.
       const tells = body.type === "HEARTBEAT" && ids.length > 1;
       const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
-      const variant = `${id} ${ids}`;
-      const datagram = sealed.get(variant) ?? sealFrame(id, keys.get(id)!, this.#cluster, whole);
+      const variant = `${id} ${ids} ${inflates(node)}`;
+      const datagram = sealed.get(variant) ??
+        sealFrame(id, keys.get(id)!, this.#cluster, whole, inflates(node));
       sealed.set(variant, datagram);
       return datagram;
     };
@@ -231,7 +233,7 @@ export class KeyRing {
 
   /** Stops looking. */
   close(): void {
-    clearInterval(this.#timer);
+    this.#stopLooking();
   }
 
   /** The first of the keys is the one that the node seals with. */

@@ -14,6 +14,9 @@ import { LinkMeter } from "./link_meter.ts";
 import { Outsiders } from "./outsiders.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
+/** What this program can receive, beyond what every version can. */
+const ABILITIES = { exchange: EXCHANGE_VERSION, inflates: true } as const;
+
 /** The notifier's use of the heartbeats. */
 export interface NoticeCarrier {
   /** Returns the frames to send in place of `frame`. */
@@ -59,10 +62,15 @@ export class Reception {
     this.#meter.keep((node) => this.#peers.has(node));
     const [{ body }, { findings }] = [frame, this];
     const whole = body.type === "HEARTBEAT"
-      ? { ...frame, body: { ...body, ...(findings && { findings }), exchange: EXCHANGE_VERSION } }
+      ? { ...frame, body: { ...body, ...(findings && { findings }), ...ABILITIES } }
       : frame;
     const stamped = this.#meter.stamp(this.#files.told(whole), boottimeMs());
-    return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each));
+    const inflates = (node: string) => {
+      const peer = this.#peers.get(node);
+      // A node that was away may come back with an older program.
+      return peer?.liveness === "alive" && peer.heartbeat?.inflates === true;
+    };
+    return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each, inflates));
   }
 
   /** The frame in a datagram; null: there is none for the core. */

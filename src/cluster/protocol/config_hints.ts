@@ -59,6 +59,8 @@ export interface ConfigHints {
   readonly findings?: readonly Finding[];
   /** The version of the event exchange that the sender supports: see `agent/exchange/exchange.ts`. */
   readonly exchange?: number;
+  /** The sender can read frames whose body is compressed. */
+  readonly inflates?: boolean;
   /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

@@ -6,24 +6,60 @@
 import type { GroupConfig, NodeConfig, VolumeConfig } from "../types.ts";
 import { resultKey } from "../ties/check_results.ts";
 
-/** Bytes of a heartbeat for names and numbers; the rest of its datagram is for reasons of failures. */
-export const HEARTBEAT_ROOM = 34 * 1024;
+/** The most groups, volumes and resources of a cluster, and the most resources of one group. */
+export const LIMITS = { groups: 200, volumes: 200, resources: 2000, inGroup: 1000 } as const;
 
-/** The most bytes that names and numbers may take in a heartbeat of this cluster. */
-export function heartbeatBytes(
-  { nodes, volumes, groups }: {
-    readonly nodes: readonly NodeConfig[];
-    readonly volumes: readonly VolumeConfig[];
-    readonly groups: readonly GroupConfig[];
-  },
-): number {
-  const sum = (names: readonly string[], fixed: number, times: number) =>
-    names.reduce((bytes, name) => bytes + fixed + times * name.length, 0);
+/** Bytes of a compressed heartbeat for names and numbers. The rest is for reasons and notifications. */
+const ROOM = 36 * 1024;
+
+/** The parts of a configuration that a heartbeat lists. */
+interface Listed {
+  readonly nodes: readonly NodeConfig[];
+  readonly volumes: readonly VolumeConfig[];
+  readonly groups: readonly GroupConfig[];
+}
+
+/** Returns the reason why a cluster is too large, or null if it is within the limits. */
+export function whyTooLarge({ volumes, groups }: Listed): string | null {
+  const sizes = groups.map(({ resources }) => resources.length);
+  const resources = sizes.reduce((all, size) => all + size, 0);
+  const counts: [count: number, limit: number, what: string][] = [
+    [groups.length, LIMITS.groups, "groups"],
+    [volumes.length, LIMITS.volumes, "volumes"],
+    [resources, LIMITS.resources, "resources"],
+    [
+      sizes.reduce((most, size) => Math.max(most, size), 0),
+      LIMITS.inGroup,
+      "resources in one group",
+    ],
+  ];
+  for (const [count, limit, what] of counts) {
+    if (count <= limit) continue;
+    return `the cluster has ${count} ${what}, but the limit is ${limit}; use fewer of them, or ` +
+      "split the cluster";
+  }
+  // Keys and repeated values shrink to almost nothing, but names and digests may hardly shrink at all.
+  const bytes = sum(groups.map(({ name }) => name), 50, 4) + sum(targetsOf(groups), 4, 1) +
+    sum(volumes.map(({ name }) => name), 50, 1) + 12 * resources;
+  if (bytes <= ROOM) return null;
+  return `${groups.length} groups, ${volumes.length} volumes and ${resources} resources with these ` +
+    "names do not fit into a heartbeat; use fewer of them or shorter names, or split the cluster";
+}
+
+function sum(names: readonly string[], fixed: number, times: number): number {
+  return names.reduce((bytes, name) => bytes + fixed + times * name.length, 0);
+}
+
+function targetsOf(groups: readonly GroupConfig[]): string[] {
+  const checks = groups.flatMap(({ checks = [] }) => checks.map(({ name }) => resultKey(name)));
+  return [...new Set([...groups.flatMap(({ ping }) => ping), ...checks])];
+}
+
+/** The most bytes that names and numbers may take in an uncompressed heartbeat of this cluster. */
+export function heartbeatBytes({ nodes, volumes, groups }: Listed): number {
   const nodeNames = nodes.map(({ name }) => name);
   const longest = Math.max(0, ...nodeNames.map(({ length }) => length));
-  const checks = groups.flatMap(({ checks = [] }) => checks.map(({ name }) => resultKey(name)));
-  const targets = [...new Set([...groups.flatMap(({ ping }) => ping), ...checks])];
-  return sum(nodeNames, 70, 1) + sum(targets, 10, 1) +
+  return sum(nodeNames, 70, 1) + sum(targetsOf(groups), 10, 1) +
     sum(volumes.map(({ name }) => name), 200, 1) +
     // A group stands in what is known, asked, granted, starting and failed.
     sum(groups.map(({ name }) => name), 400 + 2 * longest, 5);
