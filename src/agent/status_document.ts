@@ -305,7 +305,16 @@ function engineStatus(ready: WorkerReady | null): Pick<VolumeStatus, "engine"> {
 
 function ioStatus(stats: IoSnapshot | null): Pick<VolumeStatus, "clients" | "io"> {
   if (stats === null) return {};
-  const io = Object.entries(stats.requests).map(([kind, { microseconds, sums, ...counts }]) => {
+  const { clients, requests } = stats;
+  if (!SUMMARIES.has(requests)) SUMMARIES.set(requests, summaryOf(requests));
+  return { clients, io: SUMMARIES.get(requests)! };
+}
+
+/** The counters of an idle volume stay the same object. */
+const SUMMARIES = new WeakMap<IoSnapshot["requests"], ReturnType<typeof summaryOf>>();
+
+function summaryOf(requests: IoSnapshot["requests"]): NonNullable<VolumeStatus["io"]> {
+  const io = Object.entries(requests).map(([kind, { microseconds, sums, ...counts }]) => {
     const latency = (phase: IoPhase): LatencyStatus => {
       const histogram = microseconds[phase];
       return {
@@ -321,7 +330,7 @@ function ioStatus(stats: IoSnapshot | null): Pick<VolumeStatus, "clients" | "io"
       latency: Object.fromEntries(IO_PHASES.map((phase) => [phase, latency(phase)])),
     }];
   });
-  return { clients: stats.clients, io: Object.fromEntries(io) };
+  return Object.fromEntries(io);
 }
 
 function recordOf(volume: string, config: Config, seen: ClusterView): GroupRecord | null {

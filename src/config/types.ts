@@ -198,6 +198,8 @@ export interface VolumeConfig {
   readonly soleBoot: boolean;
   /** `direct` bypasses the page cache. Default `buffered`. */
   readonly io: "direct" | "buffered";
+  /** The volume never shares its I/O thread with other volumes. */
+  readonly ownThread?: boolean;
   /** A replica that does not answer for so long is treated as lost; milliseconds, default 2 × deadtime. */
   readonly timeout: number;
   /**

@@ -97,7 +97,7 @@ export interface Volume {
   order(order: VolumeOrder): void;
   /** The lease of `epoch` lasts until this time: 0 none, Infinity sole, or `WITHDRAWN`. */
   lease(epoch: number, until: number): void;
-  /** The time. To be called at least every 50 ms, and before events are handled after a wait. */
+  /** The time. Needed after every wait, and every 50 ms unless idle (see `turn_timer.ts`). */
   tick(now: number): void;
   /**
    * Which blocks of a range the peer may lack: pairs (bytes, 1 or 0), at most `most`, from `offset` on

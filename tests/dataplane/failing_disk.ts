@@ -54,7 +54,11 @@ export class FailingDisk {
       if (loop !== null) await must("losetup", ["--detach", loop]);
       // The Worker still has the disk open: a server that waits for that would wait for ever.
       await must("fusermount3", ["-u", "-z", disk.#mount]);
-      disk.#child.kill("SIGKILL");
+      try {
+        disk.#child.kill("SIGKILL");
+      } catch {
+        // The disk was closed, so the server has exited.
+      }
       await disk.#child.status;
     }
   }

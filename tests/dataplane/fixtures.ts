@@ -1,6 +1,7 @@
 /** Replicas, Workers and tools for the tests of the data plane; everything is gone after `close`. */
 import { VolumeWorker } from "../../src/agent/dataplane/control/handle.ts";
 import type { WorkerReady } from "../../src/agent/dataplane/control/messages.ts";
+import type { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
 import type { Note } from "../../src/cluster/protocol/messages.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
@@ -38,6 +39,7 @@ export interface ReplicaOptions {
   readonly peers?: readonly { node: string; port: number; more?: readonly number[] }[];
   readonly engine?: EngineName;
   readonly moduleUrl?: string;
+  readonly threads?: SharedThreads;
   readonly timeout?: number;
   readonly encrypt?: boolean;
   readonly authenticate?: boolean;
@@ -115,6 +117,7 @@ export class Replica {
       keys: { active: 1, keys: new Map([[1, new Uint8Array(32).fill(options.key ?? 7)]]) },
       bootId: "boot",
       moduleUrl: options.moduleUrl ?? LOCAL_WORKER,
+      threads: options.threads,
       shared: options.shared === true,
       ...(options.engine === undefined ? {} : { engine: options.engine }),
     });

@@ -1,5 +1,6 @@
 /** Two replicas with real Workers over loopback, and a record that stands in for the cluster. */
 import assert from "node:assert/strict";
+import type { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
 import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeAsk } from "../../src/volume/types.ts";
@@ -8,6 +9,7 @@ import { freePort } from "../ports.ts";
 
 export interface PairOptions {
   readonly engine?: EngineName;
+  readonly threads?: SharedThreads;
   readonly protocol?: ReplicationProtocol;
   readonly size?: number;
   readonly timeout?: number;
@@ -174,6 +176,7 @@ export class Pair {
       ...(io === undefined ? {} : { io }),
       ...(this.#options.encrypt === true ? { encrypt: true } : {}),
       authenticate: this.#options.authenticate === true,
+      ...(this.#options.threads && { threads: this.#options.threads }),
       ...(freezeLimit === undefined ? {} : { freezeLimit }),
       ...(diskTimeout === undefined ? {} : { diskTimeout }),
       ...(this.#options.export === undefined ? {} : { export: this.#options.export }),

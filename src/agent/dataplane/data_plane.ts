@@ -1,8 +1,8 @@
-/** The event loop of one volume, which dispatches all its events. */
+/** Connects one volume to its disk, its clients and its peer, and dispatches its events. */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { NBD_STATE, type NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { createEngine } from "../../os/io/create_engine.ts";
+import type { EngineChoice } from "../../os/io/create_engine.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import {
   RequestKind,
@@ -31,27 +31,25 @@ import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
+import { TurnTimer } from "./turn_timer.ts";
 import {
   diskPlaces,
   exportSettings,
   linkSettings,
   listenForPeers,
   opened,
-  replicaDiskOf,
   volumeInit,
 } from "./volume_init.ts";
 
 /** Opens a volume; tests put their own in. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
 
-/** Longest wait, milliseconds: the volume wants the time at least every 50 ms. */
-const LONGEST_WAIT = 40;
 /** How often listeners and challenges are looked after, milliseconds. */
 const HOUSEKEEPING = 1000;
 /** The volume may take so long to end in order, milliseconds. */
 const END_PATIENCE = 8000;
 
-/** The event loop of one volume. Made, run and gone within one message of the Worker. */
+/** The data plane of one volume. */
 export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly engine: Engine;
   readonly operations: Operations;
@@ -66,6 +64,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #exports: ExportServer;
   readonly #links: Replication;
   readonly #orders: OrderInlet;
+  readonly #timer: TurnTimer;
   #volume!: Volume;
   readonly #engineReason: string;
   #now = boottimeMs();
@@ -80,24 +79,23 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #keptAt = 0;
   /** Set by an order to end: when patience is over. */
   #endBy: number | null = null;
-  #over = false;
+  isOver = false;
 
-  /** Opens the disk and binds the replication address. Throws if one of them cannot be had. */
-  constructor(init: WorkerInit, post: (message: WorkerMessage) => void) {
+  /** Binds the replication address, or throws. After it returns, `end` closes the disk and the engine. */
+  constructor(
+    init: WorkerInit,
+    replica: ReplicaDisk,
+    { engine, reason }: EngineChoice,
+    post: (message: WorkerMessage) => void,
+  ) {
+    const listeners = listenForPeers(init.listen);
     this.#init = init;
     this.#post = post;
     this.#lease = new LeaseCell(init.lease);
     this.stats = new IoStats(init.stats);
     this.stats.now = this.#now;
-    this.#replica = replicaDiskOf(init);
-    let listeners: number[];
-    try {
-      listeners = listenForPeers(init.listen);
-    } catch (error) {
-      this.#replica.close();
-      throw error;
-    }
-    const { engine, reason } = createEngine(init.engine && { prefer: init.engine });
+    this.#replica = replica;
+    this.#timer = new TurnTimer(init.timeout);
     this.engine = engine;
     this.#engineReason = reason;
     this.operations = new Operations();
@@ -122,40 +120,44 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     });
   }
 
-  /** Opens the volume and serves it until it is told to end; then everything is closed. */
-  run(open: OpenVolume): void {
-    try {
-      const init = volumeInit(this.#init, this.#replica, this.#now);
-      this.#volume = opened(init.name, () => open(this, init, this.#replica.metadata));
-      this.#links.listen();
-      this.#orders.receive();
-      const { disk: { alignment: sector } } = this.#replica;
-      const { port } = this.#links;
-      const ready = { engine: this.engine.name, reason: this.#engineReason, port, sector };
-      this.#post({ type: "ready", ready });
-      while (!this.#over) this.#turn();
-    } finally {
-      this.#close();
-    }
+  /** Opens the volume. The thread then calls `turn` until `isOver`, and finally `stop` and `end`. */
+  start(open: OpenVolume): void {
+    const init = volumeInit(this.#init, this.#replica, this.#now);
+    this.#volume = opened(init.name, () => open(this, init, this.#replica.metadata));
+    this.#links.listen();
+    this.#orders.receive();
+    const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];
+    const ready = { engine: this.engine.name, reason: this.#engineReason, port, sector };
+    this.#post({ type: "ready", ready });
   }
 
-  #turn(): void {
+  /** The time of the next turn, unless the engine reports something earlier. */
+  get dueAt(): number {
+    if (this.#buffersFreed) return this.#now;
+    return this.#timer.dueAt(this.#now, this.#until, this.#exports.network.isWaiting);
+  }
+
+  /** Handles what has happened. With `waits`, it first waits for an event or for `dueAt`. */
+  turn(waits: boolean): void {
     this.#fresh = false;
-    this.engine.wait(this.#buffersFreed ? 0 : LONGEST_WAIT, this.#completed);
+    this.engine.wait(waits ? this.dueAt - this.#now : 0, this.#completed);
     this.#refresh();
     this.#links.attend(this.#now);
     if (this.#buffersFreed) this.#shareBuffers();
     this.#exports.turn();
     // Last, so that what clients asked for in this turn leaves in this turn.
     this.#links.flush();
+    this.stats.giveSign();
     if (this.#now >= this.#keptAt + HOUSEKEEPING) {
       this.#keptAt = this.#now;
-      this.stats.giveSign();
       this.#links.tick();
       this.#volume.silent(this.#watch.look(this.#now));
       this.#exports.tick(this.#watch.slow);
     }
-    this.#mayEnd();
+    if (this.#endBy !== null && this.#now >= this.#endBy) {
+      this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
+      this.isOver = true;
+    }
   }
 
   readonly #completed = (tag: number, result: number): void => {
@@ -189,6 +191,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   #ordered(message: WorkerOrder): void {
+    this.#timer.activeAt = this.#now;
     switch (message.type) {
       case "wake":
         return;
@@ -217,25 +220,16 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     }
   }
 
-  #mayEnd(): void {
-    if (this.#endBy !== null && this.#now >= this.#endBy) {
-      this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
-      this.#over = true;
-    }
-  }
-
-  #close(): void {
+  /** Closes all sockets. Operations that end later must be reported to `operations.discard`. */
+  stop(): void {
     this.#exports.close();
     this.#links.close();
     this.#orders.close();
-    const ended = (tag: number, result: number) => {
-      try {
-        this.operations.done(tag, result);
-      } catch {
-        // The volume may be the reason why this ends; the memory is all that counts now.
-      }
-    };
-    const stuck = this.engine.destroy(2000, ended);
+  }
+
+  /** Waits for pending operations for at most `patience` milliseconds, and releases everything. */
+  end(patience: number): void {
+    const stuck = this.engine.destroy(patience, this.operations.discard);
     this.#replica.close(stuck > 0);
     // Memory that the kernel may still write to is never given back.
     if (stuck > 0) return;
@@ -343,12 +337,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   answer(request: number, errno: number): void {
+    this.#timer.answered(this.#now);
     this.#exports.answer(request, errno);
   }
 
   report(report: VolumeReport): void {
     const before = this.#report;
     this.#report = report;
+    this.#timer.reported(report, this.#now);
     if (report.cacheLost && !before?.cacheLost) this.#remember("cacheLost");
     // What stands on a disk that has failed is not known to be durable.
     else if (before === null && report.disk !== "Diskless") this.#remember("opened");
@@ -377,7 +373,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     if (ask.type === "promoted" && this.#endBy === null) this.#exports.serve();
     if (ask.type === "demoted") this.#exports.leave();
     if (ask.type === "closed") {
-      this.#over = true;
+      this.isOver = true;
       if (this.#report !== null && this.#report.disk !== "Diskless") this.#remember("closed");
     }
     this.#post({ type: "ask", ask });
@@ -403,6 +399,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     buffer: number,
     fua: boolean,
   ): void {
+    this.#timer.requests++;
     // TRIM is a hint. It is followed by all replicas or by none, so that they stay the same.
     const makeHoles = this.#disk.makesHoles && this.#peerMakesHoles;
     if (kind === RequestKind.Trim && !makeHoles) return this.answer(request, 0);
@@ -414,7 +411,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     // Otherwise the data are elsewhere, and nobody asks what is a hole there.
     const isHere = disk === "UpToDate" || disk === "Consistent";
     const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
-    return allocationOf(isHere ? this.#replica.disk.fd : null, offset, length, extents, most, hole);
+    // A block device has no holes, and asking it would wait for its writes.
+    const { fd, block } = this.#replica.disk;
+    return allocationOf(isHere && !block ? fd : null, offset, length, extents, most, hole);
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
-import { openReplicaDisk, type ReplicaDisk } from "../disk/replica_disk.ts";
+import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import { ReplicaMemory } from "../disk/replica_memory.ts";
 import type { ReplicationAddress } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
@@ -14,10 +14,16 @@ import type { WorkerInit } from "./control/messages.ts";
 import type { DiskPlaces } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/replication.ts";
 
-/** Opens the disk of a Worker's replica. Throws a {@linkcode DiskError} if it cannot be used. */
-export function replicaDiskOf(init: WorkerInit): ReplicaDisk {
-  const memory = new ReplicaMemory(init.state, init, init.peers.length > 0);
-  return openReplicaDisk(init, init.io, memory, new ChangeDetector(init));
+/** What this node stores about a replica outside its disk. */
+export function recordsOf(init: WorkerInit): [ReplicaMemory, ChangeDetector] {
+  return [new ReplicaMemory(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
+}
+
+/** Describes a problem that an administrator can fix in one line, and a bug with its location. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.name === "DiskError" || error.name === "OsError") return error.message;
+  return error.stack ?? error.message;
 }
 
 /** Listens where peers connect. Throws an OsError that names the address. */

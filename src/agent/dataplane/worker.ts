@@ -1,55 +1,75 @@
-/** The entry point of a volume's Worker. It receives its settings, then runs the event loop. */
-import { closeQuietly } from "../../os/libc.ts";
-import { exemptFromWriteback } from "../../os/process/scheduling.ts";
+/**
+ * The entry point of the data plane's Workers. The messages that a Worker receives determine whether it
+ * serves one volume, serves several volumes, or opens and closes disks for such Workers.
+ */
+import { createEngine } from "../../os/io/create_engine.ts";
 import { openVolume } from "../../volume/volume.ts";
-import type { WorkerInit, WorkerMessage } from "./control/messages.ts";
-import { DataPlane, type OpenVolume } from "./data_plane.ts";
+import { ChangeDetector } from "../disk/change_detector.ts";
+import { statDisk } from "../disk/disk.ts";
+import { lockReplica, openReplicaDisk, releaseReplica } from "../disk/replica_disk.ts";
+import {
+  type DiskJob,
+  type DiskResult,
+  LOADED,
+  type SharedStart,
+  type WorkerInit,
+  type WorkerMessage,
+} from "./control/messages.ts";
+import { createPlane, DRAIN_PATIENCE } from "./create_plane.ts";
+import type { OpenVolume } from "./data_plane.ts";
+import { SharedLoop } from "./shared_loop.ts";
+import { reasonOf, recordsOf } from "./volume_init.ts";
 
-/** What a Worker's global scope has, as far as it is used here. */
+/** The part of a Worker's global scope that is used here. */
 interface WorkerScope {
-  onmessage: ((event: { readonly data: unknown }) => void) | null;
-  postMessage(message: WorkerMessage): void;
+  onmessage: (event: { readonly data: WorkerInit | SharedStart | DiskJob }) => void;
+  postMessage(message: unknown): void;
 }
 
-/**
- * Makes this Worker a data plane. Called by the main module when it finds itself in a Worker; `open`
- * is for tests.
- */
+/** Makes this Worker a part of the data plane. Tests pass their own `open`. */
 export function serveDataPlane(open: OpenVolume = openVolume): void {
   const scope = globalThis as unknown as WorkerScope;
+  const post = (message: unknown) => scope.postMessage(message);
+  let loop: SharedLoop | undefined;
   scope.onmessage = ({ data }) => {
-    scope.onmessage = null;
-    if (!isInit(data)) throw new Error("the I/O thread received an invalid start message");
-    // The kernel writes pages of the volume's device back when it is short of memory. It must not wait for that
-    // in this thread, which has to take them: all allocations here, the page cache's included, do without.
-    if (data.device) exemptFromWriteback();
+    if (data.type === "share") return (loop ??= new SharedLoop(data.event, open, post)).run(data);
     try {
-      startPlane(data, (message) => scope.postMessage(message)).run(open);
-      scope.postMessage({ type: "ended" });
+      post(data.type === "bascule-data-plane" ? serveAlone(data, open, post) : carryOut(data));
     } catch (error) {
-      scope.postMessage({ type: "fatal", reason: reasonOf(error) });
+      post({ type: "fatal", reason: reasonOf(error) });
     }
   };
-  scope.postMessage({ type: "loaded" });
+  post(LOADED);
 }
 
-function startPlane(init: WorkerInit, post: (message: WorkerMessage) => void): DataPlane {
+/** Serves one volume until it is told to end. */
+function serveAlone(
+  init: WorkerInit,
+  open: OpenVolume,
+  post: (message: WorkerMessage) => void,
+): WorkerMessage {
+  const { plane } = createPlane(init, post, {
+    replica: () => openReplicaDisk(init, init.io, ...recordsOf(init)),
+    engine: () => createEngine(init.engine && { prefer: init.engine }),
+  });
   try {
-    return new DataPlane(init, post);
-  } catch (error) {
-    closeQuietly(init.orders);
-    throw error;
+    plane.start(open);
+    while (!plane.isOver) plane.turn(true);
+  } finally {
+    plane.stop();
+    plane.end(DRAIN_PATIENCE);
   }
+  return { type: "ended" };
 }
 
-function isInit(data: unknown): data is WorkerInit {
-  return typeof data === "object" && data !== null && "type" in data &&
-    data.type === "bascule-data-plane";
-}
-
-/** What an operator can act upon is said in one line; a fault of the program with its place. */
-function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  if (error.name === "DiskError" || error.name === "OsError") return error.message;
-  return error.stack ?? error.message;
+function carryOut(job: DiskJob): DiskResult {
+  const { init } = job;
+  if (job.type === "release") {
+    releaseReplica(job.release, new ChangeDetector(init));
+    return { type: "released" };
+  }
+  const paths = init.metaDisk === "internal" ? [init.disk] : [init.disk, init.metaDisk];
+  const devices = paths.flatMap((path) => statDisk(path).block ? [] : [Deno.statSync(path).dev]);
+  const fileSystems = [...new Set(devices)].join();
+  return { type: "locked", fileSystems, replica: lockReplica(init, init.io, ...recordsOf(init)) };
 }

@@ -1,5 +1,5 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
-import { diskSize, forgetCached } from "../../os/disk/files.ts";
+import { diskSize, forgetCached, readRange } from "../../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -20,8 +20,8 @@ import { holdersOf, inUseText } from "./holders.ts";
 import type { ReplicaMemory } from "./replica_memory.ts";
 import type { SectorWatch } from "./sector_watch.ts";
 
-/** What the data plane works on. */
-export interface ReplicaDisk {
+/** A locked replica, as plain data that can be passed to another thread. */
+export interface LockedReplica {
   readonly disk: Disk;
   /** For metadata: through the page cache, since their writes are small and always synced. */
   readonly metaFd: number;
@@ -33,6 +33,20 @@ export interface ReplicaDisk {
   readonly lostCache: boolean;
   /** Whether another program has used the disk. */
   readonly verdict: Verdict;
+  /** Bytes of data that the replica holds. */
+  readonly size: number;
+}
+
+/** What remains to be done with a disk after its volume has ended. It may wait for the disk. */
+export interface DiskRelease {
+  /** The descriptors to close. */
+  readonly fds: readonly number[];
+  /** The start of the metadata after a clean close, otherwise null. */
+  readonly head: Uint8Array | null;
+}
+
+/** What the data plane works on. */
+export interface ReplicaDisk extends LockedReplica {
   /** Must be told of every write to the data. */
   readonly sectors: SectorWatch;
   /** The volume has opened: what was found is durable. */
@@ -45,8 +59,6 @@ export interface ReplicaDisk {
   grown(size: number): void;
   /** The volume, of so many bytes, has closed in order. */
   closed(size: number): void;
-  /** Bytes of data that the replica holds. */
-  readonly size: number;
   /** See `VolumeIo.room`. */
   room(size: number, metadata: number): string | null;
   /**
@@ -62,17 +74,14 @@ export interface ReplicaDisk {
  *
  * @throws {DiskError} what, where, the mend
  */
-export function openReplicaDisk(
+export function lockReplica(
   places: ReplicaPlaces,
   io: "direct" | "buffered",
   memory: ReplicaMemory,
   detector: ChangeDetector,
-): ReplicaDisk {
+): LockedReplica {
   refuseHeld(places, memory, detector);
   const fds: number[] = [];
-  const close = () => {
-    for (const fd of fds.splice(0)) releaseDisk(fd);
-  };
   try {
     const { disk, metaFd, metaPath, internal } = lockBoth(places, io, fds);
     // Equal only in the cache, a block would be left out of a resync; metadata would promise too much.
@@ -84,42 +93,76 @@ export function openReplicaDisk(
     const { superblock: found = places } = newest;
     const size = Math.min(found.size, places.size);
     checkSize(disk, { ...places, size, alExtents: found.alExtents });
-    const headAt = (size: number) =>
-      readAt(metaPath, internal ? internalMetadataOffset(size) : 0, LOG_OFFSET);
     const lostCache = memory.check(metadata);
-    let closedHead: Uint8Array | null = null;
-    return {
-      disk,
-      metaFd,
-      metaStart,
-      metadata,
-      size,
-      lostCache,
-      verdict: newest.error === undefined ? detector.open(newest, lostCache) : {},
-      sectors: detector.sectors,
-      opened: () => {
-        detector.opened();
-        memory.remember(metadata);
-      },
-      cacheLost: () => memory.cacheLost(),
-      growing: (size) => memory.growing(size),
-      grown: (size) => memory.remember(headAt(size)),
-      closed: (size) => memory.remember(closedHead = headAt(size)),
-      room: (size, metadata) =>
-        internal
-          ? lengthen(places.disk, disk.fd, size + metadata)
-          : lengthen(places.disk, disk.fd, size) ?? lengthen(metaPath, metaFd, metadata),
-      close: (left = false) => {
-        detector.sectors.close();
-        if (closedHead !== null && !left) seal(detector, closedHead);
-        // Metadata that go by a descriptor of their own would hold no lock.
-        if (!(left && internal && metaFd !== disk.fd)) close();
-      },
-    };
+    const verdict = newest.error === undefined ? detector.open(newest, lostCache) : {};
+    return { disk, metaFd, metaStart, metadata, size, lostCache, verdict };
   } catch (error) {
-    close();
+    fds.forEach(releaseDisk);
     throw error;
+  } finally {
+    detector.sectors.close();
   }
+}
+
+/** Takes over a locked replica in the thread that will serve it. This does not access the disk. */
+export function useReplica(
+  locked: LockedReplica,
+  places: ReplicaPlaces,
+  memory: ReplicaMemory,
+  detector: ChangeDetector,
+  release = (rest: DiskRelease) => releaseReplica(rest, detector),
+): ReplicaDisk {
+  const { disk, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
+  const internal = places.metaDisk === "internal";
+  const metaPath = internal ? places.disk : places.metaDisk;
+  const headAt = (size: number) =>
+    readRange(metaFd, internal ? internalMetadataOffset(size) : 0, LOG_OFFSET);
+  const fds = descriptorsOf(locked);
+  let closedHead: Uint8Array | null = null;
+  return {
+    ...locked,
+    verdict: watch !== undefined && detector.sectors.resume() ? locked.verdict : unwatched,
+    sectors: detector.sectors,
+    opened: () => {
+      detector.opened();
+      memory.remember(metadata);
+    },
+    cacheLost: () => memory.cacheLost(),
+    growing: (size) => memory.growing(size),
+    grown: (size) => memory.remember(headAt(size)),
+    closed: (size) => memory.remember(closedHead = headAt(size)),
+    room: (size, metadata) =>
+      internal
+        ? lengthen(places.disk, disk.fd, size + metadata)
+        : lengthen(places.disk, disk.fd, size) ?? lengthen(metaPath, metaFd, metadata),
+    close: (left = false) => {
+      detector.sectors.close();
+      // Metadata that go by a descriptor of their own would hold no lock.
+      const staysOpen = left && internal && metaFd !== disk.fd;
+      release({ fds: staysOpen ? [] : fds.splice(0), head: left ? null : closedHead });
+    },
+  };
+}
+
+/** Locks a replica and takes it over in the same thread. Throws like {@linkcode lockReplica}. */
+export function openReplicaDisk(
+  places: ReplicaPlaces,
+  io: "direct" | "buffered",
+  memory: ReplicaMemory,
+  detector: ChangeDetector,
+): ReplicaDisk {
+  return useReplica(lockReplica(places, io, memory, detector), places, memory, detector);
+}
+
+/** The descriptors that a locked replica holds. */
+export function descriptorsOf({ disk, metaFd }: LockedReplica): number[] {
+  return [...new Set([disk.fd, metaFd])];
+}
+
+/** Records the state of a cleanly closed disk, and unlocks the disk. */
+export function releaseReplica({ fds, head }: DiskRelease, detector: ChangeDetector): void {
+  if (head !== null) seal(detector, head);
+  fds.forEach(releaseDisk);
 }
 
 /** Opens the data and the metadata, and adds their descriptors to `fds`. */

@@ -25,7 +25,7 @@ export class SectorWatch {
   readonly #path: string;
   readonly #disk: string;
   readonly #boot: number;
-  #table = new Float64Array(0);
+  #table: Float64Array = new Float64Array(0);
   #file: Deno.FsFile | null = null;
 
   /** `path`: of the file with the checksums. */
@@ -69,6 +69,17 @@ export class SectorWatch {
     });
     writeAt(this.#file, 0, new Uint8Array(table.buffer));
     this.#table = table;
+  }
+
+  /** Continues a watch that was begun and closed before any write. Returns whether that succeeded. */
+  resume(): boolean {
+    try {
+      this.#file = Deno.openSync(this.#path, { write: true });
+    } catch {
+      return false;
+    }
+    this.#table = this.#read();
+    return this.#table.length > 0;
   }
 
   /** The agent is about to write `bytes` from index `at` on; null: to discard or zero the range. */

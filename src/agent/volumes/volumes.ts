@@ -1,5 +1,5 @@
 /**
- * The volumes of this node. Each has a data-plane Worker that this module supervises.
+ * The volumes of this node. Each has a data plane in a Worker, which this module supervises.
  *
  * If a Worker crashes or cannot open its disk, the volume is reported as Diskless and retried. The
  * agent therefore needs no restart after `bascule volume create` or when a disk returns.
@@ -8,6 +8,7 @@
  */
 import { VolumeWorker } from "../dataplane/control/handle.ts";
 import type { WorkerReady } from "../dataplane/control/messages.ts";
+import { type SharedThreads, threadsFor } from "../dataplane/control/shared_threads.ts";
 import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
 import { TlsRelay } from "../tls/tls_relay.ts";
 import type { GroupRecord, Note, VolumeRecord } from "../../cluster/protocol/messages.ts";
@@ -23,6 +24,7 @@ import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
 import { deviceSettings } from "./device_settings.ts";
 import { KernelDevice } from "./kernel_device.ts";
+import type { Managed } from "./managed.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { VolumeOperations } from "./volume_operations.ts";
@@ -34,26 +36,6 @@ const REOPEN_INTERVAL = 2000;
 const REATTACH_FIRST = 5000;
 const REATTACH_LAST = 300_000;
 
-interface Managed {
-  config: VolumeConfig;
-  readonly device: KernelDevice | null;
-  worker: VolumeWorker | null;
-  report: VolumeReport | null;
-  failure: string | null;
-  timer: ReturnType<typeof setTimeout> | null;
-  /** Until a disk that fails next is taken again, milliseconds. */
-  reattachAfter: number;
-  promotion: Waiter<void> | null;
-  demotion: Waiter<{ clean: boolean }> | null;
-  /** The newest record and lease, told again to a Worker that starts later. */
-  record: Extract<VolumeOrder, { type: "record" }> | null;
-}
-
-interface Waiter<T> {
-  resolve(value: T): void;
-  reject(reason: Error): void;
-}
-
 /** All volumes with a replica on this node. */
 export class Volumes {
   readonly #init: VolumesInit;
@@ -63,10 +45,11 @@ export class Volumes {
   readonly #share: ResyncShare;
   readonly #sockets: ExportSockets;
   readonly #tls: TlsRelay;
+  readonly #threads: SharedThreads | undefined;
   readonly #strangers = new Strangers();
   #closing = false;
 
-  /** Starts a Worker for each volume that has a replica on this node. */
+  /** Starts a data plane for each volume that has a replica on this node. */
   constructor(init: VolumesInit, events: VolumeEvents) {
     this.#init = init;
     this.#events = events;
@@ -84,6 +67,7 @@ export class Volumes {
     this.#share = new ResyncShare(node?.resyncMax ?? null, (volume, order) => {
       this.order(volume, order);
     });
+    this.#threads = threadsFor(own);
     for (const config of own) {
       const managed: Managed = {
         config,
@@ -284,6 +268,7 @@ export class Volumes {
       await managed.device?.close();
       await managed.worker?.close();
     }));
+    this.#threads?.close();
     this.#sockets.close();
     await this.#tls.close();
   }
@@ -317,6 +302,7 @@ export class Volumes {
       keys: this.#keysOf(managed),
       bootId,
       shared,
+      threads: this.#threads,
     });
     managed.worker = worker;
     worker.onServing = (entry) => {

@@ -105,7 +105,7 @@ function readVolume(
     const socket = readExport(reader, named ? name : undefined, entry.at, context);
     const afterPowerLoss = reader.optional("after_power_loss", choice(["wait", "go"]));
     const soleBoot = reader.optional("sole_boot", boolean);
-    const io = reader.optional("io", choice(["buffered", "direct"]));
+    const io = readIo(reader);
     const timeout = reader.optional("timeout", duration());
     const freezeLimit = reader.optional("freeze_limit", duration(2 * (context.deadtime ?? 0)));
     const encrypt = reader.optional("encrypt", boolean);
@@ -139,7 +139,7 @@ function readVolume(
       ...(device !== undefined && { device: device.value }),
       afterPowerLoss: afterPowerLoss?.value ?? "wait",
       soleBoot: soleBoot?.value ?? false,
-      io: io?.value ?? "buffered",
+      ...io,
       timeout: timeout?.value ?? 2 * (context.deadtime ?? 0),
       freezeLimit: freezeLimit?.value ?? Math.max(FREEZE_LIMIT, 10 * (context.deadtime ?? 0)),
       ...(encrypt?.value === true ? { encrypt: true } : {}),
@@ -155,6 +155,11 @@ function readVolume(
     };
     return { declaration, volume };
   });
+}
+
+function readIo(reader: TableReader): Pick<VolumeConfig, "io" | "ownThread"> {
+  const io = reader.optional("io", choice(["buffered", "direct"]))?.value ?? "buffered";
+  return { io, ...(reader.optional("own_thread", boolean)?.value && { ownThread: true }) };
 }
 
 /** Clients are to be answered by the other replica before the limit ends their patience. */

@@ -199,3 +199,11 @@ export interface Engine {
    */
   destroy(timeoutMs: number, onDone: OnDone): number;
 }
+
+/** An engine that shares its thread with other engines. It never waits for a disk in that thread. */
+export interface SharingEngine extends Engine {
+  /** A descriptor that is readable while completions wait. */
+  readonly fd: number;
+  /** Whether `wait` has nothing to do until `fd` is readable. */
+  readonly isIdle: boolean;
+}

@@ -255,6 +255,10 @@ export abstract class BaseEngine implements Engine {
     return negErrno(libc.recvmsg(ops.fd[slot]!, this.message.address, MSG_DONTWAIT));
   }
 
+  protected get hasListedSends(): boolean {
+    return this.#toSend.length > 0;
+  }
+
   /** An operation is finished: remember the result for the next report, free the slot. */
   protected finish(slot: number, result: number): void {
     this.done.push(this.ops.tag[slot]!, result);

@@ -17,7 +17,17 @@
  * @module
  */
 import { ERRNO } from "../errno.ts";
-import { ENTER, MAP_OFFSET, OP, PARAMS, SETUP, SQ_FLAG, SQE, SYS } from "./io_uring_abi.ts";
+import {
+  ENTER,
+  MAP_OFFSET,
+  OP,
+  PARAMS,
+  REGISTER,
+  SETUP,
+  SQ_FLAG,
+  SQE,
+  SYS,
+} from "./io_uring_abi.ts";
 import { type IoUringProbe, probeIoUring } from "./io_uring_probe.ts";
 import { check, closeQuietly, libc, negErrno, OsError } from "../libc.ts";
 import { type Mapping, mapShared, Slab, unmap } from "../memory.ts";
@@ -40,6 +50,9 @@ const FLAG_LADDER = [
   BASE_FLAGS | SETUP.SUBMIT_ALL, // Linux 5.18
   BASE_FLAGS, // Linux 5.6
 ] as const;
+
+/** The flags of a ring that is watched with epoll, which must see completions without a call. */
+export const WATCHED_FLAGS = [BASE_FLAGS | SETUP.SUBMIT_ALL, BASE_FLAGS] as const;
 
 /** One ring, to be used on the thread that made it only. */
 export class IoUring {
@@ -148,6 +161,18 @@ export class IoUring {
     const timespec = control.at(CONTROL.TIMESPEC, 16);
     view.setUint32(CONTROL.ARG + 16, timespec % TWO_32, true);
     view.setUint32(CONTROL.ARG + 20, timespec / TWO_32, true);
+  }
+
+  /**
+   * Raises the number of kernel threads that all rings of this thread share for disk operations. The
+   * default is four for each processor, which one hung disk would use up. Throws before Linux 5.15.
+   */
+  allowKernelThreads(count: number): void {
+    const { view, address } = this.#control;
+    view.setUint32(0, count, true);
+    view.setUint32(4, 0, true);
+    const result = libc.syscall(SYS.register, this.fd, REGISTER.IOWQ_MAX_WORKERS, address, 2, 0, 0);
+    check(result, "io_uring_register");
   }
 
   /** Entries written and not yet taken by the kernel. */

@@ -37,7 +37,10 @@ export const SQ_FLAG = { CQ_OVERFLOW: 1 << 1, TASKRUN: 1 << 2 } as const;
 export const MAP_OFFSET = { RINGS: 0, SQES: 0x10000000 } as const;
 
 /** io_uring_register(2) operations. */
-export const REGISTER = { PROBE: 8 } as const;
+export const REGISTER = { PROBE: 8, IOWQ_MAX_WORKERS: 19 } as const;
+
+/** IOSQE_ASYNC, placed to be combined with an operation code: a kernel thread does the work. */
+export const IN_KERNEL_THREAD = 16 << 8;
 
 /** Operation codes. */
 export const OP = {

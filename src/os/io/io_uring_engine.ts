@@ -9,13 +9,14 @@
  */
 import { writeNow } from "./cached_write.ts";
 import type { Descriptor } from "./descriptor.ts";
-import type { Engine } from "./engine.ts";
+import type { Engine, SharingEngine } from "./engine.ts";
 import { BaseEngine } from "./engine_base.ts";
 import { EPOLL, Epoll } from "./epoll.ts";
 import { ERRNO } from "../errno.ts";
 import { isCached } from "../disk/files.ts";
-import { IoUring } from "./io_uring.ts";
-import { FSYNC_DATASYNC, OP } from "./io_uring_abi.ts";
+import { IoUring, WATCHED_FLAGS } from "./io_uring.ts";
+import { IN_KERNEL_THREAD, OP } from "./io_uring_abi.ts";
+import { Entries } from "./io_uring_entries.ts";
 import { check, libc, negErrno, OsError } from "../libc.ts";
 import { empty, KIND, NO_SLOT } from "./op_table.ts";
 import { SpinWait } from "./spin_wait.ts";
@@ -27,7 +28,6 @@ const RWF_NOWAIT = 8;
 const MSG_NOSIGNAL = 0x4000;
 const F_SETFL = 4;
 const O_NONBLOCK = 0o4000;
-const POLLIN = 1;
 const POLLOUT = 4;
 /** Tag of cancel requests, whose own completions mean nothing. */
 const CANCEL_TAG = 0xffffffff;
@@ -46,11 +46,15 @@ const FEW = 4;
 const QUIET_DISK = 1000;
 /** An operation that is interrupted so often without progress reports the interruption. */
 const MAX_RETRIES = 100;
+/** More than the disk operations that all volumes of a thread have in progress. */
+const KERNEL_THREADS = 65_536;
 
 class IoUringEngine extends BaseEngine {
   readonly name = "io_uring";
   protected readonly nonBlocking = false;
   readonly #ring: IoUring;
+  readonly #entries: Entries;
+  readonly #sharesThread: boolean;
   /** Slots to be handed to the kernel again at the next wait: what is left of a short transfer. */
   #again: number[] = [];
   /** Slots of reads and writes that the page cache carries out at the next wait, after the sends. */
@@ -70,14 +74,26 @@ class IoUringEngine extends BaseEngine {
     if (tag !== CANCEL_TAG) this.#completed(tag, result);
   };
 
-  constructor(entries: number, ladder?: readonly number[]) {
+  constructor(ring: IoUring, sharesThread: boolean) {
     super();
-    this.#ring = new IoUring(entries, ladder);
+    this.#ring = ring;
+    this.#sharesThread = sharesThread;
+    const diskFlags = sharesThread ? IN_KERNEL_THREAD : 0;
+    this.#entries = new Entries(ring, this.ops, diskFlags, this.#onCompletion);
+  }
+
+  get fd(): number {
+    return this.#ring.fd;
+  }
+
+  get isIdle(): boolean {
+    return !this.hasListedSends &&
+      this.done.length + this.#again.length + this.#twofold.length + this.#ring.unsubmitted === 0;
   }
 
   protected startDisk(descriptor: Descriptor, slot: number): void {
     descriptor.inFlight++;
-    const quick = this.#quick(descriptor, slot);
+    const quick = !this.#sharesThread && this.#quick(descriptor, slot);
     if (!quick && this.#atDisk === this.#cached.length) this.#diskMovedAt = performance.now();
     this.#atDisk++;
     if (quick) this.#cached.push(slot);
@@ -139,9 +155,17 @@ class IoUringEngine extends BaseEngine {
     const flags = MSG_NOSIGNAL | MSG_WAITALL;
     if (pieces === 1) {
       const { firstPieceAddress, firstPieceLength } = descriptor;
-      this.#prepare(OP.SEND, fd, 0, firstPieceAddress, firstPieceLength, flags, outgoing.head);
+      this.#entries.prepare(
+        OP.SEND,
+        fd,
+        0,
+        firstPieceAddress,
+        firstPieceLength,
+        flags,
+        outgoing.head,
+      );
     } else {
-      this.#prepare(OP.SENDMSG, fd, 0, descriptor.messageAddress, 1, flags, outgoing.head);
+      this.#entries.prepare(OP.SENDMSG, fd, 0, descriptor.messageAddress, 1, flags, outgoing.head);
     }
   }
 
@@ -160,7 +184,7 @@ class IoUringEngine extends BaseEngine {
       // Of the sends that share a message, the kernel knows the first.
       if (ops.isSend(slot) && slot !== outgoing.head) continue;
       // The entry stands in the ring before any later use of this slot, so it cannot hit that.
-      this.#prepare(OP.ASYNC_CANCEL, -1, 0, slot, 0, 0, CANCEL_TAG);
+      this.#entries.prepare(OP.ASYNC_CANCEL, -1, 0, slot, 0, 0, CANCEL_TAG);
     }
   }
 
@@ -318,7 +342,7 @@ class IoUringEngine extends BaseEngine {
     else if (sent === -ERRNO.EAGAIN) {
       descriptor.inFlight++;
       descriptor.lastSending = outgoing.head;
-      this.#prepare(OP.POLL_ADD, fd, 0, 0, 0, POLLOUT, outgoing.head);
+      this.#entries.prepare(OP.POLL_ADD, fd, 0, 0, 0, POLLOUT, outgoing.head);
       return false;
     } else if (sent !== -ERRNO.EINTR) this.failSends(descriptor, sent);
     return true;
@@ -333,54 +357,8 @@ class IoUringEngine extends BaseEngine {
     throw new OsError("io_uring_enter", result);
   }
 
-  #prepare(
-    opcode: number,
-    fd: number,
-    position: number,
-    address: number,
-    length: number,
-    opFlags: number,
-    tag: number,
-  ): void {
-    for (let attempt = 0; attempt < 1000; attempt++) {
-      if (this.#ring.prepare(opcode, fd, position, address, length, opFlags, tag)) return;
-      // The kernel wants its completions read first. They go to the queue of results; nothing is
-      // started from there, so this does not come back here.
-      this.#ring.forEachCompletion(this.#onCompletion);
-    }
-    throw new Error("io_uring: the kernel rejects submissions although completions were read");
-  }
-
   #issue(slot: number): void {
-    const ops = this.ops;
-    const fd = ops.fd[slot]!;
-    const done = ops.done[slot]!;
-    const address = ops.address[slot]! + done;
-    const length = ops.length[slot]! - done;
-    const position = ops.position[slot]! + done;
-    const flags = ops.flags[slot]!;
-    switch (ops.kind[slot]) {
-      case KIND.READ:
-        return this.#prepare(OP.READ, fd, position, address, length, 0, slot);
-      case KIND.WRITE:
-        return this.#prepare(OP.WRITE, fd, position, address, length, flags, slot);
-      case KIND.FLUSH:
-        return this.#prepare(OP.FSYNC, fd, 0, 0, 0, FSYNC_DATASYNC, slot);
-      case KIND.FALLOCATE: // the range's length stands in the address field, the mode in the length
-        return this.#prepare(OP.FALLOCATE, fd, position, length, flags, 0, slot);
-      case KIND.RECV:
-        return this.#prepare(OP.RECV, fd, 0, address, length, 0, slot);
-      case KIND.RECV_ALL:
-        return this.#prepare(OP.RECV, fd, 0, address, length, MSG_WAITALL, slot);
-      case KIND.ACCEPT:
-        return this.#prepare(OP.POLL_ADD, this.descriptors[fd]!.watch!.fd, 0, 0, 0, POLLIN, slot);
-      case KIND.CONNECT: // `position` is the length of the address, in the field of the offset
-        return this.#prepare(OP.CONNECT, fd, position, address, 0, 0, slot);
-      case KIND.POLL:
-        return this.#prepare(OP.POLL_ADD, fd, 0, 0, 0, POLLIN, slot);
-      default:
-        throw new Error(`operation slot ${slot} has no kind to issue`);
-    }
+    this.#entries.issue(slot, this.#descriptorOf(slot));
   }
 
   #startAgain(): void {
@@ -485,5 +463,17 @@ class IoUringEngine extends BaseEngine {
  * the constructor of {@link IoUring}.
  */
 export function createIoUringEngine(entries = 256, ladder?: readonly number[]): Engine {
-  return new IoUringEngine(entries, ladder);
+  return new IoUringEngine(new IoUring(entries, ladder), false);
+}
+
+/** Makes an engine for a thread that has several. Throws an OsError if the kernel does not allow it. */
+export function createSharingEngine(): SharingEngine {
+  const ring = new IoUring(256, WATCHED_FLAGS);
+  try {
+    ring.allowKernelThreads(KERNEL_THREADS);
+  } catch (error) {
+    ring.close();
+    throw error;
+  }
+  return new IoUringEngine(ring, true);
 }

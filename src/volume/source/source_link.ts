@@ -25,7 +25,7 @@ import { Redial } from "./redial.ts";
 /** Version of the link's protocol since which a Primary may do without a disk. */
 const VERSION_DETACH = 2;
 /** A PING is sent after this part of the timeout without a frame. */
-const PING_PART = 4;
+export const PING_PART = 4;
 /** Unanswered frames are looked for so many times in a timeout: each look goes through the table. */
 const WATCH_PART = 16;
 

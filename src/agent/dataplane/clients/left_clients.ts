@@ -31,6 +31,11 @@ export class LeftClients {
     this.#prompt = prompt;
   }
 
+  /** Whether some clients are still to be prompted. */
+  get isWaiting(): boolean {
+    return this.#clients.length > 0;
+  }
+
   /** The Primary of the moment has these clients. */
   learn(clients: readonly ConnectionEnds[]): void {
     this.#clients = clients;

@@ -31,6 +31,8 @@ export interface NetworkHost {
 
 /** Connections of clients over TCP, closed before the address goes. */
 export class NetworkClients {
+  /** Whether the last turn left something that waits for a certain time. */
+  isWaiting = false;
   readonly #host: NetworkHost;
   readonly #left: LeftClients;
   readonly #isHere: (address: string) => boolean;
@@ -81,6 +83,7 @@ export class NetworkClients {
       this.#changed = false;
       this.#host.tellPeer([...this.#ends.values()].slice(-MOST_TOLD));
     }
+    this.isWaiting = this.#vacating !== null || serving && this.#left.isWaiting;
     if (!serving) return;
     try {
       this.#left.turn(now);

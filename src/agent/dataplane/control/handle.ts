@@ -1,10 +1,11 @@
 /**
  * The data plane, which serves the requests to volumes independently of the agent's main thread.
  *
- * Each volume has a Worker that blocks only in the kernel. Its NBD connections, its disk and its
- * replication links all use one {@linkcode Engine}. The Worker consists of:
+ * Each volume has a data plane in a Worker, which it may share with other volumes. Its NBD
+ * connections, its disk and its replication links all use one {@linkcode Engine}. The parts are:
  *
- * - `worker.ts`, the entry point; `data_plane.ts`, the event loop; and `disk_io.ts`, the disk I/O;
+ * - `worker.ts`, the entry point; `shared_loop.ts`, the event loop of several volumes;
+ * - `data_plane.ts`, which dispatches the events of one volume; and `disk_io.ts`, its disk I/O;
  * - `clients/`: the export's socket and its clients;
  * - `peers/`: replication over TCP;
  * - `control/`: the messages between the main thread and the Worker;
@@ -29,12 +30,15 @@ import type { NbdExport } from "../../../nbd/mod.ts";
 import { boottimeMs } from "../../../os/clock.ts";
 import type { EngineName } from "../../../os/io/engine.ts";
 import { closeQuietly } from "../../../os/libc.ts";
+import { every } from "../../../os/process/periodic.ts";
 import { pause } from "../../../resource/process/process_group.ts";
 import { Silence } from "../../../volume/silence.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";
 import type { PassedClient, WorkerInit, WorkerMessage, WorkerReady } from "./messages.ts";
 import { OrderPipe } from "./order_pipe.ts";
+import type { SharedThreads } from "./shared_threads.ts";
+import { startOwnThread } from "./thread.ts";
 
 /** What {@linkcode VolumeWorker.start} needs. */
 export interface VolumeWorkerOptions {
@@ -49,6 +53,8 @@ export interface VolumeWorkerOptions {
   readonly shared?: boolean;
   /** The module that calls `serveDataPlane` in a Worker. Default: the program's main module. */
   readonly moduleUrl?: string;
+  /** The threads that the volume may share. Default: it gets a thread of its own. */
+  readonly threads?: SharedThreads | undefined;
   /** Default: the best that the kernel offers. */
   readonly engine?: EngineName;
 }
@@ -84,7 +90,7 @@ export class VolumeWorker {
   /** What the Worker said when it began; null before. */
   ready: WorkerReady | null = null;
 
-  readonly #worker: Worker;
+  readonly #abandon: () => void;
   readonly #pipe: OrderPipe;
   readonly #lease = new LeaseCell();
   readonly #stats = new IoStats();
@@ -92,11 +98,9 @@ export class VolumeWorker {
   readonly #silence = new Silence(2 * LOOK);
   /** How long the kernel may hold the Worker's thread, milliseconds. */
   readonly #patience: number;
-  readonly #timer = setInterval(() => this.#look(), LOOK);
+  readonly #stopLooking = every(LOOK, () => this.#look());
   /** Another node could go on with the volume. */
   #replaceable = false;
-  /** Waits for the Worker to have loaded its modules; null once it is sent. */
-  #init: WorkerInit | null;
   #over = false;
   #vacated = () => {};
 
@@ -109,22 +113,11 @@ export class VolumeWorker {
     this.#pipe = new OrderPipe((reason) =>
       this.#fatal(`the I/O thread is not responding: ${reason}`)
     );
-    this.#worker = new Worker(options.moduleUrl ?? Deno.mainModule, {
-      type: "module",
-      name: `volume ${options.volume.name}`,
-    });
-    this.#worker.onmessage = (event) => this.#message(event.data as WorkerMessage);
-    this.#worker.onerror = (event) => {
-      event.preventDefault();
-      this.#fatal(`the I/O thread crashed: ${event.message}`);
-    };
     this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
-    this.#init = workerInit(
-      options,
-      this.#pipe.workerEnd,
-      this.#lease.buffer,
-      this.#stats.buffer,
-    );
+    const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
+    const hear = (message: WorkerMessage) => this.#message(message);
+    this.#abandon = options.threads?.start(init, hear) ??
+      startOwnThread(init, hear, options.moduleUrl);
   }
 
   /** Counters and latencies since the Worker started. */
@@ -216,10 +209,6 @@ export class VolumeWorker {
     if (message.type === "tls") return this.onTls(message.fd, message.plain);
     if (this.#over) return;
     switch (message.type) {
-      case "loaded":
-        if (this.#init !== null) this.#worker.postMessage(this.#init);
-        this.#init = null;
-        return;
       case "ready":
         this.ready = message.ready;
         return this.onReady(message.ready);
@@ -262,11 +251,10 @@ export class VolumeWorker {
 
   #end(): void {
     this.#over = true;
-    clearInterval(this.#timer);
+    this.#stopLooking();
     // A thread that the kernel lets go later must find that its time is over.
     this.#lease.write(this.#lease.read().epoch, 0, 0);
-    this.#worker.terminate();
-    if (this.#init !== null) closeQuietly(this.#init.orders);
+    this.#abandon();
     this.#pipe.close();
     this.#ended.resolve();
   }

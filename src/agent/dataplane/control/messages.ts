@@ -20,6 +20,7 @@ import type {
 import type { HeaderStyle, NbdExport } from "../../../nbd/mod.ts";
 import type { EngineName } from "../../../os/io/engine.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
+import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 
 /** Where a peer's replica listens. `peer` arguments of the volume index the list of these. */
 export interface PeerAddress {
@@ -155,8 +156,6 @@ export interface WorkerReady {
 
 /** What the Worker posts. */
 export type WorkerMessage =
-  /** It listens: what is posted to a Worker that still loads its modules is lost. */
-  | { readonly type: "loaded" }
   | { readonly type: "ready"; readonly ready: WorkerReady }
   | { readonly type: "report"; readonly report: VolumeReport }
   | { readonly type: "ask"; readonly ask: VolumeAsk }
@@ -172,6 +171,40 @@ export type WorkerMessage =
   | { readonly type: "ended" }
   /** It could not start or go on. Nothing follows. */
   | { readonly type: "fatal"; readonly reason: string };
+
+/** A task that may wait for a disk, and is therefore kept out of the threads that volumes share. */
+export type DiskJob =
+  | { readonly type: "lock"; readonly init: WorkerInit }
+  | { readonly type: "release"; readonly init: WorkerInit; readonly release: DiskRelease };
+
+/** The result of a {@linkcode DiskJob}. */
+export type DiskResult =
+  /** `fileSystems` names the file systems that contain the replica, and is empty for block devices. */
+  | { readonly type: "locked"; readonly replica: LockedReplica; readonly fileSystems: string }
+  | { readonly type: "released" }
+  | { readonly type: "fatal"; readonly reason: string };
+
+/** Adds a volume to a shared thread. */
+export interface SharedStart {
+  readonly type: "share";
+  readonly id: number;
+  readonly init: WorkerInit;
+  readonly replica: LockedReplica;
+  /** The number of these messages that were posted to the thread, in shared memory. */
+  readonly posted: Int32Array;
+  /** An eventfd that is signalled whenever that number changes. */
+  readonly event: number;
+}
+
+/** What a shared thread posts about one of its volumes. The last message includes `release`. */
+export interface SharedMessage {
+  readonly id: number;
+  readonly message: WorkerMessage;
+  readonly release?: DiskRelease;
+}
+
+/** The first message of every Worker. What is posted to it earlier would be lost. */
+export const LOADED = "loaded";
 
 /** Longest order, in bytes of JSON: far above any record. */
 export const MAX_ORDER_BYTES = 1 << 20;

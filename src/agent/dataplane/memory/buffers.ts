@@ -56,8 +56,9 @@ export class BufferPool {
     this.views = new Views(this.slab.bytes);
     this.#order = new Int8Array(pages).fill(INNER);
     this.#holders = new Int32Array(pages);
-    this.#next = new Int32Array(pages).fill(NONE);
-    this.#previous = new Int32Array(pages).fill(NONE);
+    // Links are written before they are read. Untouched, most of these arrays takes no memory.
+    this.#next = new Int32Array(pages);
+    this.#previous = new Int32Array(pages);
     this.#heads = new Int32Array(this.#top + 1).fill(NONE);
     // Highest first, so that low addresses are used, and touched, first.
     for (let page = pages - (1 << this.#top); page >= 0; page -= 1 << this.#top) {

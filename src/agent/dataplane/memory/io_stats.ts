@@ -67,6 +67,7 @@ export class IoStats {
   /** The time as the Worker's event loop last read it, milliseconds; kept by the Worker. */
   now = 0;
   readonly #words: Float64Array;
+  #last: { sum: number; requests: IoSnapshot["requests"] } | undefined;
   readonly #sentAt = new Float64Array(FRAMES);
   readonly #sentKind = new Uint8Array(FRAMES);
 
@@ -127,10 +128,14 @@ export class IoStats {
 
   /** The numbers at this moment. */
   snapshot(): IoSnapshot {
-    const requests = Object.fromEntries(
-      IO_KINDS.map((kind) => [kind, this.#kind(KIND[kind])]),
-    ) as Record<IoKind, KindSnapshot>;
-    return { clients: this.#words[CLIENTS]!, requests };
+    // The counters only increase, so their sum shows whether an idle volume's last result still holds.
+    let sum = 0;
+    for (let at = 0; at < SIGNS; at++) sum += this.#words[at]!;
+    if (this.#last?.sum !== sum || !Number.isSafeInteger(sum)) {
+      const kinds = IO_KINDS.map((kind) => [kind, this.#kind(KIND[kind])]);
+      this.#last = { sum, requests: Object.fromEntries(kinds) };
+    }
+    return { clients: this.#words[CLIENTS]!, requests: this.#last.requests };
   }
 
   #kind(kind: number): KindSnapshot {

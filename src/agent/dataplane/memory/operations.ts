@@ -50,4 +50,13 @@ export class Operations {
     this.#pending--;
     owner.completed(what, result);
   };
+
+  /** Like `done`, for a data plane that is ending. */
+  readonly discard = (tag: number, result: number): void => {
+    try {
+      this.done(tag, result);
+    } catch {
+      // An error of the volume may be the reason for the end. Only the memory matters now.
+    }
+  };
 }
