@@ -115,6 +115,18 @@ static void await_request(long systemctl) {
         }
 }
 
+/* Returns the number of the group's cgroups that still have processes, or -1 if one cannot be killed. */
+static long kill_cgroups(void) {
+    long populated = 0, refused = 0;
+    EACH(CGROUP, directory) {
+        refused |= put(directory, "cgroup.kill", "1") <= 0;
+        long folder = CALL(openat, AT_FDCWD, directory, O_PATH);
+        populated += !equal(text_of(folder, "cgroup.events"), "populated 0", 11);
+        CALL(close, folder);
+    }
+    return refused ? -1 : populated;
+}
+
 /* A living agent looks after its addresses, and may have put them up again by now. */
 static void fire(int is_orphan) {
     STORE(fired_at, now());
@@ -131,8 +143,10 @@ static void fire(int is_orphan) {
     /* Twice nobody: in the middle of an exec a process shows no environment. */
     int empty = 0;
     for (int64_t limit = now() + KILL_PATIENCE; empty < 2 && now() < limit; nap()) {
-        EACH(CGROUP, directory) put(directory, "cgroup.kill", "1");
-        empty = search(OWN, SIGKILL, 1) == 0 ? empty + 1 : 0;
+        long left = kill_cgroups();
+        /* Nothing can have left a frozen cgroup, so the kernel's word saves reading /proc again. */
+        if (!is_contained || left < 0) left = search(OWN, SIGKILL, 1);
+        empty = left == 0 ? empty + 1 : 0;
     }
     await_request(systemctl);
     EACH(CGROUP, directory) CALL(unlinkat, AT_FDCWD, directory, AT_REMOVEDIR);

@@ -47,6 +47,8 @@ static int read_stat(long folder, struct process *process, int *is_readable) {
     /* To read the environment of one that hangs in I/O may hang, too: not where it can be helped. */
     *is_readable = (int64_t)(number(field(state, 19)) + 1) * TICK >= cell->born &&
                    (*state != 'D' || !is_cgroup_frozen);
+    /* With many groups, a third of all processes are guards, and a guard has no environment. */
+    if (equal(name, "(lease-guard) ", 14)) *is_readable = 0;
     /* Threads may outlive the first one. */
     return (*state != 'Z' && *state != 'X') || number(field(state, 17)) > 1;
 }

@@ -82,6 +82,8 @@ static void close_inherited(void) {
 /* The program is in the group's cgroup before its first instruction, and waits for a lease. */
 __attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
     char **words = argv + 2, *account = words[1], *directory = words[2], *file = words[3];
+    /* The agent has lent its real-time priority for the exec. A service must not inherit it. */
+    if (CALL(sched_getscheduler, 0) == SCHED_RR) CALL(sched_setscheduler, 0, SCHED_NORMAL, &(int){0});
     close_inherited();
     if (same(argv[1], "--reaped")) fork_below_reaper(argv);
     else CALL(setsid, 0);

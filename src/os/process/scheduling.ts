@@ -14,6 +14,8 @@ const SCHED_RESET_ON_FORK = 0x40000000;
 /** Above all ordinary processes, below whatever has a higher real-time priority for good reasons. */
 const PRIORITY = 10;
 
+let isRealTime = false;
+
 /**
  * Runs the threads that this process has now in real time (SCHED_RR); threads and processes that are
  * started later are ordinary, so call it before them. Gives null, or the name of the error (`EPERM`)
@@ -30,7 +32,24 @@ export function runInRealTime(): string | null {
     // A thread that ended meanwhile needs nothing.
     if (errno !== "ESRCH") return errno;
   }
+  isRealTime = true;
   return null;
+}
+
+/**
+ * Lets the process that `spawn` starts inherit this thread's real-time priority. The thread waits until
+ * the child has loaded its program, which would take long for an ordinary child on a busy machine. The
+ * child must set its own scheduling policy immediately, as the launcher does.
+ */
+export function lendingPriority<T>(spawn: () => T): T {
+  if (!isRealTime) return spawn();
+  const parameter = Int32Array.of(PRIORITY);
+  libc.sched_setscheduler(0, SCHED_RR, parameter);
+  try {
+    return spawn();
+  } finally {
+    libc.sched_setscheduler(0, SCHED_RR | SCHED_RESET_ON_FORK, parameter);
+  }
 }
 
 const PR_SET_IO_FLUSHER = 57;

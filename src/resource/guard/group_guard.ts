@@ -14,6 +14,7 @@ import { freezeCgroup, isPopulated, makeCgroup } from "../../os/process/cgroup.t
 import { boottimeMs } from "../../os/clock.ts";
 import { parseIp } from "../../os/net/address.ts";
 import { addressDeletion } from "../../os/net/netlink.ts";
+import { every } from "../../os/process/periodic.ts";
 import { identityOf } from "../../os/process/process.ts";
 import { LOOK_INTERVAL, pause } from "../process/process_group.ts";
 import type { KeptAddress } from "../service_address.ts";
@@ -328,7 +329,7 @@ export class GroupGuard implements Reach {
   async #keep(life: Life): Promise<void> {
     const { program, group, deadtime } = this.#options;
     const { cell } = life;
-    const timer = setInterval(() => this.#renew(life), deadtime / 4);
+    const stopRenewing = every(deadtime / 4, () => this.#renew(life));
     for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
       const wasFired = cell.get("end") === FIRED;
       life.process = new GuardProcess(program, cell);
@@ -339,7 +340,7 @@ export class GroupGuard implements Reach {
       if (boottimeMs() - lostAt < RESPAWN_PAUSE) await pause(RESPAWN_PAUSE);
       else this.#note("warning", "guard-lost", text);
     }
-    clearInterval(timer);
+    stopRenewing();
     if (this.#life !== life) return;
     this.#bury(cell);
     this.onFired();

@@ -200,7 +200,7 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
           ? [...command, "", "", login[0]!, ...login]
           : [...command, ids, directory ?? "", file];
       // A reaper reports on its standard output.
-      return await startSession(leader, program, args, { ...common, stdout: "piped" });
+      return await startSession(leader, program, args, { ...common, stdout: "piped" }, true);
     }
     if ((account === undefined || login.length > 0) && SETSID !== null) {
       const leader = [SETSID, ...login];

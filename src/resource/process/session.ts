@@ -5,6 +5,7 @@
  */
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
+import { lendingPriority } from "../../os/process/scheduling.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { pause } from "./process_group.ts";
 import { findProgram, locateProgram } from "./program.ts";
@@ -32,20 +33,21 @@ export const SETSID = (() => {
  * itself could only say by an exit code.
  *
  * @param leader the command that makes the session and becomes the program, given the file of that
+ * @param isLauncher whether that command is the launcher
  */
 export async function startSession(
   leader: (file: string) => readonly string[],
   program: string,
   args: readonly string[],
   options: Omit<Deno.CommandOptions, "args">,
+  isLauncher = false,
 ): Promise<Deno.ChildProcess> {
   const path = options.env?.["PATH"] ?? Deno.env.get("PATH") ?? "";
   const file = await locateProgram(program, path, options.cwd?.toString());
   const [setsid = "", ...before] = leader(program.includes("/") ? program : file);
-  const process = await inTurn(() =>
-    new Deno.Command(setsid, { ...options, args: [...before, program, ...args] })
-      .spawn()
-  );
+  const spawn = () =>
+    new Deno.Command(setsid, { ...options, args: [...before, program, ...args] }).spawn();
+  const process = await inTurn(() => isLauncher ? lendingPriority(spawn) : spawn());
   endAsAnyOther(process.pid);
   const limit = performance.now() + LEAD_PATIENCE;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
