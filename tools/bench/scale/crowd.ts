@@ -1,4 +1,6 @@
 /** Three agents on the loopback interface, with many groups that each run one process. */
+import { createReplica } from "../../../src/agent/disk/volume_create.ts";
+import { loadConfig } from "../../../src/config/load.ts";
 import { pause } from "../../../src/resource/process/process_group.ts";
 import { request } from "../../../src/status/client.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
@@ -13,7 +15,7 @@ export interface Shape {
 const NODES = ["node1", "node2", "witness"] as const;
 type Node = (typeof NODES)[number];
 /** Milliseconds for a start, a move or a failover of all groups. */
-const PATIENCE = 60_000;
+const PATIENCE = 30_000;
 const POLL = 100;
 
 function configuration({ groups, hasVolumes }: Shape, directory: string): string {
@@ -54,9 +56,10 @@ export class Crowd implements AsyncDisposable {
     const [directory, shape] = [this.#directory, this.#shape];
     await Deno.writeTextFile(`${directory}/bascule.toml`, configuration(shape, directory));
     await output(this.#executable, ["config", "key", `${directory}/key`]);
-    for (let n = 0; shape.hasVolumes && n < shape.groups; n++) {
-      const create = (node: Node) => output("env", this.command(node, "volume", "create", `v${n}`));
-      await Promise.all([create("node1"), create("node2")]);
+    for (const volume of loadConfig(`${directory}/bascule.toml`).config?.volumes ?? []) {
+      for (const { node } of volume.replicas) {
+        createReplica(volume, node, { force: false, keepData: false });
+      }
     }
   }
 
@@ -119,6 +122,11 @@ export class Crowd implements AsyncDisposable {
     const logs = NODES.map((node) => Deno.readTextFileSync(this.#log(node)));
     const events = logs.join("").matchAll(/ (?:lease-lost|guard-froze) .*?\b(g\d+)\b/g);
     return new Set(events.map(([, group]) => group)).size;
+  }
+
+  /** Copies the logs of the agents to files whose names begin with `prefix`. */
+  saveLogs(prefix: string): void {
+    for (const node of NODES) Deno.copyFileSync(this.#log(node), `${prefix}-${node}.log`);
   }
 
   /** Kills the agents, and removes their files once the guards have ended the services. */

@@ -95,6 +95,10 @@ async function measure(size: string, executable: string, idle: number): Promise<
     printError(`${size}, ${executable}: ${error instanceof Error ? error.message : error}`);
     cells.push("failed");
   }
+  if (cells.includes("failed") || crowd.suspendedGroups() > 0) {
+    crowd.saveLogs(`${ROOT}/dist/scale-${size}`);
+    printError(`${size}, ${executable}: the logs are in dist/scale-${size}-*.log`);
+  }
   return [size, executable.replace(`${ROOT}/`, ""), `${crowd.suspendedGroups()}`, ...cells];
 }
 
