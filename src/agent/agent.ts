@@ -25,6 +25,7 @@ import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
 import { type Ending, endingOf } from "./after_shutdown.ts";
 import { AgentError } from "./agent_error.ts";
+import { Alarm } from "./alarm.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
@@ -71,9 +72,8 @@ export interface AgentInit {
   readonly scheduling: "real-time" | "ordinary";
 }
 
-/** The core is ticked four times a keepalive, but no more often than this, in milliseconds. */
-const TICK_LEAST = 10;
-const TICKS = 4;
+/** A stop that has to wait for an adoption is tried again after this many milliseconds. */
+const STOP_RETRY = 10;
 /** What an earlier run left runs on for so long while nobody says whether that is an operator's work. */
 const RECORD_PATIENCE = 3000;
 
@@ -95,7 +95,7 @@ export class Agent {
   readonly #file: ConfigFile;
   readonly #keys: KeyRing;
   /** Wakes the core when it asked for it, or for its next ordinary tick. */
-  #wake: ReturnType<typeof setTimeout> | undefined;
+  readonly #alarm = new Alarm(() => this.#dispatch({ type: "tick" }));
   readonly #fences: FenceRunner;
   readonly #api: StatusApi;
   readonly #port: StatusPort;
@@ -243,7 +243,7 @@ export class Agent {
 
   /** SIGTERM: stop and release everything, then end. Only what is adopted first can be stopped in order. */
   stop(): void {
-    if (this.#groups.adopts) setTimeout(() => this.stop(), TICK_LEAST);
+    if (this.#groups.adopts) setTimeout(() => this.stop(), STOP_RETRY);
     else if (this.#shell.state.restart !== "parked") this.#dispatch({ type: "shutdown" });
   }
 
@@ -327,6 +327,7 @@ export class Agent {
       search: (group) => void this.#groups.search(group),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),
       persist: (records) => this.#store.append(...records),
+      voted: () => this.#alarm.set(this.#shell.wakeAt),
       failed: (error) => this.#fail(error),
       remember: (seen) => this.#seenVotes.keep(seen),
       rememberFiles: (memory) => this.#files.keep(memory),
@@ -395,7 +396,7 @@ export class Agent {
       const isLate = boottimeMs() - this.#began > RECORD_PATIENCE;
       const { registers } = this.#shell.state;
       if (isLate || registers.get("cluster")?.known != null) this.#known.resolve();
-      this.#wakeLater();
+      this.#alarm.set(this.#shell.wakeAt);
     } catch (error) {
       this.#fail(error);
     }
@@ -405,7 +406,7 @@ export class Agent {
   #fail(error: unknown): void {
     if (this.#failed) return;
     this.#failed = true;
-    clearTimeout(this.#wake);
+    this.#alarm.close();
     void this.#abandon(error);
   }
 
@@ -417,15 +418,6 @@ export class Agent {
     await this.#groups.abandon();
     this.#watchdog.close();
     this.#ended.reject(error);
-  }
-
-  #wakeLater(): void {
-    clearTimeout(this.#wake);
-    const { keepalive } = this.#init.config.cluster;
-    const asked = this.#shell.wakeAt - boottimeMs();
-    // A timer that fires too early would find nothing due.
-    const wait = Math.min(Math.ceil(asked), Math.max(TICK_LEAST, keepalive / TICKS));
-    this.#wake = setTimeout(() => this.#dispatch({ type: "tick" }), Math.max(0, wait));
   }
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
@@ -454,7 +446,7 @@ export class Agent {
   async #close(): Promise<void> {
     if (this.#failed) return;
     this.#failed = true;
-    clearTimeout(this.#wake);
+    this.#alarm.close();
     this.health.close();
     this.#hooks.observe(this.#document(), this.#groups);
     this.#watchdog.close();

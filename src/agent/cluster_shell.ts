@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { type ClusterState, step, wakeAt } from "../cluster/cluster.ts";
+import { type ClusterState, step, tickPeriod, wakeAt } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
 import { EventQueue } from "../cluster/event_queue.ts";
 import { runsAt } from "../cluster/groups/facts.ts";
@@ -28,6 +28,8 @@ import { AgentError } from "./agent_error.ts";
 export interface ClusterPorts {
   /** Resolves when they are durable. Called again only then. */
   persist(records: readonly VoterLogRecord[]): Promise<void>;
+  /** The core has continued after a vote became durable, so `wakeAt` may have changed. */
+  voted(): void;
   /** Something that was not awaited has failed: what follows it must not happen. */
   failed(error: unknown): void;
   /** Durable by and by. */
@@ -126,7 +128,9 @@ export class ClusterShell {
 
   /** The time at which the next tick is needed. */
   get wakeAt(): number {
-    return Math.min(this.#deadline ??= wakeAt(this.state), this.#events.dueAt);
+    const { state } = this;
+    this.#deadline ??= Math.min(wakeAt(state), state.now + tickPeriod(state));
+    return Math.min(this.#deadline, this.#events.dueAt);
   }
 
   /** For how long a vote has been on its way to the disk, milliseconds. */
@@ -173,6 +177,7 @@ export class ClusterShell {
       await this.#ports.persist(records);
       this.#events.add({ type: "voted", took: this.#effects.durable() }, this.#now());
       if (!this.#running) this.#run();
+      this.#ports.voted();
     } catch (error) {
       this.#ports.failed(error);
     }

@@ -9,6 +9,7 @@ import { loadConfig } from "../config/load.ts";
 import { formatProblem } from "../config/syntax/problem.ts";
 import type { Config } from "../config/types.ts";
 import { stampOf } from "../os/disk/file_stamp.ts";
+import { every } from "../os/process/periodic.ts";
 
 /** How often the file is looked at, in milliseconds. */
 const INTERVAL = 1000;
@@ -31,7 +32,7 @@ export const UNCHANGED: FileState = { found: null, differences: NONE, problem: n
 export class ConfigFile {
   readonly #node: string;
   readonly #changed: (state: FileState) => void;
-  readonly #timer: ReturnType<typeof setInterval>;
+  readonly #stopLooking: () => void;
   #running: Config;
   #stamp: string;
   #state = UNCHANGED;
@@ -42,7 +43,7 @@ export class ConfigFile {
     this.#node = node;
     this.#changed = changed;
     this.#stamp = stampOf(running.file);
-    this.#timer = setInterval(() => this.#look(), INTERVAL);
+    this.#stopLooking = every(INTERVAL, () => this.#look());
   }
 
   /** What it holds, as last read. */
@@ -77,7 +78,7 @@ export class ConfigFile {
 
   /** Stops watching. */
   close(): void {
-    clearInterval(this.#timer);
+    this.#stopLooking();
   }
 
   #look(): void {

@@ -86,7 +86,7 @@ import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.
 import { forgetHold, handleHoldKept } from "./register/windows.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
-export { wakeAt } from "./wake.ts";
+export { tickPeriod, wakeAt } from "./wake.ts";
 
 /** Rounds of local messages within one step; more would be a loop. */
 const MAX_ROUNDS = 1000;

@@ -2,8 +2,8 @@
  * Orders effects while votes are being written to a slow disk.
  *
  * An effect that follows a `persist` is held back until the `persist` is durable, and the core
- * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, and
- * forced stops on this node.
+ * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, forced
+ * stops on this node, and the effects of groups that no waiting vote concerns.
  */
 import type { ClusterEffect } from "./protocol/events.ts";
 import type { Heartbeat, RegisterName, VoterLogRecord } from "./protocol/messages.ts";
@@ -38,6 +38,8 @@ export class EffectQueue {
   readonly #now: () => number;
   /** In order; the first one is a vote that is not durable yet, or nothing waits. */
   readonly #effects: ClusterEffect[] = [];
+  /** What each waiting effect concerns. */
+  readonly #subjects = new WeakMap<ClusterEffect, RegisterName | undefined>();
   /** Which votes at the head of the effects are being made durable, and since when. */
   #writing: { readonly votes: ReadonlySet<ClusterEffect>; readonly since: number } | null = null;
   /** The newest heartbeat that waits for votes. */
@@ -76,7 +78,11 @@ export class EffectQueue {
 
   /** Carries an effect out, or keeps it until the votes before it are durable. */
   add(effect: ClusterEffect): void {
-    const waits = this.#effects.length > 0 && !WAITS_FOR_NONE.has(effect.type);
+    if (this.#effects.length === 0 && effect.type !== "persist") return this.#carryOut(effect);
+    const subject = subjectOf(this.#state, effect);
+    this.#subjects.set(effect, subject);
+    const waits = !WAITS_FOR_NONE.has(effect.type) &&
+      (subject === undefined || subject === "cluster" || this.#holdsBack(subject));
     if (waits && endsByForce(effect)) return this.#overtake(effect);
     if (!waits && effect.type !== "persist") return this.#carryOut(effect);
     if (!waits || !isHeartbeat(effect)) this.#effects.push(effect);
@@ -113,17 +119,26 @@ export class EffectQueue {
     const votes: Extract<ClusterEffect, { type: "persist" }>[] = [];
     const blocked = new Set<RegisterName>();
     for (const effect of this.#effects) {
+      const register = this.#subjects.get(effect);
       if (effect.type === "persist") {
-        if (blocked.has("register" in effect.record ? effect.record.register : "cluster")) break;
+        if (blocked.has(register!)) break;
         votes.push(effect);
-      } else if ("group" in effect) blocked.add(groupRegister(effect.group)).add("cluster");
-      else if (effect.type !== "send") break;
+      } else if (register === "cluster") break;
+      else if (register !== undefined) blocked.add(register).add("cluster");
     }
     // Further votes must not overtake a waiting heartbeat, or a stream of them would cost the leases.
     if (this.#late !== null) this.#effects.push(this.#late);
     this.#late = null;
     this.#writing = { votes: new Set(votes), since: this.#now() };
     this.#ports.persist(votes.map(({ record }) => record));
+  }
+
+  /** Whether a vote or an effect is waiting that concerns this group or the whole cluster. */
+  #holdsBack(register: RegisterName): boolean {
+    return this.#effects.some((effect) => {
+      const subject = this.#subjects.get(effect);
+      return subject === register || subject === "cluster";
+    });
   }
 
   #carryOut(effect: PromptEffect): void {
@@ -152,16 +167,19 @@ export class EffectQueue {
    * and what no vote is needed for: whom it hears, and that it lets nobody take a group from its owner. And
    * what its replicas hold now: by that a taker judges whether its own may lack writes.
    *
-   * Who owns a group is silent, since it cannot let go of anything now; and so is whoever's disk seems to hang.
+   * A node is silent if its disk seems to hang. So is an owner whose groups all wait for the disk, because
+   * it cannot release them now.
    */
   #saysAlive({ to, frame }: Extract<ClusterEffect, { type: "send" }>): boolean {
     const { body } = frame;
     const said = this.#heartbeat;
     const { deadtime, keepalive } = this.#state.timing;
     if (said === null || body.type !== "HEARTBEAT" || this.#writing === null) return false;
-    const isOwner = Object.keys({ ...said.asks, ...body.asks }).length > 0;
     // It is over in a moment, as a rule.
-    if (isOwner || this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
+    if (this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
+    const free = Object.keys(body.asks).filter((group) => !this.#holdsBack(groupRegister(group)));
+    if (free.length === 0 && Object.keys({ ...said.asks, ...body.asks }).length > 0) return false;
+    const asked = asksMeanwhile(said, body, free);
     const { replicas, heard, grants, reservations } = body;
     // A grant must never leave without the reservations that stand against it.
     const granted = { grants, ...(reservations && { reservations }) };
@@ -170,10 +188,36 @@ export class EffectQueue {
     this.#ports.carryOut({
       type: "send",
       to,
-      frame: { ...frame, body: { ...said, replicas, heard, ...granted, voteTime } },
+      frame: { ...frame, body: { ...said, ...asked, replicas, heard, ...granted, voteTime } },
     });
     return true;
   }
+}
+
+/** The register that an effect concerns. Messages concern none, and effects on the whole node `cluster`. */
+function subjectOf({ groups }: ClusterState, effect: ClusterEffect): RegisterName | undefined {
+  if (effect.type === "send") return undefined;
+  if (effect.type === "persist") {
+    return "register" in effect.record ? effect.record.register : "cluster";
+  }
+  if ("group" in effect) return groupRegister(effect.group);
+  const volume = "volume" in effect ? effect.volume : undefined;
+  return groups.values().find(({ volumes }) => volumes.some(({ name }) => name === volume))
+    ?.register ??
+    "cluster";
+}
+
+/**
+ * The leases that a sign of life asks for: those of the last whole heartbeat that are still wanted, and
+ * those of the `free` groups. A group counts as starting until a whole heartbeat has described it.
+ */
+function asksMeanwhile(said: Heartbeat, now: Heartbeat, free: readonly string[]) {
+  const added = free.filter((group) => said.asks[group] !== now.asks[group]);
+  const asks = Object.entries(now.asks).filter(([group, epoch]) =>
+    said.asks[group] === epoch || added.includes(group)
+  );
+  const starting = [...new Set([...said.starting ?? [], ...added])];
+  return { asks: Object.fromEntries(asks), ...(starting.length > 0 && { starting }) };
 }
 
 function endsByForce(effect: ClusterEffect): effect is Ending {

@@ -11,6 +11,9 @@ import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 
+/** Regular ticks: their number in each keepalive, and their least distance in milliseconds. */
+const TICK = { perKeepalive: 4, least: 10 } as const;
+
 /** The next time, of the clock of the steps, at which the core wants a tick; Infinity: never. */
 export function wakeAt(state: ClusterState): number {
   const { timing, lastHeartbeat } = state;
@@ -31,6 +34,30 @@ export function wakeAt(state: ClusterState): number {
   }
   for (const group of state.groups.values()) groupDue(state, group, due);
   return at;
+}
+
+/**
+ * The longest time between two steps, in milliseconds. While nothing is in progress, the steps that send
+ * and receive heartbeats are enough.
+ */
+export function tickPeriod(state: ClusterState): number {
+  const { keepalive } = state.timing;
+  return Math.max(TICK.least, isAtRest(state) ? keepalive : keepalive / TICK.perKeepalive);
+}
+
+function isAtRest(state: ClusterState): boolean {
+  if (state.phase !== "running" || state.restart !== null || state.commands.length > 0) {
+    return false;
+  }
+  for (const { liveness } of state.membership.peers.values()) {
+    if (liveness !== "alive") return false;
+  }
+  for (const { attempt } of state.registers.values()) if (attempt !== null) return false;
+  for (const { phase, decision, frozenSince } of state.groups.values()) {
+    const isSteady = phase === "idle" || phase === "running" && frozenSince === null;
+    if (!isSteady || decision.action !== "none") return false;
+  }
+  return true;
 }
 
 function groupDue(state: ClusterState, group: Group, due: (time: number) => void): void {

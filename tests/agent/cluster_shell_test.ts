@@ -58,6 +58,7 @@ class Witness {
         this.batches.push(records.length);
         return new Promise((resolve) => this.#durable.push(resolve));
       },
+      voted: () => {},
       failed: (error) => this.failures.push(error),
       send: (_to, { seq, body }) => {
         this.#heard = Math.max(this.#heard, seq);

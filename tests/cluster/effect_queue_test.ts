@@ -3,12 +3,16 @@ import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
 import { EffectQueue } from "../../src/cluster/effect_queue.ts";
 import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
-import type { GroupRecord, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type {
+  GroupRecord,
+  Heartbeat,
+  VoterLogRecord,
+} from "../../src/cluster/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 
-const vote = (n = 1): ClusterEffect => ({
+const vote = (n = 1, group = "web"): ClusterEffect => ({
   type: "persist",
-  record: { kind: "promise", register: "group:web", ballot: { n, node: "b", incarnation: 1 } },
+  record: { kind: "promise", register: `group:${group}`, ballot: { n, node: "b", incarnation: 1 } },
 });
 const SUSPEND: ClusterEffect = { type: "suspend", group: "web" };
 const RESUME: ClusterEffect = { type: "resume", group: "web" };
@@ -35,16 +39,20 @@ function slowDisk() {
   });
   const clock = { now: 0 };
   const done: string[] = [];
+  const sent: Heartbeat[] = [];
   const written: VoterLogRecord[][] = [];
   const queue = new EffectQueue(state, {
-    carryOut: ({ type }) => done.push(type),
+    carryOut: (effect) => {
+      done.push(effect.type);
+      if (effect.type === "send") sent.push(effect.frame.body as Heartbeat);
+    },
     persist: (records) => written.push([...records]),
   }, () => clock.now);
   const take = (...effects: readonly ClusterEffect[]) => {
     for (const effect of effects) queue.add(effect);
     queue.drain();
   };
-  return { state, clock, done, written, queue, take };
+  return { sent, state, clock, done, written, queue, take };
 }
 
 Deno.test("a lost lease and a forced stop wait for no vote, all else does", () => {
@@ -114,11 +122,11 @@ Deno.test("an owner gives up a disk that hangs, and who owns nothing waits", () 
 Deno.test("a vote shares its sync across the effects of other groups, but not of its own", () => {
   // Breaks when many groups need a sync each, or a vote outlives a crash that the end of a lease does not.
   const { written, done, queue, take } = slowDisk();
-  take(vote(1), { ...LEASE, group: "mail" }, vote(2), LEASE, vote(3));
+  take(vote(1, "mail"), { ...RESUME, group: "mail" }, vote(2), LEASE, vote(3));
   assert.deepEqual([written.map(({ length }) => length), done], [[2], []]);
   queue.durable();
   queue.drain();
-  assert.deepEqual([written.map(({ length }) => length), done], [[2, 1], ["lease", "lease"]]);
+  assert.deepEqual([written.map(({ length }) => length), done], [[2, 1], ["resume", "lease"]]);
 });
 
 Deno.test("a stream of votes holds a heartbeat back for at most two syncs", () => {
@@ -134,4 +142,29 @@ Deno.test("a stream of votes holds a heartbeat back for at most two syncs", () =
   queue.durable();
   queue.drain();
   assert.deepEqual([done, queue.isEmpty], [["send"], false]);
+});
+
+Deno.test("a lease waits only for what concerns its own group or the whole cluster", () => {
+  const { done, take } = slowDisk();
+  take(vote(), { ...LEASE, group: "mail" });
+  assert.deepEqual(done.splice(0), ["lease"]);
+  take(vote(1, "mail"), { ...LEASE, group: "mail" });
+  take({ type: "maintenance", on: true }, { ...LEASE, group: "news" });
+  assert.deepEqual(done, []);
+});
+
+Deno.test("an owner keeps asking for the leases that do not rest on a waiting vote", () => {
+  const { state, clock, sent, take } = slowDisk();
+  const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
+  const asking = (asks: Heartbeat["asks"]) => (
+    { ...first, frame: { ...first.frame, body: { ...first.frame.body, asks } } }
+  );
+  take(asking({ mail: 1, gone: 1 }), vote());
+  clock.now = DEADTIME / 2;
+  take(asking({ mail: 1, news: 1, web: 1 }));
+  assert.deepEqual([sent[1]!.asks, sent[1]!.starting], [{ mail: 1, news: 1 }, ["news"]]);
+  take(asking({ web: 1 }));
+  clock.now = DEADTIME + 1;
+  take(asking({ mail: 1 }));
+  assert.equal(sent.length, 2, "it is silent if all its groups wait, or if its disk hangs");
 });

@@ -251,8 +251,9 @@ Deno.test("a cleanup ends bans and searches although a new era has reset its cou
   assert.ok(runsAndStays(world, ["app"], 5 * DEADTIME));
   submit(world, "b", cleanup);
   const group = world.node("b").state!.groups.get("app")!;
-  world.delay = [20, 20];
-  world.until("b searches", () => group.search !== null, DEADTIME);
+  let hasSearched = false;
+  world.watch = () => void (hasSearched ||= group.search !== null);
+  world.until("b searches", () => hasSearched, DEADTIME);
   assert.equal(group.failed, null);
 });
 

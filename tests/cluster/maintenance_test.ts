@@ -173,7 +173,8 @@ Deno.test("a search that never ends delays the start for a limited time, and is 
   slowSearch(world, "b");
   assert.equal(ask(world, "a", OFF), null);
   world.until("a serves", () => world.owner() === "a", 7 * DEADTIME);
-  assert.ok(hasNoted(world, "a", "search-overdue"));
+  // Both nodes have the same limit, and either may reach it first.
+  assert.ok(["a", "b"].some((node) => hasNoted(world, node, "search-overdue")));
 });
 
 Deno.test("a node that dies during its search delays the start by one deadtime", () => {

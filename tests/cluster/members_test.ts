@@ -302,8 +302,8 @@ Deno.test("grants of another epoch give no lease", () => {
   assert.ok(owner.effects.some(({ type }) => type === "resume"));
 });
 
-Deno.test("the lease of a take is dated at the sending of its ACCEPT, not at its answers", () => {
-  // Otherwise a slow answer would lengthen the lease beyond the voters' refusal.
+/** How long after the sending of its ACCEPT the first lease of a take ends; null if there is none. */
+function leaseOfTake(delay: number): number | null {
   const owner = new Owner();
   const first = () =>
     owner.effects.flatMap((effect) => effect.type === "lease" ? [effect.until] : [])[0];
@@ -316,10 +316,21 @@ Deno.test("the lease of a take is dated at the sending of its ACCEPT, not at its
   const sent = owner.now;
   // The voters' grants would give a lease by themselves.
   owner.grantedEpoch = 7;
-  owner.pass(DEADTIME / 2);
+  owner.pass(delay);
   owner.holding = false;
   for (const answer of owner.held) answer();
-  assert.ok(first()! > sent && first()! <= sent + 0.8 * DEADTIME, `${first()! - sent} ms`);
+  return first() === undefined ? null : first()! - sent;
+}
+
+Deno.test("the lease of a take is dated at the sending of its ACCEPT, not at its answers", () => {
+  // Otherwise a slow answer would lengthen the lease beyond the voters' refusal.
+  const lease = leaseOfTake(DEADTIME / 10)!;
+  assert.ok(lease > 0 && lease <= 0.8 * DEADTIME, `${lease} ms`);
+  assert.equal(
+    leaseOfTake(DEADTIME / 2),
+    null,
+    "a group must not start just before its lease ends",
+  );
 });
 
 Deno.test("a half-made take that the others refuse is left out by the owner that holds the lease", () => {

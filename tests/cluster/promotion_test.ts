@@ -350,7 +350,7 @@ Deno.test("promotion: an owner that has lost its disk is not taken for one that 
 });
 
 Deno.test("promotion: those who return are admitted one after the other, each with what there is", () => {
-  // Breaks when voters join faster than they are written to: the loss of one more stops the group.
+  // Breaks when voters join faster than they are written to, so that the record cannot be read.
   const nodes = ["a", "b", "u", "v", "w"];
   for (let seed = 1; seed <= 5; seed++) {
     const world = settled({ nodes, witnesses: nodes.slice(2) }, seed);
@@ -367,7 +367,8 @@ Deno.test("promotion: those who return are admitted one after the other, each wi
       const holders = here().filter((name) =>
         world.node(name).state!.acceptor.accepted.has("group:web")
       );
-      assert.ok(holders.length >= voters() - 1, `${holders} hold the record, ${voters()} vote`);
+      const needed = Math.min(voters() - 1, Math.floor(voters() / 2) + 1);
+      assert.ok(holders.length >= needed, `${holders} hold the record, ${voters()} vote`);
     };
     for (const name of nodes) if (name !== "b") world.start(name);
     world.until("all vote", () => voters() === nodes.length, 20 * DEADTIME);

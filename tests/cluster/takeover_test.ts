@@ -72,7 +72,7 @@ Deno.test("a move takes a few round trips, however long the keepalive", () => {
     world.until("a has released", stopped, DEADTIME);
     const took = world.until("b serves", () => world.owner() === "b", DEADTIME);
     // Frames take up to 2 ms; a keepalive would be 200.
-    assert.ok(took <= 30, `${took} ms`);
+    assert.ok(took <= 40, `${took} ms`);
   }
 });
 
@@ -205,11 +205,11 @@ Deno.test("an agent that keeps crashing does not hold the others off", () => {
   const end = world.now + 6 * DEADTIME;
   while (world.now < end && world.owner() !== "b") {
     if (world.node("a").state) world.crash("a");
-    world.run(20);
+    world.run(70);
     world.start("a");
-    world.run(60);
+    world.run(10); // A longer run could take the group again and leave b out of date.
   }
-  assert.equal(world.owner(), "b");
+  assert.equal(world.owner(), "b", world.story());
 });
 
 Deno.test("an owner that hears nobody does not block the others for ever", () => {

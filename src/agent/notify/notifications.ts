@@ -89,7 +89,7 @@ export class Notifications {
     const moves = (known < 0 ? recent : recent.slice(0, known)).toReversed();
     this.#lastMove = recent[0];
     this.#seen = { ...health, quorum: quorum.have, moves: [] };
-    this.#timer ??= setInterval(() => this.#step(), TICK);
+    if (this.#channels.length > 0) this.#timer ??= setInterval(() => this.#step(), TICK);
     this.#step(moves);
   }
 

@@ -395,5 +395,7 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
   if (group.epoch !== record.epoch || !isServing(group)) return;
   // Only a grant in a heartbeat comes with the reservations that stand against it.
   if (filesDiffer(state)) return;
+  // After slow votes, the group would start under a lease that is nearly over.
+  if (state.now - acceptSentAt > state.timing.lease / 4) return;
   for (const node of accepted) addVote(state, group, node, acceptSentAt, 0);
 }

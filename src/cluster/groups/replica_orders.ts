@@ -43,6 +43,12 @@ function recallTake({ acceptor, replicas, self }: ClusterState, group: Group): C
 /** Takes a replica out of use if its disk is a copy of another node's disk. */
 function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
   const { self, replicas } = state;
+  const isShared = ({ name }: { name: string }) =>
+    state.membership.peers.values().some(({ heartbeat }) =>
+      replicas.has(name) && heartbeat?.replicas[name]?.replicaId === replicas.get(name)!.replicaId
+    );
+  // This is asked for every group in every step, and a copy is rare.
+  if (!group.volumes.some(isShared)) return [];
   const record = knownGroup(state, group);
   const peers = [...state.membership.peers.values()].map(({ node, incarnation, heartbeat }) => ({
     node,

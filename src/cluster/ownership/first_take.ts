@@ -61,7 +61,7 @@ export function firstTake(input: OwnershipInput): Decision {
     );
   }
   // No client waits yet, and a group that begins on the wrong node stays there: a busy disk is waited for.
-  if (rank > 0 && input.waitedFor < rank * input.delayPerRank + input.settleTime) {
+  if (rank > 0 && input.waitedFor < rank * input.delayPerRank + 3 * input.settleTime) {
     const waits = wait("after-you", `Waiting for ${first}, which has priority, to start the group`);
     return { ...waits, to: first, waitsFor: first };
   }

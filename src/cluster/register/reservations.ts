@@ -32,13 +32,41 @@ export function fileOf(state: ClusterState, node: string): NodeFile | null {
   return config === undefined || layout === undefined ? null : { node, config, layout };
 }
 
+interface Index {
+  readonly byGroup: ReadonlyMap<string, readonly KeptReservation[]>;
+  /** By the hash of a file. */
+  readonly ofOtherFiles: Map<string, readonly KeptReservation[]>;
+}
+
+/** The list is searched for every group in every step. It is only ever replaced as a whole. */
+const INDEXES = new WeakMap<readonly KeptReservation[], Index>();
+
+function indexOf(list: readonly KeptReservation[]): Index {
+  let index = INDEXES.get(list);
+  if (index === undefined) {
+    index = { byGroup: Map.groupBy(list, ({ group }) => group), ofOtherFiles: new Map() };
+    INDEXES.set(list, index);
+  }
+  return index;
+}
+
+/** Only reservations that were made under another file can conflict with a file. */
+function ofOtherFiles(
+  { acceptor }: ClusterState,
+  { config }: NodeFile,
+): readonly KeptReservation[] {
+  const known = indexOf(acceptor.reservations).ofOtherFiles;
+  return known.get(config) ??
+    known.set(config, acceptor.reservations.filter((each) => each.config !== config)).get(config)!;
+}
+
 /** Reserves a group's resources for its owner, for as long as the voter's window is open. */
 export function reserve(state: ClusterState, group: string, node: string, until: number): void {
   const file = fileOf(state, node);
   if (file === null || !Object.hasOwn(file.layout, group)) return;
   const { acceptor } = state;
-  const newest = acceptor.reservations.findLast((each) =>
-    each.group === group && each.node === node
+  const newest = indexOf(acceptor.reservations).byGroup.get(group)?.findLast((each) =>
+    each.node === node
   );
   if (newest?.config === file.config) {
     newest.until = Math.max(newest.until, until);
@@ -110,7 +138,7 @@ export function conflictingReservation(
   if (file === null) return null;
   const conflicts = (each: Reservation) =>
     sharedResource(each, file, group) !== undefined && each.node !== file.node;
-  const own = state.acceptor.reservations.find((each) => conflicts(each) && isActive(state, each));
+  const own = ofOtherFiles(state, file).find((each) => conflicts(each) && isActive(state, each));
   if (own !== undefined) return own;
   for (const peer of state.membership.peers.values()) {
     const told = isAlive(peer) ? peer.heartbeat?.reservations?.find(conflicts) : undefined;

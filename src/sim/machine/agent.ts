@@ -2,7 +2,13 @@
  * The agent of a simulated machine: the production cluster core and volume, connected as in the
  * daemon. Effects are carried out in order, and the events that they cause are queued.
  */
-import { type ClusterState, createCluster, step, wakeAt } from "../../cluster/cluster.ts";
+import {
+  type ClusterState,
+  createCluster,
+  step,
+  tickPeriod,
+  wakeAt,
+} from "../../cluster/cluster.ts";
 import { EventQueue } from "../../cluster/event_queue.ts";
 import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
 import { lineageOf } from "../../cluster/groups/facts.ts";
@@ -19,9 +25,6 @@ import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
 import { VolumeShell } from "./volume_shell.ts";
-
-/** The core is ticked so often in a keepalive. */
-const TICKS = 4;
 
 /** A simulated agent: cluster core, volumes and groups of one run. */
 export class Agent {
@@ -158,7 +161,7 @@ export class Agent {
   #wakeLater(): void {
     const { machine } = this;
     const { world, rate } = machine;
-    const period = Math.max(10, world.config.cluster.keepalive / TICKS);
+    const period = tickPeriod(this.state);
     const asked = Math.max(0, Math.min(wakeAt(this.state), this.#queue.dueAt) - machine.now);
     // Timers fire late, by a little.
     const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
