@@ -156,3 +156,23 @@ Deno.test("a group does not displace a rival or a more important partner for a b
     assert.equal(logged(world, "start"), 4);
   }
 });
+
+Deno.test("a move is refused if the check of a more important partner would undo it", () => {
+  const world = settled(tied({ web: { checks }, app: { togetherWith: ["web"] } }));
+  const move = () => execute(world, "w", { type: "move", group: "app", to: "b" });
+  fail(world, "b", "proxy");
+  world.run(DEADTIME);
+  assert.match(move() ?? "", /a check of group web fails on b/);
+  assert.equal(logged(world, "start"), 2);
+  assert.equal(execute(world, "w", { type: "stop", group: "web" }), null);
+  assert.equal(move(), null);
+});
+
+Deno.test("the checks of a stopped group do not decide the fencing race", () => {
+  const world = settled(tied({ app: { checks } }, MODES.fencing));
+  assert.equal(execute(world, "a", { type: "stop", group: "app" }), null);
+  fail(world, "a", "link");
+  world.run(DEADTIME);
+  world.cut("a", ["b"]);
+  assert.equal(places(world), "a -");
+});

@@ -6,6 +6,7 @@ import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { assertRuns, holders, rollOut } from "./file_edits.ts";
 import { execute, logged, MODES } from "./operator.ts";
+import { LOW, Powered, SHARED } from "./powered.ts";
 import { places, settled, tied } from "./tied_world.ts";
 
 /** Group proxy runs everywhere. */
@@ -103,4 +104,28 @@ Deno.test("a lost node that had an instance can be removed from the cluster", ()
   rollOut(world, config, ["w", "b", "a"]);
   assertRuns(world, config, "after the restarts");
   assert.equal(world.view("a").quorum.expected, 3);
+});
+
+Deno.test("an instance does not win the fencing race for a node whose group has failed", () => {
+  const world = settled(spread({}, MODES.fencing));
+  world.cut("a", ["b"]);
+  world.event("a", { type: "failed", group: "web", reason: "the service has died" });
+  assert.equal(places(world), "b - b");
+});
+
+Deno.test("a node that has only an instance shuts down before the active node", () => {
+  for (const [active, passive] of [["a", "b"], ["b", "a"]] as const) {
+    for (const [mode, shape] of Object.entries(MODES)) {
+      const site = new Powered(
+        spread({ web: { prefer: [active], after: ["proxy"] } }, { ...shape, volume: true }),
+        SHARED,
+      );
+      site.set("U", LOW, 2 * DEADTIME);
+      assert.deepEqual([...site.endings.keys()].slice(0, 2), [passive, active], mode);
+      assert.deepEqual(
+        ["start", "fence", "shrink", "lease-lost"].map((rule) => logged(site.world, rule)),
+        [3, 0, 0, 0],
+      );
+    }
+  }
 });

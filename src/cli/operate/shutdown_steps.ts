@@ -1,4 +1,5 @@
 /** Describes what `bascule shutdown` is going to do, from the status document alone. */
+import { isActiveNode } from "../../status/health/survey.ts";
 import type { ShutdownAction } from "../../cluster/protocol/shutdown_plan.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 
@@ -40,7 +41,7 @@ export function shutdownSteps(
   );
   const groups = status.groups.filter(({ owner }) => nodes.some(({ name }) => name === owner));
   const rank = ({ name, role }: StatusDocument["nodes"][number]) =>
-    role === "witness" ? 2 : groups.some(({ owner }) => owner === name) ? 1 : 0;
+    role === "witness" ? 2 : isActiveNode(groups, name) ? 1 : 0;
   const steps = [
     ...(awaitsResync ? laggingReplicas(status) : []).map(({ volume, node }) =>
       `Wait until the replica of volume ${volume} on ${node} is in sync.`

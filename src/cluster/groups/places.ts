@@ -45,7 +45,7 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   if (at === undefined) {
     // A move must not bring groups back to the node that they have just left for a better one.
     const isBest = claim.wanted !== undefined && claim.wanted === able[0] &&
-      !failsLeader(state, group, claim.wanted);
+      failingLeader(state, group, claim.wanted) === null;
     return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
   }
   const facts = factsOf(input, at);
@@ -62,12 +62,14 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
   return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
 }
 
-/** Whether the first of a group's partners has better check results on its best node than on `node`. */
-function failsLeader(state: ClusterState, { ties }: Group, node: string): boolean {
-  const leader = ties.placed.find((name) => ties.partners.includes(name))!;
+/** The first of a placed group's partners, if its checks rate `node` below its best node. */
+export function failingLeader(state: ClusterState, { ties }: Group, node: string): string | null {
+  const leader = ties.placed.find((name) =>
+    ties.partners.includes(name) && !knownGroup(state, state.groups.get(name)!)?.stopped
+  )!;
   const input = gatherFacts(state, state.groups.get(leader)!);
   const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
-  return penaltyOn(ableNodes(input)[0]) < penaltyOn(node);
+  return penaltyOn(ableNodes(input)[0]) < penaltyOn(node) ? leader : null;
 }
 
 /** Whether nothing is known of its record yet. */

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { isInstance } from "../../config/ties/instances.ts";
 import type { Heartbeat } from "../protocol/messages.ts";
 import { type ShutdownPlan, TURN } from "../protocol/shutdown_plan.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
@@ -20,7 +21,9 @@ const FOLLOWS_WITHIN = 2;
 /** Announces the shutdown. The groups then stop automatically, see `lifecycle.ts`. */
 export function beginShutdown(state: ClusterState, plan: ShutdownPlan | null = null): void {
   const { self: { node }, config, groups } = state;
-  const isActive = [...groups.values()].some(({ phase }) => phase !== "idle");
+  const isActive = [...groups.values()].some(({ phase, config }) =>
+    phase !== "idle" && !isInstance(config.name)
+  );
   const isWitness = config.nodes.some(({ name, witness }) => name === node && witness);
   const turn = isWitness ? TURN.witness : isActive ? TURN.active : TURN.passive;
   if (state.shutdown === null) {

@@ -5,7 +5,7 @@
  */
 import { startTimeOf, stopTimeOf } from "../groups/stop_time.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
-import { isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
+import { failingLeader, isPlaced, placesAround, tieAgainst, withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import {
   factsOf,
@@ -299,7 +299,7 @@ function move(
       return refuse(state, pending, error);
     }
     const now = ranked.find(({ node }) => node === owner);
-    const worse = now === undefined ? null : whyWorse(state, name, chosen, now);
+    const worse = now === undefined ? null : whyWorse(state, group, chosen, now);
     if (worse !== null) return { done: true, error: worse };
     // No node holds that against itself, but the owner does, and would never let go.
     const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
@@ -369,12 +369,17 @@ function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Pr
 }
 
 /** Why the ranking would not leave a group on `to`, or null if it would. */
-function whyWorse(state: ClusterState, group: string, to: Ranked, from: Ranked): string | null {
+function whyWorse(state: ClusterState, moved: Group, to: Ranked, from: Ranked): string | null {
+  const group = moved.config.name;
+  const leader = to !== from && isPlaced(state, moved)
+    ? failingLeader(state, moved, to.node)
+    : null;
   const loss = (to.penalty ?? 0) - (from.penalty ?? 0);
   const lead = (to.reaches ?? 0) - (from.reaches ?? 0) - loss;
-  if (lead < 0 && loss > 0) {
-    return `a check of group ${group} fails on ${to.node}, so the group would move back. Run ` +
-      `"bascule explain ${group}" for details`;
+  const failing = lead < 0 && loss > 0 ? group : leader;
+  if (failing !== null) {
+    return `a check of group ${failing} fails on ${to.node}, so the group would move back. Run ` +
+      `"bascule explain ${failing}" for details`;
   }
   if (lead < 0) {
     return `${to.node} reaches ${to.reaches ?? 0} ping targets of group ${group} and ` +

@@ -47,9 +47,12 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   const peerOwns = theirs.some(isMovable) ||
     !Object.keys(peer.heartbeat?.asks ?? {}).every(isInstance);
   const turn = held.some(isMovable) ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
+  const movable = groups.filter((group) => isMovable(group) && !knownGroup(state, group)?.stopped);
+  const servesOnlyInstances = !groups.every(isMovable) && movable.length > 0 &&
+    !movable.some((group) => isServing(group) && !isLeaving(group) || wouldTake(state, group));
   // A peer that is heard takes this node for dead, and will act on that if it can serve.
   const servesWorse = !serves || isAlive(peer) || hasLostNetwork(state, peer) ||
-    groups.some((group) => ratesWorse(state, group, peer));
+    servesOnlyInstances || movable.some((group) => ratesWorse(state, group, peer));
   const handicap = (servesWorse ? HANDICAP.servesWorse : 0) + (lacksData ? HANDICAP.lacksData : 0);
   const since = isAlive(peer) ? peer.answeredAt : peer.lastHeard;
   return since + timing.deadtime + (turn + handicap) * config.cluster.fenceDelay;
