@@ -1,6 +1,6 @@
 /** Named checks with real commands and interfaces. */
 import assert from "node:assert/strict";
-import { Checker } from "../../src/agent/network/checker.ts";
+import { Checker, type CheckerEvents } from "../../src/agent/network/checker.ts";
 import type { CheckConfig } from "../../src/config/check_types.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
 
@@ -9,13 +9,20 @@ const BASE = { name: "c", interval: 10, rise: 1, fall: 1, invert: false };
 const UNSANITIZED = { sanitizeOps: false, sanitizeResources: false };
 
 /** Runs a check until its result has changed `count` times, and returns these changes. */
-async function changesOf(check: CheckConfig, count = 1): Promise<string> {
+async function changesOf(
+  check: CheckConfig,
+  count = 1,
+  events: Partial<CheckerEvents> = {},
+): Promise<string> {
   const changes: string[] = [];
   const enough = new AbortController();
   const checker = new Checker("a", {
     runs: () => false,
+    expects: () => false,
+    isReliedOn: () => false,
     results: () => {},
     changed: (_, passes, detail) => changes.push(`${passes} ${detail}`) === count && enough.abort(),
+    ...events,
   });
   checker.follow([check]);
   await pause(30_000, enough.signal);
@@ -49,4 +56,27 @@ Deno.test("an interface check uses the name for its own node, and can be inverte
     await changesOf({ ...BASE, interface: "lo", invert: true }),
     "false interface lo has a carrier",
   );
+});
+
+Deno.test(
+  "the first failure waits for fall if a running group depends on the check",
+  UNSANITIZED,
+  async () => {
+    const file = Deno.makeTempFileSync();
+    const command = ["/bin/sh", "-c", "echo >>$0; wc -l <$0; exit 1", file];
+    const check = { ...BASE, command, timeout: 20_000, fall: 3 };
+    const changes = await changesOf(check, 1, { isReliedOn: () => true });
+    Deno.removeSync(file);
+    assert.match(changes, /^false .*code 1: 3$/);
+  },
+);
+
+Deno.test("a check keeps its result while its running instance enters a new epoch", async () => {
+  const answers = [true, true, null, null, true, true];
+  const runs = () => answers.length > 0 && answers.shift()!;
+  assert.equal(
+    await changesOf({ ...BASE, instance: "p" }, 1, { runs }),
+    "false p@a is not running",
+  );
+  assert.deepEqual(answers, []);
 });

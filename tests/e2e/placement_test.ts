@@ -90,7 +90,11 @@ e2eTest(
       );
       assert.equal(await run("start", "proxy"), "proxy is running on alpha, beta\n");
       await untilRunning(cluster, "alpha alpha beta beta");
-      assert.equal(await run("restart", "proxy"), "proxy was restarted on beta\n");
+      assert.equal(
+        await run("restart", "proxy"),
+        "proxy@beta was restarted on beta\n" +
+          "The other instances were not restarted. To restart them, run this command on alpha\n",
+      );
 
       const stopped = beta.journal().filter(({ rule, group }) =>
         rule === "stop" && group === "batch"
@@ -110,5 +114,28 @@ e2eTest(
         ),
         ["batch"],
       );
+    }),
+);
+
+e2eTest(
+  "a push that adds an instance and requires it does not stop a running group",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { alpha } = cluster;
+      await cluster.start();
+      const added = `checks = ["proxy"]
+      [checks.proxy]
+      instance = "proxy"
+      [groups.proxy]
+      everywhere = true
+      resources = [{ kind = "process", name = "proxy", command = ["/bin/sleep", "999"] }]`;
+      Deno.writeTextFileSync(cluster.configuration, added, { append: true });
+      await must(alpha.command("config", "push"));
+      await cluster.until(
+        "the check passes",
+        async () => (await alpha.status())?.nodes[0]?.checks?.["proxy"] === true,
+      );
+      assert.deepEqual(alpha.journal().filter(({ rule }) => rule === "check-required"), []);
     }),
 );

@@ -14,6 +14,10 @@ export interface CheckerEvents {
   results(results: Results): void;
   /** Whether a group runs on this node, or null while it is being adopted or started. */
   runs(group: string): boolean | null;
+  /** Whether this node is expected to start a group that is not running. */
+  expects(group: string): boolean;
+  /** Whether a group that depends on a check is running on this node. */
+  isReliedOn(check: string): boolean;
   /** A check has begun to fail, or passes again. */
   changed(name: string, passes: boolean, detail: string): void;
 }
@@ -71,8 +75,10 @@ export class Checker {
       if (signal.aborted) return;
       const [before, passes] = [this.#passes.get(name), succeeded !== invert];
       contrary = passes === before ? 0 : contrary + 1;
-      // The first result counts immediately, because the node takes no group without one.
-      if (before === undefined || contrary >= (passes ? rise : fall)) {
+      // The node takes no group without a result, so the first one counts immediately, unless a
+      // single failure would then stop a running group.
+      const isFirst = before === undefined && (passes || !this.#events.isReliedOn(name));
+      if (isFirst || contrary >= (passes ? rise : fall)) {
         contrary = 0;
         this.#passes.set(name, passes);
         if (passes !== (before ?? true)) this.#events.changed(name, passes, detail);
@@ -89,9 +95,14 @@ export class Checker {
       return () => carrierOf(typeof named === "string" ? named : named[this.#node]!);
     }
     const name = instanceName(check.instance, this.#node);
+    // A failure would stop healthy groups while a restarted agent adopts the instance, or after a
+    // push that adds the instance together with its check.
+    const isUndecided = () =>
+      this.#events.runs(name) === null ||
+      !this.#passes.has(check.name) && this.#events.isReliedOn(check.name) &&
+        this.#events.expects(name);
     return async () => {
-      // A failure during the adoption would move groups away from an agent that restarts in place.
-      while (this.#events.runs(name) === null && !this.#passes.has(check.name) && !signal.aborted) {
+      while (isUndecided() && !signal.aborted) {
         await pause(check.interval, signal);
       }
       const succeeded = this.#events.runs(name) === true;

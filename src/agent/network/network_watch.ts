@@ -15,8 +15,9 @@ import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
 import { Checker } from "./checker.ts";
-import { checksOn, type Results } from "../../config/ties/check_results.ts";
-import { isAdoptable, isStarting } from "../../cluster/state/group_state.ts";
+import { checksOn, ratingOf, type Results } from "../../config/ties/check_results.ts";
+import { knownGroup } from "../../cluster/state/cluster_state.ts";
+import { isAdoptable, isServing, isStarting } from "../../cluster/state/group_state.ts";
 
 /** What the watch needs of the agent. */
 export interface NetworkPorts {
@@ -34,7 +35,7 @@ export class NetworkWatch {
   readonly #pinger: Pinger;
   readonly #checker: Checker;
   readonly #upses: UpsWatch;
-  #groups: ClusterState["groups"] | null = null;
+  #state: ClusterState | null = null;
   #carrierCheckedAt = -Infinity;
 
   /** Checks nothing before `follow`. */
@@ -52,10 +53,16 @@ export class NetworkWatch {
     this.#checker = new Checker(ports.node, {
       results: report("checks"),
       runs: (name) => {
-        const group = this.#groups?.get(name);
-        const isOpen = this.#groups === null || group && (isAdoptable(group) || isStarting(group));
+        const group = this.#state?.groups.get(name);
+        const isOpen = this.#state === null || group && (isAdoptable(group) || isStarting(group));
         return isOpen ? null : group?.phase === "running" && group.leaving === null;
       },
+      expects: (name) => this.#state !== null && isExpected(this.#state, name),
+      isReliedOn: (check) =>
+        [...this.#state?.groups.values() ?? []].some((group) =>
+          (isServing(group) || isAdoptable(group)) &&
+          group.config.checks?.some(({ name, weight }) => name === check && weight !== 0)
+        ),
       changed: (name, passes, detail) => {
         if (passes) ports.note("info", "check-up", `Check ${name} passes on ${ports.node} again`);
         else ports.note("warning", "check-down", `Check ${name} fails on ${ports.node}: ${detail}`);
@@ -80,10 +87,9 @@ export class NetworkWatch {
   }
 
   /** Called after each step of the core. */
-  look(
-    { config, membership, timing, now, self, fencing, quorumSince, groups }: ClusterState,
-  ): void {
-    this.#groups = groups;
+  look(state: ClusterState): void {
+    const { config, membership, timing, now, self, fencing, quorumSince } = state;
+    this.#state = state;
     if (config.cluster.quorum !== "fencing") return;
     const isLate = [...membership.peers.values()].some(({ liveness }) => liveness === "late");
     this.#pinger.hurry(isLate ? timing.deadtime - timing.warntime : Infinity);
@@ -114,4 +120,11 @@ function hasCarrier({ groups }: Config, node: string): boolean {
       return false;
     }
   });
+}
+
+/** Whether an instance of this node is idle although it is not stopped, banned or ineligible. */
+function isExpected(state: ClusterState, name: string): boolean {
+  const group = state.groups.get(name);
+  return group?.phase === "idle" && group.failed === null && !knownGroup(state, group)?.stopped &&
+    ratingOf(group.config, state.reach).failed === undefined;
 }

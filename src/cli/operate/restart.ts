@@ -9,6 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { AgentRefused, request } from "../../status/client.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
@@ -23,7 +24,15 @@ import { printLine } from "../base/output.ts";
 /** Milliseconds for which the new run is waited for, and between two looks. */
 const PATIENCE = 60_000;
 const LOOK = 100;
-const TROUBLE = ["not-adopted", "restart", "failed", "deposed", "guard-ended"];
+const TROUBLE = [
+  "not-adopted",
+  "restart",
+  "failed",
+  "deposed",
+  "guard-ended",
+  "check-required",
+  "check-score",
+];
 
 /** The command `restart`. */
 export const restartCommand = defineCommand(
@@ -67,7 +76,7 @@ export async function runRestart(
       explainAge,
     );
   if (group !== undefined) {
-    printLine(`${resource ?? group} was restarted on ${before.node}`);
+    reportGroup(before, group, resource);
     return EXIT.done;
   }
   const own = before.groups.filter(({ owner, state }) =>
@@ -91,6 +100,20 @@ export async function runRestart(
     printLine(`${name} kept running`);
   }
   return EXIT.done;
+}
+
+function reportGroup({ node, groups }: StatusDocument, group: string, resource?: string): void {
+  const name = groupMeantOn(groups, group, node)?.name ?? group;
+  printLine(`${resource ?? name} was restarted on ${node}`);
+  const others = groupsMeant(groups, group).filter((each) =>
+    each.name !== name && each.state === "running"
+  ).map(({ owner }) => owner);
+  if (others.length === 0) return;
+  printLine(
+    `The other instances were not restarted. To restart them, run this command on ${
+      others.join(", ")
+    }`,
+  );
 }
 
 function explainAge(error: Error): never {
