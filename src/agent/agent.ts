@@ -164,7 +164,7 @@ export class Agent {
       this.#file = new ConfigFile(config, node.name, (file) => this.#fileChanged(file));
       this.#requests = new Requests({
         ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
-        fences: this.#fences,
+        ...{ fences: this.#fences, hooks: this.#hooks, network: this.#network },
         file: () => this.readFile(),
         parked: () => this.#ended.resolve("parked"),
         event: (event) => this.#dispatch(event),

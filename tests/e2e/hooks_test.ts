@@ -1,7 +1,7 @@
 /** Hooks follow the roles and the problems of real agents, and never delay them. */
 import assert from "node:assert/strict";
 import { type Cluster, DEADTIME, withCluster } from "./cluster.ts";
-import { e2eTest, must } from "./network.ts";
+import { e2eTest, must, run } from "./network.ts";
 
 /** Starts the cluster with hooks, and returns functions that read what they have recorded. */
 async function start(cluster: Cluster) {
@@ -30,11 +30,11 @@ async function start(cluster: Cluster) {
 }
 
 e2eTest(
-  "a restart repeats no hook, and a pushed hook runs and can fail",
-  [],
+  "a restart repeats only unfinished hooks, and a pushed hook runs and can fail",
+  ["pgrep"],
   () =>
     withCluster({}, async (cluster) => {
-      const { alpha, witness } = cluster;
+      const { alpha, beta, witness } = cluster;
       // A loaded machine can need several seconds for a restart in place.
       cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
       const { told } = await start(cluster);
@@ -51,6 +51,14 @@ e2eTest(
           id === "hook-failed:alpha:slow"
         ) === true);
       assert.equal(told("alpha web"), first, "neither a restart nor a push repeats a hook");
+
+      const hanging = async () =>
+        (await run(["pgrep", "-xP", `${beta.pid}`, "sleep"])).stdout;
+      const before = await hanging();
+      await must(beta.command("restart"));
+      await cluster.until("the hook runs again", async () =>
+        !["", before].includes(await hanging()));
+      assert.match(await hanging(), /^\d+\n$/, "the first run has ended");
     }),
 );
 

@@ -31,6 +31,7 @@ export class Hooks {
   readonly #working = new Set<Promise<void>>();
   readonly #results = new Map<string, HookStatus>();
   readonly #closing = new AbortController();
+  #isInterrupted = false;
   #config: Config;
   #hooks: readonly HookConfig[] = [];
 
@@ -75,6 +76,13 @@ export class Hooks {
     await Promise.all(this.#working);
   }
 
+  /** Kills the running hooks before a restart in place. The restarted agent repeats them. */
+  async interrupt(): Promise<void> {
+    this.#isInterrupted = true;
+    this.#closing.abort("the agent is restarting");
+    await Promise.all(this.#working);
+  }
+
   #hookOf({ hook, event }: Call): HookConfig | undefined {
     return this.#hooks.find(({ name, on }) => name === hook && on.includes(event));
   }
@@ -99,7 +107,11 @@ export class Hooks {
       const hook = this.#hookOf(call);
       // A late hook must not claim something that another node has claimed since.
       const isStale = call.event === "active" && !this.#triggers.told.includes(call);
-      if (hook !== undefined && !isStale) this.#report(call, await this.#run(hook, call));
+      if (hook !== undefined && !isStale) {
+        const failure = await this.#run(hook, call);
+        if (this.#isInterrupted && failure !== null) return;
+        this.#report(call, failure);
+      }
       queue.shift();
       this.#store();
     }

@@ -32,6 +32,8 @@ export interface RestartParts {
   readonly groups: Groups;
   readonly volumes: Volumes;
   readonly program: Program;
+  readonly hooks: { interrupt(): Promise<void> };
+  readonly network: { close(): void };
   /** The configuration file, read now. */
   readonly file: () => FileState;
   /** Resolves to null when the voters hold the groups, else to why not. */
@@ -116,7 +118,9 @@ function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): bo
   );
 }
 
-async function park({ volumes }: RestartParts): Promise<void> {
+async function park({ volumes, hooks, network }: RestartParts): Promise<void> {
   const late = new Promise((resolve) => setTimeout(resolve, PARK));
-  await Promise.race([volumes.park().catch(() => {}), late]);
+  // The new program would not know the commands of checks and hooks, nor enforce their timeouts.
+  network.close();
+  await Promise.race([Promise.allSettled([volumes.park(), hooks.interrupt()]), late]);
 }
