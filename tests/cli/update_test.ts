@@ -25,6 +25,8 @@ class Model {
   broken = "";
   /** The number of looks after which the group fails on node2. */
   lifetime = Infinity;
+  /** Whether a required check ends that lifetime, instead of a resource. */
+  failsCheck = false;
   failed: Record<string, string> = {};
   progress: Progress = { began: "", done: [], current: null };
 
@@ -50,7 +52,7 @@ class Model {
   #tick(): void {
     this.time++;
     if (this.owner === "node2" && --this.lifetime === 0) {
-      [this.owner, this.failed] = ["", { node2: "exit 1" }];
+      [this.owner, this.failed] = ["", this.failsCheck ? {} : { node2: "exit 1" }];
     }
     this.resync = Math.max(0, this.resync - 1);
     for (const [node, left] of this.down) {
@@ -75,11 +77,13 @@ class Model {
         name,
         role: name === "witness" ? name : "data",
         state: state(name),
+        checks: { proxy: !(this.failsCheck && this.owner === "") },
       })),
       groups: [{
         name: "web",
         owner: this.owner,
         failed: this.failed,
+        checks: [{ name: "proxy" }],
         candidates: ["node1", "node2"].map((node) => ({
           node,
           against: this.failed[node] ?? null,
@@ -219,4 +223,12 @@ Deno.test("a group that fails soon after the switchover returns to the unchanged
   await assert.rejects(model.run(), /node1 has left standby mode.*failed on node2/);
   assert.equal(model.owner, "node1");
   assert.ok(!model.log.includes("run node1"), model.log.join());
+});
+
+Deno.test("a group whose required check fails on the updated node returns to the unchanged node", async () => {
+  const model = new Model("witness");
+  model.progress = { ...model.progress, done: ["witness"] };
+  [model.lifetime, model.failsCheck] = [4, true];
+  await assert.rejects(model.run(), /node1 has left standby mode/);
+  assert.equal(model.owner, "node1");
 });

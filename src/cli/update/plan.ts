@@ -47,9 +47,15 @@ export function strandedGroup(status: StatusDocument, node: string): GroupStatus
   const stateOf = (node: string) => status.nodes.find(({ name }) => name === node)?.state;
   if (!status.quorum.have || stateOf(node) !== "standby") return undefined;
   const down = obstacles(status, node).flatMap(({ stops = [] }) => stops);
-  return status.groups.find(({ name, candidates = [], failed = {} }) => {
+  return status.groups.find(({ name, candidates = [], failed = {}, checks = [] }) => {
+    // A check of an instance fails on the node in standby mode only until that mode ends.
+    const ineligible = status.nodes.filter((each) =>
+      each.name !== node &&
+      checks.some(({ name, weight }) => weight === undefined && each.checks?.[name] === false)
+    ).map(({ name }) => name);
     const usable = candidates.filter(({ node, against }) =>
-      stateOf(node) !== "offline" && (against === null || !Object.hasOwn(failed, node))
+      stateOf(node) !== "offline" && !ineligible.includes(node) &&
+      (against === null || !Object.hasOwn(failed, node))
     );
     return down.includes(name) && usable.length === 1 && usable[0]!.node === node;
   });
