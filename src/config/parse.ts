@@ -82,7 +82,7 @@ export function parseConfig(
       hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
       quorum: written?.quorum,
     });
-    reviewChecks(checksTable, groups, problems);
+    reviewChecks(checksTable, checks, groups, problems);
     if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
       problems.warning(groupsTable!.at, hidden);

@@ -83,3 +83,8 @@ testWhere(
     assert.doesNotMatch(await checkWith("echo insmod nbd.ko"), /nbd/i);
   },
 );
+
+withDirectory("check reports a hook whose user does not exist", async (dir) => {
+  const hook = '[hooks.dns]\non = ["active"]\ncommand = ["/bin/true"]\nuser = "no-such-user"\n';
+  assert.match((await check(dir, SAMPLE + hook))[2], /hooks\.dns: on a, .*no-such-user/);
+});

@@ -98,3 +98,12 @@ Deno.test("a push that takes a group from a node requires a restart", () => {
     /moves from groups.g to groups.h@a/,
   );
 });
+
+Deno.test("groups that require each other's instances are refused", () => {
+  const needing = (name: string, use: string) =>
+    `${group(name, `${ALL}\nchecks = [${use}]`)}[checks.${name}]\ninstance = "${name}"\n`;
+  const ring = (last: string) =>
+    problemsOf(SAMPLE + needing("p", '"q"') + needing("q", '"r"') + needing("r", last));
+  assert.match(ring('"p"').join("\n"), /would wait for each other/);
+  assert.deepEqual(ring('{ name = "p", weight = 0 }'), []);
+});

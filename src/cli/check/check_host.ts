@@ -12,6 +12,7 @@ import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/ties/check_results.ts";
+import { findAccount } from "../../resource/process/account.ts";
 import { lackOfCheck } from "../../resource/host/check_needs.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
@@ -92,12 +93,18 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** What the checks and services of this node's groups lack here. The other nodes may have it. */
+/** What the checks, hooks and services of this node's groups lack here. The other nodes may have it. */
 async function services(config: Config, node: string): Promise<string[]> {
   const found: string[] = [];
   for (const check of checksOn(config, node)) {
     const lack = await lackOfCheck(check, node);
     if (lack !== null) found.push(`checks.${check.name}: on ${node}, ${lack}`);
+  }
+  for (const hook of config.hooks ?? []) {
+    if (hook.user === undefined || !runsHook(hook, node, config.groups)) continue;
+    await findAccount(hook.user).catch(({ message }) =>
+      found.push(`hooks.${hook.name}: on ${node}, ${message}`)
+    );
   }
   for (const { name, candidates, resources } of config.groups) {
     if (!candidates.includes(node)) continue;

@@ -21,7 +21,7 @@ import type { GroupConfig } from "../types.ts";
 import { checkPlainName } from "../values/names.ts";
 import { argv, userName } from "../values/program.ts";
 import type { NodeSet } from "../sections/nodes.ts";
-import { isInstance, writtenName } from "../ties/instances.ts";
+import { instanceName, isInstance, writtenName } from "../ties/instances.ts";
 
 /** All declared checks by name. A check that has errors is undefined. */
 export type CheckSet = ReadonlyMap<string, CheckConfig | undefined>;
@@ -142,11 +142,13 @@ export function readGroupChecks(
 /** Reports the checks that never run, and those that test an instance that can never be running. */
 export function reviewChecks(
   checks: TomlTable | undefined,
+  declared: CheckSet,
   groups: readonly GroupConfig[],
   problems: Problems,
 ): void {
   // A group that has errors may be missing from the list.
   if (problems.failed) return;
+  const circular = groups.map((each) => awaitedBy(each, declared, groups).get(each));
   const used = new Set(groups.flatMap(({ checks = [] }) => checks.map(({ name }) => name)));
   for (const [name, { at, value }] of checks?.entries ?? []) {
     const tested = value.kind === "table" ? value.entries.get("instance")?.value : undefined;
@@ -166,6 +168,12 @@ export function reviewChecks(
           tested.at,
           `${tested.value} would wait for itself; remove ${name} from its checks`,
         );
+      } else if (circular.includes(name)) {
+        problems.error(
+          tested.at,
+          `${tested.value} and a group that requires this check would wait for each other, so ` +
+            "neither could start; remove the check from that group",
+        );
       }
     }
     if (used.has(name)) continue;
@@ -174,4 +182,20 @@ export function reviewChecks(
       `no group lists this check, so it never runs; add checks = ["${name}"] to a group`,
     );
   }
+}
+
+/** The instances that an instance requires, directly or not, each with a check that tests it. */
+function awaitedBy(
+  { name: own, checks = [], candidates: [node = ""] }: GroupConfig,
+  declared: CheckSet,
+  groups: readonly GroupConfig[],
+  found = new Map<GroupConfig, string>(),
+): Map<GroupConfig, string> {
+  for (const { name, weight } of isInstance(own) ? checks : []) {
+    const check = declared.get(name);
+    if (weight !== undefined || !check || !("instance" in check) || check.invert) continue;
+    const tested = groups.find((each) => each.name === instanceName(check.instance, node));
+    if (tested && !found.has(tested)) awaitedBy(tested, declared, groups, found.set(tested, name));
+  }
+  return found;
 }
