@@ -29,6 +29,12 @@ export function boottimeMs(): number {
   return read(CLOCK_BOOTTIME);
 }
 
+/** The processor time of a process and all its threads, including those that have ended, in milliseconds. */
+export function processorMs(pid: number): number {
+  // This is the clock that clock_getcpuclockid(3) returns.
+  return read(~pid << 3 | 2);
+}
+
 /** The kernel's name for this boot, a UUID: another one means that the machine was restarted. */
 export function bootId(): string {
   return Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();

@@ -1,4 +1,6 @@
 /** bascule's data planes as contenders: a single one, or two that replicate over loopback TCP. */
+import { existsSync } from "node:fs";
+import { pathToFileURL } from "node:url";
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";
@@ -97,6 +99,34 @@ export interface PlaneOptions {
   readonly alExtents?: number;
   readonly encrypt?: boolean;
   readonly authenticate?: boolean;
+  /** Runs the volume in the kind of thread that many volumes share. */
+  readonly sharesThread?: boolean;
+  /** The directory of another source tree, whose data planes are run instead. */
+  readonly tree?: string;
+}
+
+/** The command-line options that add variants of bascule to a benchmark. */
+export const VARIANT_OPTIONS = {
+  against: { type: "string", multiple: true },
+  shared: { type: "boolean" },
+} as const;
+
+/** A variant of bascule that is measured beside the ordinary one. */
+export type Variant = readonly [name: string, options: Pick<PlaneOptions, "sharesThread" | "tree">];
+
+/** Returns the variants that {@linkcode VARIANT_OPTIONS} select. Throws a TypeError for a wrong tree. */
+export function variantsOf(
+  { against = [], shared }: { against?: string[]; shared?: boolean },
+): Variant[] {
+  const trees = against.map((tree): Variant => {
+    if (existsSync(moduleIn(tree))) return [tree, { tree }];
+    throw new TypeError(`--against ${tree} is not a source tree of bascule`);
+  });
+  return shared ? [...trees, ["shared thread", { sharesThread: true }]] : trees;
+}
+
+function moduleIn(tree: string): URL {
+  return pathToFileURL(`${tree}/tools/bench/bascule.ts`);
 }
 
 /** The volume that is measured. */
@@ -139,6 +169,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
 export function planeStarter(
   volume: VolumeConfig,
   engine: EngineName | undefined,
+  sharesThread = false,
 ): (node: string) => Plane {
   const key = crypto.getRandomValues(new Uint8Array(32)).toHex();
   const chosen = engine === undefined ? {} : { engine };
@@ -147,7 +178,7 @@ export function planeStarter(
     Deno.mkdirSync(state, { recursive: true });
     // Data planes read nothing else of the configuration.
     const config = { cluster: { name: "bench" }, paths: { state, runtime: state } } as Config;
-    return new Plane({ config, volume, node, key, bootId: "bench", ...chosen });
+    return new Plane({ config, volume, node, key, bootId: "bench", sharesThread, ...chosen });
   };
 }
 
@@ -157,10 +188,13 @@ export function exportUri({ name, export: { path, tcp } }: VolumeConfig): string
 }
 
 /** Starts one data plane for each node; the first is Primary of all. */
-export async function startPlanes(options: PlaneOptions): Promise<Running & { pids: number[] }> {
+export async function startPlanes(
+  { tree, ...options }: PlaneOptions,
+): Promise<Running & { pids: number[] }> {
+  if (tree !== undefined) return (await import(moduleIn(tree).href)).startPlanes(options);
   const { io, engine, nodes } = options;
   const volume = benchVolume(options);
-  const start = planeStarter(volume, engine);
+  const start = planeStarter(volume, engine, options.sharesThread);
   const planes: Plane[] = [];
   const ids: string[] = [];
   try {

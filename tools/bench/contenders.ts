@@ -1,6 +1,6 @@
 /** The servers that the benchmarks compare. */
 import type { EngineName } from "../../src/os/io/engine.ts";
-import { startPlanes } from "./bascule.ts";
+import { startPlanes, type Variant } from "./bascule.ts";
 import { compileBeside } from "./plain_copies.ts";
 import { Daemon, freePort, output, type Running, Server } from "./processes.ts";
 
@@ -11,6 +11,8 @@ export interface Contender {
   readonly needs: readonly string[];
   /** Whether ours is compared with it; default true. */
   readonly rival?: boolean;
+  /** Returns the same contender as a variant of bascule. Other products have no variants. */
+  vary?(variant: Variant): Contender;
   /** Says its version. */
   version(): Promise<string>;
   /** Serves files that it makes in this directory. */
@@ -38,13 +40,15 @@ function emptyFile(path: string, size: number): void {
 export function bascule(
   name: string,
   nodes: readonly string[],
-  settings: ContenderSettings,
+  settings: ContenderSettings & Variant[1],
   rival = true,
 ): Contender {
   return {
     name,
     needs: [],
     rival,
+    vary: ([label, options]) =>
+      bascule(`${name}, ${label}`, nodes, { ...settings, ...options }, false),
     version: () => Promise.resolve(`Deno ${Deno.version.deno}`),
     start: (directory, size) => {
       const own = `${directory}/${crypto.randomUUID().slice(0, 8)}`;

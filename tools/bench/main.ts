@@ -8,6 +8,7 @@
  */
 import { parseArgs } from "node:util";
 import { printError, printLine } from "../../src/cli/base/output.ts";
+import { type Variant, VARIANT_OPTIONS, variantsOf } from "./bascule.ts";
 import { installed, output } from "./processes.ts";
 import { runWith } from "./run.ts";
 import { type Cell, type Run, runSuite } from "./rounds.ts";
@@ -19,10 +20,11 @@ interface Settings extends Run {
   /** Only suites whose name contains this. */
   readonly among: string;
   readonly json: string | undefined;
+  readonly variants: readonly Variant[];
 }
 
 const USAGE = `deno task bench[:nbd|:replication|:engine] [--rounds N] [--seconds N] [--size MIB]
-  [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE]`;
+  [--directory DIR] [--among SUITE] [--only WORKLOAD] [--json FILE] [--against TREE]... [--shared]`;
 
 function settings(): Settings {
   const { values, positionals } = parseArgs({
@@ -36,6 +38,7 @@ function settings(): Settings {
       among: { type: "string", default: "" },
       only: { type: "string", default: "" },
       json: { type: "string" },
+      ...VARIANT_OPTIONS,
     },
   });
   const [suite = "overview", more] = positionals;
@@ -51,6 +54,7 @@ function settings(): Settings {
     among: values.among,
     only: values.only,
     json: values.json,
+    variants: variantsOf(values),
   };
 }
 
@@ -86,7 +90,12 @@ async function main(how: Settings): Promise<number> {
   const facts = await machine(how);
   const cells: Cell[] = [];
   const suites = suitesOf(how.suite).filter(({ name }) => name.includes(how.among));
-  for (const suite of suites) cells.push(...await runSuite(suite, how, facts));
+  for (const suite of suites) {
+    const contenders = suite.contenders.flatMap((one) =>
+      one.name === OURS ? [one, ...how.variants.map(one.vary!)] : [one]
+    );
+    cells.push(...await runSuite({ ...suite, contenders }, how, facts));
+  }
   for (const [name, fact] of Object.entries(facts)) printLine(`${name}: ${fact}`);
   for (const { name } of suites) {
     printLine("");

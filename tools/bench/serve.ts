@@ -8,11 +8,13 @@ import {
   VolumeWorker,
   type VolumeWorkerOptions,
 } from "../../src/agent/dataplane/control/handle.ts";
+import { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
 import type { VolumeOrder } from "../../src/volume/types.ts";
 
 /** First line: how to start. `key` in hex. */
-export type ServeOptions = Omit<VolumeWorkerOptions, "keys" | "moduleUrl"> & {
+export type ServeOptions = Omit<VolumeWorkerOptions, "keys" | "moduleUrl" | "threads"> & {
   readonly key: string;
+  readonly sharesThread: boolean;
 };
 
 /** Every further line. */
@@ -37,13 +39,17 @@ function say(what: unknown): void {
 
 async function serve(): Promise<void> {
   let worker: VolumeWorker | null = null;
+  let threads: SharedThreads | undefined;
+  const moduleUrl = new URL("../../main.ts", import.meta.url).href;
   for await (const line of lines(Deno.stdin.readable)) {
     if (worker === null) {
-      const { key, ...options } = JSON.parse(line) as ServeOptions;
+      const { key, sharesThread, ...options } = JSON.parse(line) as ServeOptions;
+      if (sharesThread) threads = new SharedThreads([options.volume.name], 1, moduleUrl);
       worker = VolumeWorker.start({
         ...options,
         keys: { active: 1, keys: new Map([[1, Uint8Array.fromHex(key)]]) },
-        moduleUrl: new URL("../../main.ts", import.meta.url).href,
+        moduleUrl,
+        threads,
       });
       worker.onReady = (ready) => say({ ready });
       worker.onReport = (report) => say({ report });
@@ -56,6 +62,7 @@ async function serve(): Promise<void> {
     if (lease !== undefined) worker.lease(lease, Infinity);
   }
   await worker?.close();
+  threads?.close();
 }
 
 await serve();

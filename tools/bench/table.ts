@@ -29,7 +29,13 @@ export function suiteTable(cells: readonly Cell[], ours: string): string[] {
       ? null
       : Math.min(...others.map((other) => ratioByRound(own, other)));
     if (ratio !== null) ratios.push(ratio);
-    return row.map((cell, index) => line(cell, index === 0 ? name : "", cell === own && ratio));
+    return row.map((
+      cell,
+      index,
+    ) => [
+      ...line(cell, index === 0 ? name : "", cell === own && ratio),
+      own === undefined || cell === own ? "" : ratioByRound(own, cell).toFixed(2),
+    ]);
   });
   const header = [
     "WORKLOAD",
@@ -42,6 +48,7 @@ export function suiteTable(cells: readonly Cell[], ours: string): string[] {
     "CPU S/GIB",
     "CPU S/100K",
     "× BEST OTHER",
+    "OURS ÷ THIS",
   ];
   const lines = formatTable(header, rows);
   if (ratios.length > 0) {
