@@ -178,3 +178,39 @@ testUnless(
       await bad.worker.close();
     })),
 );
+
+testUnless(
+  NO_DEVICES,
+  "a long read of pages that a hung disk is still loading does not stall the neighbour",
+  inOneThread(LOCAL_WORKER, (rig, threads) =>
+    withDevices(rig, async (disk, device) => {
+      const common = { threads, io: "buffered", keepDisk: true } as const;
+      const bad = await rig.serve({ node: "bad", disk: disk.path, ...common });
+      const good = await rig.serve({ node: "good", disk: device, ...common });
+      const client = await NbdConnection.open(bad.socket, "data");
+      const offset = 100 * PIECE;
+      await client.read(offset, 4096);
+      disk.silent = true;
+      const reads = [];
+      for (let count = 0; count < 3; count++) {
+        reads.push(client.read(offset, 4 * PIECE));
+        await assertServes(good);
+      }
+      disk.silent = false;
+      await Promise.all(reads);
+      await client.close();
+      await bad.worker.close();
+    })),
+);
+
+testUnless(
+  NO_SHARING,
+  "a volume whose socket file cannot be removed still ends cleanly",
+  inOneThread(LOCAL_WORKER, async (rig, threads) => {
+    const replica = await rig.serve({ threads });
+    Deno.removeSync(replica.socket);
+    Deno.mkdirSync(`${replica.socket}/occupied`, { recursive: true });
+    await replica.worker.close();
+    assert.equal(replica.fatal, null);
+  }),
+);

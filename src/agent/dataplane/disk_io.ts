@@ -181,6 +181,8 @@ export class DiskIo {
 
   /** The file, if a range can be sent from its page cache, and that is worth it; otherwise -1. */
   lend(offset: number, length: number): number {
+    // Pages count as cached while they are still being read, and sendfile(2) would wait for them.
+    if (this.#engine.sharesThread) return -1;
     const { dataFd, buffered } = this.#places;
     return buffered && length >= LEAST_LENT && isCachedRange(dataFd, offset, length) ? dataFd : -1;
   }

@@ -44,6 +44,8 @@ export type OnDone = (tag: number, result: number) => void;
 export interface Engine {
   /** Which facility of the kernel carries the operations. */
   readonly name: EngineName;
+  /** Whether other engines run in this thread, so that no call may wait for a disk. */
+  readonly sharesThread?: boolean;
 
   /** Operations started and not yet reported. */
   readonly pending: number;

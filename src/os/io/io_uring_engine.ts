@@ -54,7 +54,7 @@ class IoUringEngine extends BaseEngine {
   protected readonly nonBlocking = false;
   readonly #ring: IoUring;
   readonly #entries: Entries;
-  readonly #sharesThread: boolean;
+  readonly sharesThread: boolean;
   /** Slots to be handed to the kernel again at the next wait: what is left of a short transfer. */
   #again: number[] = [];
   /** Slots of reads and writes that the page cache carries out at the next wait, after the sends. */
@@ -77,7 +77,7 @@ class IoUringEngine extends BaseEngine {
   constructor(ring: IoUring, sharesThread: boolean) {
     super();
     this.#ring = ring;
-    this.#sharesThread = sharesThread;
+    this.sharesThread = sharesThread;
     const diskFlags = sharesThread ? IN_KERNEL_THREAD : 0;
     this.#entries = new Entries(ring, this.ops, diskFlags, this.#onCompletion);
   }
@@ -93,7 +93,7 @@ class IoUringEngine extends BaseEngine {
 
   protected startDisk(descriptor: Descriptor, slot: number): void {
     descriptor.inFlight++;
-    const quick = !this.#sharesThread && this.#quick(descriptor, slot);
+    const quick = !this.sharesThread && this.#quick(descriptor, slot);
     if (!quick && this.#atDisk === this.#cached.length) this.#diskMovedAt = performance.now();
     this.#atDisk++;
     if (quick) this.#cached.push(slot);

@@ -68,7 +68,11 @@ export class ExportListener implements Completion {
     if (this.#fd >= 0) this.#host.engine.close(this.#fd);
     this.#fd = -1;
     const { path, tcp, shared } = this.#settings;
-    if (!shared && tcp === null) removeSocket(path);
+    try {
+      if (!shared && tcp === null) removeSocket(path);
+    } catch {
+      // Nothing listens there any more, and the next attempt to listen reports the problem.
+    }
   }
 
   /** Now and then: an accept that failed is tried again. */
