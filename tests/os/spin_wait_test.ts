@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { SpinWait } from "../../src/os/io/spin_wait.ts";
 
 /** Waits that are all this long, milliseconds: how many of them began with a look? */
-function looks(waits: number, length: number): number {
+function looks(waits: number, length: number, processors = 2): number {
   let now = 0;
   let count = 0;
-  const spin = new SpinWait(() => now);
+  const spin = new SpinWait(() => now, processors);
   for (let wait = 0; wait < waits; wait++) {
     const work = now + length;
     const ready = () => (now += 0.0005) >= work;
@@ -24,6 +24,10 @@ Deno.test("a client that answers soon is met awake", () => {
   assert.ok(looks(1000, 0.05) > 990);
 });
 
+Deno.test("a thread never polls on the only processor", () => {
+  assert.equal(looks(1000, 0.05, 1), 0);
+});
+
 Deno.test("a thread that has little to do sleeps", () => {
   assert.equal(looks(1000, 5), 0);
 });
@@ -31,7 +35,7 @@ Deno.test("a thread that has little to do sleeps", () => {
 Deno.test("looks that are in vain become rare, although the waits are short", () => {
   let now = 0;
   let count = 0;
-  const spin = new SpinWait(() => now);
+  const spin = new SpinWait(() => now, 2);
   for (let wait = 0; wait < 10_000; wait++) {
     if (spin.due(true)) {
       count++;
@@ -45,7 +49,7 @@ Deno.test("looks that are in vain become rare, although the waits are short", ()
 
 Deno.test("work that came while somebody else had the processor is no disappointment", () => {
   let now = 0;
-  const spin = new SpinWait(() => now += 1);
+  const spin = new SpinWait(() => now += 1, 2);
   let done = 0;
   for (let wait = 0; wait < 1000; wait++) {
     let looked = 0;

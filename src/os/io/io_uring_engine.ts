@@ -226,7 +226,8 @@ class IoUringEngine extends BaseEngine {
         this.#enter(0, 0);
         if (ring.ready > 0) return;
       }
-      if (this.#spin.spin(this.#hasWork)) return this.#enter(0, 0);
+      // The kernel's flag can stay set although there is no work, so this call must be able to sleep.
+      if (this.#spin.spin(this.#hasWork)) return this.#enter(1, timeoutMs);
     }
     this.#enter(1, timeoutMs);
     this.#spin.slept();

@@ -5,7 +5,8 @@
  *
  * The polling time adapts, like the kernel's halt polling. The thread does not poll while the waits
  * are long, so an idle volume uses no processor time. It polls less and less often while polling
- * finds nothing. Between two polls, it yields the processor to other threads.
+ * finds nothing. Between two polls, it yields the processor to other threads. It never polls on
+ * a single processor, which the client needs to produce the next request.
  *
  * @module
  */
@@ -28,9 +29,11 @@ export class SpinWait {
   #patience = 1;
   #sleptAt = 0;
   readonly #now: () => number;
+  readonly #isAllowed: boolean;
 
   /** `now`: milliseconds, of a clock that only goes forward. */
-  constructor(now: () => number = monotonicMs) {
+  constructor(now: () => number = monotonicMs, processors = navigator.hardwareConcurrency) {
+    this.#isAllowed = processors > 1;
     this.#now = now;
   }
 
@@ -39,6 +42,7 @@ export class SpinWait {
    * is to be called after the sleep.
    */
   due(eager: boolean): boolean {
+    if (!this.#isAllowed) return false;
     if (this.#sleeps === 0 && eager) return true;
     this.#sleptAt = this.#now();
     return false;
@@ -68,6 +72,7 @@ export class SpinWait {
 
   /** The thread slept and has work again. */
   slept(): void {
+    if (!this.#isAllowed) return;
     if (this.#now() - this.#sleptAt < LONGEST_MS) {
       if (this.#sleeps > 0) this.#sleeps--;
     } else if (this.#sleeps === 0) this.#sleeps = 1;
