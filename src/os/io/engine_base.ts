@@ -45,6 +45,8 @@ export abstract class BaseEngine implements Engine {
   readonly #position = new Uint32Array(2);
   #toSend: Descriptor[] = [];
   #sending: Descriptor[] = [];
+  /** Whether the socket whose sends are being started was made non-blocking for sendfile(2). */
+  #isUnblocked = false;
   #waiting = false;
   #ended = false;
 
@@ -283,11 +285,13 @@ export abstract class BaseEngine implements Engine {
     this.#position[0] = position;
     this.#position[1] = position / 4294967296;
     // Nothing but the mode of the socket says that this must not wait.
-    if (!this.nonBlocking) libc.fcntl(fd, F_SETFL, O_NONBLOCK);
+    if (!this.nonBlocking && !this.#isUnblocked) {
+      libc.fcntl(fd, F_SETFL, O_NONBLOCK);
+      this.#isUnblocked = true;
+    }
     const sent = negErrno(
       libc.sendfile(fd, ops.flags[slot]!, this.#position, ops.remaining(slot)),
     );
-    if (!this.nonBlocking) libc.fcntl(fd, F_SETFL, 0);
     // The file is shorter than it was.
     return sent === 0 ? -ERRNO.EIO : sent;
   }
@@ -354,6 +358,8 @@ export abstract class BaseEngine implements Engine {
       descriptor.heldBack = 0;
       descriptor.listed = false;
       if (descriptor.outgoing.head !== NO_SLOT) this.startSends(descriptor);
+      if (this.#isUnblocked) libc.fcntl(descriptor.fd, F_SETFL, 0);
+      this.#isUnblocked = false;
     }
     empty(list);
   }
