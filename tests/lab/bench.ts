@@ -3,6 +3,9 @@
  * protocol C, the same guests, the same kind of disk and the same link. They run alternately, so
  * that a temporary slowdown affects both.
  *
+ * Neither kind of guest is neutral. User-mode Linux has one processor and slow system calls, of which
+ * DRBD makes none. With `--emulated`, QEMU gives each server two processors, but computes slowly.
+ *
  * @module
  */
 import { printError, printLine } from "../../src/cli/base/output.ts";
@@ -15,6 +18,7 @@ export const BENCH: Plan = {
   ...PLAIN,
   sizeMiB: 128,
   memoryMiB: 768,
+  processors: 2,
   deadtime: 30,
   spareDisk: true,
   resources: ['"mount:/srv"'],
@@ -73,11 +77,16 @@ async function playRound(lab: Lab, round: number): Promise<Map<string, number>> 
   return new Map(done.map(({ jobname, write }) => [jobname, write.iops]));
 }
 
-/** V8 compiles what has run some thousand times: a moment's work for a server, a minute's for a guest. */
+/**
+ * V8 optimizes code that has run some thousand times, which takes a server a moment and a guest minutes.
+ * The warm-up is therefore a number of requests, and not a time. It mixes all kinds of request, because
+ * a kind that appears later makes V8 discard the optimized code.
+ */
 export async function warmUp(lab: Lab): Promise<void> {
-  const load =
-    "--rw=randwrite --iodepth=4 --fdatasync=64 --norandommap --io_size=160m --runtime=60";
-  await lab.a.must(`${FIO} --name=warm --filename=/srv/load ${load}`);
+  const load = "--rw=randwrite --bssplit=4k/85:128k/15 --iodepth=4 --fdatasync=6 --norandommap";
+  const said = await lab.a.must(`${FIO} --name=warm --filename=/srv/load ${load} --io_size=440m`);
+  const { total_ios, runtime } = JSON.parse(said).jobs[0].write;
+  printError(`warmed up with ${total_ios} writes in ${Math.round(runtime / 1000)} s`);
   await playRound(lab, 0);
 }
 
@@ -103,13 +112,14 @@ export async function compare(lab: Lab, count: number): Promise<void> {
 }
 
 /** All of it, on machines of its own. */
-export async function bench(rounds: number): Promise<void> {
-  // In User-mode Linux system calls cost a hundred times more, and DRBD makes none.
-  const lab = await Lab.create(BENCH, true);
+export async function bench(rounds: number, emulated: boolean): Promise<void> {
+  const lab = await Lab.create(BENCH, emulated);
   try {
     await lab.explained(async () => {
       await lab.settle();
       await startDrbd(lab);
+      const processors = (await lab.a.must("nproc")).trim();
+      printLine(`${emulated ? "QEMU" : "User-mode Linux"}; processors per server: ${processors}`);
       await warmUp(lab);
       await compare(lab, rounds);
     });

@@ -16,6 +16,8 @@ export interface Hardware {
   readonly emulated: boolean;
   readonly name: string;
   readonly memoryMiB: number;
+  /** Default: 1. User-mode Linux always has one. */
+  readonly processors?: number;
   /** Address with its prefix length, and tap device, of each network card. */
   readonly cards: readonly { readonly address: string; readonly tap: string }[];
   readonly image: Image;
@@ -72,6 +74,7 @@ function qemu(hardware: Hardware): string[] {
   return [
     program,
     ...["-accel", "tcg,tb-size=256", "-machine", machine, "-cpu", cpu, "-m", `${memoryMiB}`],
+    ...["-smp", `${hardware.processors ?? 1}`],
     ...["-nodefaults", "-display", "none", "-device", "virtio-rng-pci", "-device", "i6300esb"],
     ...["-kernel", image.kernel, "-initrd", image.initrd, "-serial", "file:/dev/stderr"],
     ...["-append", [`console=${console}`, ...kernelWords(hardware), ...quick].join(" ")],

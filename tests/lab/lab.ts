@@ -326,7 +326,7 @@ export class Lab {
   }
 
   async #makeGuests(servers: Platform, witness: Platform): Promise<void> {
-    const { memoryMiB = 512, sizeMiB, spareDisk } = this.plan;
+    const { memoryMiB = 512, processors = 1, sizeMiB, spareDisk } = this.plan;
     for (const [index, name] of ["node1", "node2", "witness"].entries()) {
       const cards = [];
       for (const [number, network] of this.networks.entries()) {
@@ -336,7 +336,7 @@ export class Lab {
       const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
       const own = name === "witness"
         ? { ...witness, memoryMiB: 384, disks: [] }
-        : { ...servers, memoryMiB, disks };
+        : { ...servers, memoryMiB, processors, disks };
       const hardware = { ...own, name, cards, directory };
       this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#room));
     }

@@ -46,7 +46,7 @@ const NAMES = Map.groupBy(trialsOn(DEBIAN[12]), ({ plan }) => plan.installed !==
 const namesOf = (installed: boolean) => NAMES.get(installed)!.map(({ name }) => name).join(", ");
 const USAGE =
   "deno task lab [--long] [--emulated] [--debian 12|13] [--minutes N] [--ledger FILE] [TRIAL...]\n" +
-  "deno task lab [--long] bench\n" +
+  "deno task lab [--long] [--emulated] bench\n" +
   `trials on installed systems, whose release --debian selects: ${namesOf(true)}\n` +
   `other trials: ${namesOf(false)}`;
 
@@ -143,7 +143,7 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
 async function main({ trials, long, end, ...how }: ReturnType<typeof settings>): Promise<number> {
   const makes = Map.groupBy(trials, ({ emulated }) => emulated === true);
   const lack = how.isBench
-    ? lackForLab(true) || undefined
+    ? lackForLab(how.emulated) || undefined
     : trials.map(({ emulated, plan }) => lackForLab(emulated === true, plan)).find((tools) =>
       tools !== ""
     );
@@ -151,7 +151,7 @@ async function main({ trials, long, end, ...how }: ReturnType<typeof settings>):
     printError(`the lab needs ${lack}; as root: apt install ${Lab.PACKAGES}`);
     return 1;
   }
-  if (how.isBench) return await bench(long ? 15 : 5).then(() => 0);
+  if (how.isBench) return await bench(long ? 15 : 5, how.emulated).then(() => 0);
   const path = how.ledger ?? await ownLedger();
   const ledger = new Ledger(path, long);
   for (const ofMake of makes.values()) {

@@ -19,6 +19,8 @@ export interface Plan {
   readonly sizeMiB: number;
   /** Of each server; default: 512. */
   readonly memoryMiB?: number;
+  /** The processors of each server under QEMU; default: 1. */
+  readonly processors?: number;
   /** Each server has one more disk like that of the volume, /dev/vdd. */
   readonly spareDisk?: boolean;
   /** Seconds. */
