@@ -8,6 +8,7 @@ import { monotonicMs } from "../clock.ts";
 import { BlockPool, Descriptor } from "./descriptor.ts";
 import type { Engine, EngineName, OnDone } from "./engine.ts";
 import { ERRNO } from "../errno.ts";
+import { FileSender } from "./file_sender.ts";
 import { check, lastErrno, libc, negErrno, OsError } from "../libc.ts";
 import { MAX_IO_LENGTH, type Slab } from "../memory.ts";
 import { Message } from "./message.ts";
@@ -42,11 +43,9 @@ export abstract class BaseEngine implements Engine {
   /** For calls that are over when they return. */
   protected readonly message = new Message();
   readonly #blocks = new BlockPool();
-  readonly #position = new Uint32Array(2);
+  readonly #files = new FileSender();
   #toSend: Descriptor[] = [];
   #sending: Descriptor[] = [];
-  /** Whether the socket whose sends are being started was made non-blocking for sendfile(2). */
-  #isUnblocked = false;
   #waiting = false;
   #ended = false;
 
@@ -282,18 +281,8 @@ export abstract class BaseEngine implements Engine {
     const slot = descriptor.outgoing.head;
     const { fd } = descriptor;
     const position = ops.position[slot]! + ops.done[slot]! - ops.length[slot]!;
-    this.#position[0] = position;
-    this.#position[1] = position / 4294967296;
-    // Nothing but the mode of the socket says that this must not wait.
-    if (!this.nonBlocking && !this.#isUnblocked) {
-      libc.fcntl(fd, F_SETFL, O_NONBLOCK);
-      this.#isUnblocked = true;
-    }
-    const sent = negErrno(
-      libc.sendfile(fd, ops.flags[slot]!, this.#position, ops.remaining(slot)),
-    );
-    // The file is shorter than it was.
-    return sent === 0 ? -ERRNO.EIO : sent;
+    if (!this.nonBlocking) this.#files.unblock(fd);
+    return this.#files.send(fd, ops.flags[slot]!, position, ops.remaining(slot));
   }
 
   /** `sent` bytes of `outgoing` have left: finish what is complete. */
@@ -358,8 +347,7 @@ export abstract class BaseEngine implements Engine {
       descriptor.heldBack = 0;
       descriptor.listed = false;
       if (descriptor.outgoing.head !== NO_SLOT) this.startSends(descriptor);
-      if (this.#isUnblocked) libc.fcntl(descriptor.fd, F_SETFL, 0);
-      this.#isUnblocked = false;
+      this.#files.restore();
     }
     empty(list);
   }
