@@ -36,12 +36,24 @@ export async function bundle(root: string, entry: string): Promise<Bundle> {
     }
     const chunks = new Map<string, string>();
     for (const name of Array.from(Deno.readDirSync(folder), ({ name }) => name).sort()) {
-      chunks.set(`./${name}`, scriptOf(name, await Deno.readTextFile(`${folder}/${name}`)));
+      const module = withLazySegmenter(await Deno.readTextFile(`${folder}/${name}`));
+      chunks.set(`./${name}`, scriptOf(name, module));
     }
     return { entry: `./${basename(entry, ".ts")}.js`, chunks };
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
+}
+
+/**
+ * Optique creates an `Intl.Segmenter` when it is loaded, but needs it only to lay out help and errors.
+ * Creating it takes almost as long as starting Deno, so it is deferred until the first use.
+ */
+function withLazySegmenter(module: string): string {
+  return module.replace(
+    /^var segmenter = (new Intl\.Segmenter\([^()]*\));$/m,
+    "var segmenter = { segment: (text) => (segmenter = $1).segment(text) };",
+  );
 }
 
 /** The bundle as one ES module that contains all chunks, for `deno compile`. */

@@ -14,7 +14,7 @@ import { Script } from "node:vm";
 const NAMED_IMPORT = /^import (\{[^}]*\}) from ("[^"]+");$/gm;
 const DEFAULT_IMPORT = /^import ([\w$]+) from ("[^"]+");$/gm;
 const BARE_IMPORT = /^import ("[^"]+");$/gm;
-const DYNAMIC_IMPORT = /\bimport\(("\.\/[^"]+\.js")\)/g;
+const DYNAMIC_IMPORT = /\bimport\(("\.\/[^"]+\.js"|"node:\w+")\)/g;
 const EXPORTS = /^export (\{[^}]*\});$/m;
 
 /**
@@ -38,7 +38,8 @@ export function scriptOf(name: string, module: string): string {
     )
     .replace(DYNAMIC_IMPORT, (_, from) => `$load(${from})`)
     .replace(EXPORTS, (_, names) => `return ${names.replace(/(\S+) as ([\w$]+)/g, "$2: $1")};`);
-  const script = `(async ($load) => {"use strict";${imports.join("\n")}${body}\n})\n` +
+  // V8 parses a parenthesized function once, but an arrow function again when it is called.
+  const script = `(async function ($load) {"use strict";${imports.join("\n")}${body}\n})\n` +
     `//# sourceURL=bascule/${name}`;
   new Script(script);
   return script;
