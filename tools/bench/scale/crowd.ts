@@ -36,7 +36,8 @@ function configuration({ groups, hasVolumes }: Shape, directory: string): string
   });
   const cluster = `[cluster]\nname = "scale"\nkey_file = "${directory}/key"\n` +
     'keepalive = "200ms"\ndeadtime = "1s"\nquorum = "majority"';
-  return [cluster, ...nodes, ...tables, ""].join("\n");
+  const paths = `[paths]\nruntime = "${directory}/node1.run"`;
+  return [cluster, paths, ...nodes, ...tables, ""].join("\n");
 }
 
 /** A cluster of one shape that runs one executable. */
@@ -63,8 +64,12 @@ export class Crowd implements AsyncDisposable {
     }
   }
 
-  /** The command line of a command on a node. */
-  command(node: Node, ...words: string[]): string[] {
+  /** A command as a user runs it on node1: it finds the agent through the configuration file. */
+  userCommand(name: string): string[] {
+    return [this.#executable, name, "-c", `${this.#directory}/bascule.toml`];
+  }
+
+  #command(node: Node, ...words: string[]): string[] {
     const directory = this.#directory;
     return [
       ...[this.#executable, ...words, "-c", `${directory}/bascule.toml`, "--node", node],
@@ -75,7 +80,7 @@ export class Crowd implements AsyncDisposable {
   /** Starts the three agents. */
   start(): void {
     for (const node of NODES) {
-      const args = ["-c", 'exec "$@" >"$0" 2>&1', this.#log(node), ...this.command(node, "run")];
+      const args = ["-c", 'exec "$@" >"$0" 2>&1', this.#log(node), ...this.#command(node, "run")];
       this.#agents.set(node, new Deno.Command("sh", { args, stdin: "null" }).spawn());
     }
   }

@@ -1,7 +1,7 @@
 /**
  * `deno task bench:scale` measures how the cost of a cluster grows with its groups and volumes.
  *
- * For each size, it starts all groups on node1, measures the idle agent and `bascule status`, moves the
+ * For each size, it starts all groups on node1, measures the idle agent and two commands, moves the
  * groups to node2 with standby mode, and kills the agent of node2. Each executable that `--against`
  * names is measured directly afterwards in the same way. Every run is reported.
  *
@@ -18,7 +18,7 @@ import { Crowd, type Shape } from "./crowd.ts";
 const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
   "A size is a number of groups, followed by v if each group has a volume. Default: 1v 20v 50";
 const HEADER = ["size", "executable", "suspended", "start s", "idle %", "MiB", "status ×"]
-  .concat(["move s", "failover s"]);
+  .concat(["health ×", "move s", "failover s"]);
 
 function settings() {
   const { values, positionals } = parseArgs({
@@ -50,11 +50,21 @@ function processorTime(pid: number): number {
   return Array.from(Deno.readDirSync(`/proc/${pid}/task`), timeOf).reduce((a, b) => a + b);
 }
 
-/** The processor time of ten runs of a command, in seconds. */
+/** The processor time of a command, in seconds. Exit code 3 is the verdict DEGRADED. */
 async function costOf(command: readonly string[]): Promise<number> {
-  const script = 'TIMEFORMAT="%U %S"; { time for _ in {1..10}; do "$@" &>/dev/null; done; } 2>&1';
-  const times = await output("env", ["LC_ALL=C", "bash", "-c", `${script}; true`, "-", ...command]);
+  const script = 'TIMEFORMAT="%U %S"; { time "$@" &>/dev/null; } 2>&1 || (($? == 3))';
+  const times = await output("env", ["LC_ALL=C", "bash", "-c", script, "-", ...command]);
   return times.split(" ").reduce((sum, time) => sum + Number(time), 0);
+}
+
+/** The cost in empty Deno programs. The runs alternate, so that a slow moment affects both. */
+async function relativeCostOf(command: readonly string[]): Promise<number> {
+  let [own, empty] = [0, 0];
+  for (let run = 0; run < 20; run++) {
+    own += await costOf(command);
+    empty += await costOf([Deno.execPath(), "run", "--no-config", "data:text/javascript,"]);
+  }
+  return own / empty;
 }
 
 async function secondsOf(work: () => Promise<unknown>): Promise<number> {
@@ -74,8 +84,7 @@ async function* figuresOf(crowd: Crowd, idle: number): AsyncGenerator<number> {
   yield (processorTime(pid) - before) / idle * 100;
   yield Number(/^Pss:\s*(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/smaps_rollup`))![1]) /
     1024;
-  const empty = [Deno.execPath(), "run", "--no-config", "data:text/javascript,"];
-  yield await costOf(crowd.command("node1", "status")) / await costOf(empty);
+  for (const name of ["status", "health"]) yield await relativeCostOf(crowd.userCommand(name));
   yield await secondsOf(() => crowd.standby("node1", true).then(() => crowd.runsOn("node2", 2)));
   await crowd.standby("node1", false);
   await pause(2000);
@@ -110,7 +119,7 @@ async function main({ sizes, idle, executables }: ReturnType<typeof settings>): 
   for (const line of formatTable(HEADER, rows)) printLine(line);
   printLine("suspended: the number of groups that lost their lease on a healthy node");
   printLine("idle % (of one core) and MiB (PSS): the active agent, without guards and services");
-  printLine("status ×: its processor time, as a multiple of an empty Deno program's");
+  printLine("status × and health ×: processor time, as a multiple of an empty Deno program's");
   return rows.some((row) => row.includes("failed")) ? 1 : 0;
 }
 
