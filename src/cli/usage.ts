@@ -3,6 +3,7 @@ import { runParserSync } from "@optique/core/facade";
 import { formatMessage, type Message, message } from "@optique/core/message";
 import { EXIT, PLUGIN_EXIT } from "./base/exit.ts";
 import { grammarOf, type Work } from "./base/grammar.ts";
+import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";
 import { VERSION } from "./inspect/version.ts";
@@ -12,7 +13,7 @@ const BRIEF: Message =
 
 /** Parses any command line. After help or a usage error, the work only returns the exit code. */
 export async function parseWithHelp(args: readonly string[]): Promise<Work> {
-  const program = grammarOf(await loadCommands());
+  const program = grammarOf(await loadCommands(), globalOptions);
   const end = (exitCode: number) => () => Promise.resolve(exitCode);
   return runParserSync<typeof program, Work, Work>(
     program,

@@ -17,16 +17,14 @@ import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
 import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
+import { COMMAND_TIMEOUT, SOCKET } from "./client.ts";
 import type { Journal } from "./journal.ts";
 import { METRICS_TYPE, metricsText } from "./metrics/text.ts";
 import type { ScriptArguments } from "./script_arguments.ts";
 import type { MergedLog } from "./timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
 
-/** Name of the socket in the runtime directory. */
-export const SOCKET = "agent.sock";
-/** A command is answered within this time, in milliseconds, done or not. */
-export const COMMAND_TIMEOUT = 60_000;
+export { COMMAND_TIMEOUT, SOCKET };
 
 /** A file in the runtime directory that exists from the start of the first agent after a boot. */
 export const LOCK = "agent.lock";

@@ -1,6 +1,9 @@
 /** Sends requests to the local agent over its unix socket. */
 
-import { COMMAND_TIMEOUT, SOCKET } from "./api.ts";
+/** Name of the socket in the runtime directory. */
+export const SOCKET = "agent.sock";
+/** A command is answered within this time, in milliseconds, done or not. */
+export const COMMAND_TIMEOUT = 60_000;
 
 /**
  * How long an answer may take, in milliseconds: what is asked is in the agent's memory, and one that
@@ -39,10 +42,10 @@ export async function request(
   body?: unknown,
 ): Promise<unknown> {
   const socket = `${runtimeDir}/${SOCKET}`;
-  const limit = new AbortController();
-  const timer = setTimeout(() => limit.abort(), PATIENCE[method]);
+  // `setTimeout` would make the runtime load the timers of Node.js.
+  const limit = AbortSignal.timeout(PATIENCE[method]);
   try {
-    const { status, text } = await exchange(socket, method, path, body, limit.signal);
+    const { status, text } = await exchange(socket, method, path, body, limit);
     const answer: unknown = JSON.parse(text);
     if (status === 200) return answer;
     throw new AgentRefused(errorIn(answer) ?? `the agent returned HTTP status ${status}`, status);
@@ -50,11 +53,9 @@ export async function request(
     if (error instanceof AgentRefused) throw error;
     throw new AgentUnreachable(
       await Deno.readTextFile(`${runtimeDir}/${POWER_FILE}`).catch(() => "") ||
-        whyUnreachable(socket, error, limit.signal.aborted ? PATIENCE[method] : null),
+        whyUnreachable(socket, error, limit.aborted ? PATIENCE[method] : null),
       { cause: error },
     );
-  } finally {
-    clearTimeout(timer);
   }
 }
 
@@ -76,22 +77,23 @@ async function exchange(
     for (const bytes of [new TextEncoder().encode(head), content]) {
       for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
     }
-    const answer = await new Response(connection.readable).text();
+    const answer = await readToEnd(connection);
     const [, status] = /^HTTP\/1\.[01] (\d{3}) /.exec(answer) ?? [];
     if (status === undefined) throw new Error("the connection was closed without a response");
     return { status: Number(status), text: answer.slice(answer.indexOf("\r\n\r\n") + 4) };
   } finally {
     limit.removeEventListener("abort", close);
-    if (!limit.aborted) closeQuietly(connection);
+    if (!limit.aborted) close();
   }
 }
 
-/** A stream that has been read to its end has closed it. */
-function closeQuietly(connection: Deno.Conn): void {
-  try {
-    connection.close();
-  } catch (error) {
-    if (!(error instanceof Deno.errors.BadResource)) throw error;
+/** Avoids `Response` and streams, which the runtime would have to load first. */
+async function readToEnd(connection: Deno.Conn): Promise<string> {
+  const [buffer, decoder] = [new Uint8Array(64 * 1024), new TextDecoder()];
+  for (let text = "";;) {
+    const count = await connection.read(buffer);
+    if (count === null) return text + decoder.decode();
+    text += decoder.decode(buffer.subarray(0, count), { stream: true });
   }
 }
 

@@ -13,8 +13,3 @@ export function hmacOf(key: Uint8Array, message: Uint8Array): Uint8Array {
   if (!KEYED.has(key)) KEYED.set(key, hmac.create(sha256, key));
   return KEYED.get(key)!.clone().update(message).digest();
 }
-
-/** The SHA-256 of a text in UTF-8, in hexadecimal. */
-export function hashOfText(text: string): string {
-  return sha256(new TextEncoder().encode(text)).toHex();
-}

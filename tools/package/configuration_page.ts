@@ -1,7 +1,7 @@
 /** Generates bascule.toml(5) from `docs/reference/configuration.md`. */
 import { posix } from "node:path";
 import { lexer, type MarkedToken, type Token, type Tokens } from "marked";
-import { DEFAULT_CONFIG_FILE } from "../../src/config/load.ts";
+import { DEFAULT_CONFIG_FILE } from "../../src/config/file.ts";
 import { escaped, pageHead, textLine } from "./roff.ts";
 
 /** The page of the manual that bascule.toml(5) is generated from. */

@@ -3,11 +3,13 @@
  *
  * @module
  */
-import { directoryDespiteMistakes, loadConfig } from "../../config/load.ts";
-import { SOCKET } from "../../status/api.ts";
-import { AgentRefused, AgentUnreachable, request } from "../../status/client.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { directoryDespiteMistakes } from "../../config/file.ts";
+import { loadConfig } from "../../config/load.ts";
+import { hasSocket } from "./agent_socket.ts";
+import { CommandError } from "./exit.ts";
 import { type GlobalOptions, openConfig } from "./options.ts";
+
+export { askAgent, hasSocket } from "./agent_socket.ts";
 
 /** Where the agent's socket is: `--runtime-dir`, else what the configuration says. */
 export function runtimeDirectory(options: GlobalOptions): string {
@@ -27,34 +29,4 @@ export function runtimeDirectory(options: GlobalOptions): string {
 export function isBrokenUnderAgent(options: GlobalOptions): boolean {
   return loadConfig(options.config, options.paths).config === undefined &&
     hasSocket(runtimeDirectory(options));
-}
-
-/** Whether an agent has its socket in a runtime directory. */
-export function hasSocket(directory: string): boolean {
-  try {
-    return Deno.statSync(`${directory}/${SOCKET}`).isSocket === true;
-  } catch {
-    return false;
-  }
-}
-
-/**
- * Asks the agent and gives the JSON of its answer.
- *
- * @throws {CommandError} when none answers, or it refuses
- */
-export async function askAgent(
-  runtimeDir: string,
-  method: "GET" | "POST",
-  path: string,
-  body?: unknown,
-): Promise<unknown> {
-  try {
-    return await request(runtimeDir, method, path, body);
-  } catch (error) {
-    if (error instanceof AgentUnreachable || error instanceof AgentRefused) {
-      throw new CommandError(error.message, EXIT.failed, { cause: error });
-    }
-    throw error;
-  }
 }

@@ -5,7 +5,8 @@
  */
 
 import { string, type ValueParser } from "@optique/core/valueparser";
-import { DEFAULT_CONFIG_FILE, loadConfig } from "../../config/load.ts";
+import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
+import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
 import { RULES } from "../../journal/rules.ts";
 import { writtenName } from "../../config/ties/instances.ts";

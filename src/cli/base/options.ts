@@ -3,57 +3,20 @@
  *
  * @module
  */
-import { resolve } from "node:path";
-import { object } from "@optique/core/constructs";
-import { message } from "@optique/core/message";
-import { map, optional, withDefault } from "@optique/core/modifiers";
-import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
-import { DEFAULT_CONFIG_FILE, loadConfig } from "../../config/load.ts";
+import { loadConfig } from "../../config/load.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
-import type { Config, NodeConfig, PathsConfig } from "../../config/types.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { type GlobalOptions, globalOptionsOf, type GlobalsParser } from "./global_options.ts";
 import { nodeName } from "./names.ts";
 
-/** Values of the global options. */
-export interface GlobalOptions {
-  /** `-c`, `--config`. */
-  readonly config: string;
-  /** `--node`; without it the host name decides. */
-  readonly node: string | undefined;
-  /** `--state-dir` and `--runtime-dir`, absolute; they go before `[paths]`. */
-  readonly paths: Partial<PathsConfig>;
-}
+export type { GlobalOptions };
 
-/** Parser of the global options, accepted before and after the command. */
-export const globalOptions = map(
-  object("Global options", {
-    config: withDefault(
-      option("-c", "--config", path({ metavar: "FILE" }), {
-        description: message`The configuration file.`,
-      }),
-      DEFAULT_CONFIG_FILE,
-    ),
-    node: optional(option("--node", nodeName, {
-      description:
-        message`The name of the local node in the configuration file. Default: the host name.`,
-    })),
-    stateDir: optional(option("--state-dir", path({ metavar: "DIR" }), {
-      description: message`The state directory. Overrides paths.state in the configuration file.`,
-    })),
-    runtimeDir: optional(option("--runtime-dir", path({ metavar: "DIR" }), {
-      description:
-        message`The directory for sockets. Overrides paths.runtime in the configuration file.`,
-    })),
-  }),
-  ({ config, node, stateDir, runtimeDir }): GlobalOptions => ({
-    config,
-    node,
-    paths: {
-      ...(stateDir !== undefined && { state: resolve(stateDir) }),
-      ...(runtimeDir !== undefined && { runtime: resolve(runtimeDir) }),
-    },
-  }),
+/** The parser of the global options for help, usage errors and shell completion. */
+export const globalOptions: GlobalsParser = globalOptionsOf(
+  nodeName,
+  (metavar) => path({ metavar }),
 );
 
 /**

@@ -10,11 +10,11 @@ import { option } from "@optique/core/primitives";
 import { headline, reportedHealth } from "../../status/health/health.ts";
 import type { Verdict } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT, PLUGIN_EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { askStatus, findRuntimeDirectory } from "./local_status.ts";
 import { forecastLines, problemLines, verdictLine } from "./problem_lines.ts";
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {
@@ -49,7 +49,7 @@ type Options = GlobalOptions & { readonly json: boolean; readonly nagios: boolea
 /** Resolves to the exit code of the verdict. */
 export async function runHealth(options: Options): Promise<number> {
   if (options.nagios) return await runPlugin(options);
-  const health = reportedHealth(await askStatus(options));
+  const health = reportedHealth(await askStatus(await findRuntimeDirectory(options)));
   if (options.json) printLine(JSON.stringify(health, null, 2));
   else {
     const forecast = health.failover.flatMap(forecastLines);
@@ -66,7 +66,7 @@ export async function runHealth(options: Options): Promise<number> {
 async function runPlugin(options: Options): Promise<number> {
   try {
     if (options.json) throw new CommandError("--json and --nagios cannot be combined");
-    const { state, lines } = pluginOutput(await askStatus(options));
+    const { state, lines } = pluginOutput(await askStatus(await findRuntimeDirectory(options)));
     printLine(lines.join("\n"));
     return PLUGIN_EXIT[state];
   } catch (error) {
@@ -115,8 +115,4 @@ export function pluginOutput(
 /** A vertical bar would begin the performance data, and a line break would end the status line. */
 function pluginText(text: string): string {
   return text.replaceAll("|", "/").replace(/\s+/g, " ");
-}
-
-async function askStatus(options: GlobalOptions): Promise<StatusDocument> {
-  return await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
 }

@@ -7,12 +7,11 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
-import type { StatusDocument } from "../../status/types.ts";
-import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { askStatus, findRuntimeDirectory } from "./local_status.ts";
 import { statusLines } from "./status_table.ts";
 
 /** Time between two looks, in milliseconds. */
@@ -43,11 +42,11 @@ export async function runStatus(
     readonly watch: boolean | undefined;
   },
 ): Promise<number> {
-  const runtimeDir = runtimeDirectory(options);
+  const runtimeDir = await findRuntimeDirectory(options);
   if (options.watch !== true) {
     const document = await askStatus(runtimeDir);
     if (options.json === true) printLine(JSON.stringify(document, null, 2));
-    else for (const line of statusLines(document)) printLine(line);
+    else printLine(statusLines(document).join("\n"));
     return EXIT.done;
   }
   // An agent that restarts must not end the watch, but one that never answered is an error.
@@ -70,8 +69,4 @@ async function picture(runtimeDir: string, json: boolean): Promise<string> {
     if (!(error instanceof CommandError)) throw error;
     return json ? JSON.stringify({ error: error.message }) : clear + error.message;
   }
-}
-
-async function askStatus(runtimeDir: string): Promise<StatusDocument> {
-  return await askAgent(runtimeDir, "GET", "/v1/status") as StatusDocument;
 }

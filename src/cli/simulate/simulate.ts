@@ -12,7 +12,7 @@ import { multiple, optional, withDefault } from "@optique/core/modifiers";
 import { flag, option } from "@optique/core/primitives";
 import { choice, float, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
-import { DEFAULT_CONFIG_FILE } from "../../config/load.ts";
+import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { describeOptions, type FaultName, FAULTS } from "../../sim/ground/options.ts";
 import { drawWorld, type Theme, THEMES } from "../../sim/ground/themes.ts";
 import type { Outcome } from "../../sim/simulation.ts";

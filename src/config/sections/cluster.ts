@@ -4,6 +4,7 @@
  * @module
  */
 
+import { DEFAULT_PATHS } from "../values/default_paths.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { Problems } from "../syntax/problem.ts";
@@ -21,12 +22,6 @@ import type { TomlTable } from "../syntax/toml.ts";
 import { type ClusterConfig, type PathsConfig, QUORUM_MODES, type QuorumMode } from "../types.ts";
 import { formatDuration } from "../syntax/units.ts";
 import { fitWatchdog, watchdog } from "./watchdog.ts";
-
-/** Where state and sockets live unless the file or the command line says otherwise. */
-export const DEFAULT_PATHS: PathsConfig = {
-  state: "/var/lib/bascule",
-  runtime: "/run/bascule",
-};
 
 /** What survivor mode risks, in one sentence for `check` and the start of an agent. */
 export const SURVIVOR_RISK =

@@ -1,0 +1,74 @@
+/** The grammar of the global options. Every command loads this module, so it must import little. */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { map, optional, withDefault } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import type { Parser } from "@optique/core/parser";
+import { string, type ValueParser } from "@optique/core/valueparser";
+import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
+import type { PathsConfig } from "../../config/types.ts";
+
+/** Values of the global options. */
+export interface GlobalOptions {
+  /** `-c`, `--config`. */
+  readonly config: string;
+  /** `--node`; without it the host name decides. */
+  readonly node: string | undefined;
+  /** `--state-dir` and `--runtime-dir`, absolute; they go before `[paths]`. */
+  readonly paths: Partial<PathsConfig>;
+}
+
+/** Parses the global options, before or after the command. The directories may still be relative. */
+export type GlobalsParser = Parser<"sync", GlobalOptions, unknown>;
+
+type Word = ValueParser<"sync", string>;
+
+/**
+ * Creates the parser. The default value parsers accept the same words as those in `options.ts`, but
+ * offer no completion, which needs `node:fs` and the configuration parser.
+ */
+export function globalOptionsOf(
+  nodeName: Word = string(),
+  path: (metavar: "FILE" | "DIR") => Word = () => string({ pattern: /\S/ }),
+): GlobalsParser {
+  return map(
+    object("Global options", {
+      config: withDefault(
+        option("-c", "--config", path("FILE"), {
+          description: message`The configuration file.`,
+        }),
+        DEFAULT_CONFIG_FILE,
+      ),
+      node: optional(option("--node", nodeName, {
+        description:
+          message`The name of the local node in the configuration file. Default: the host name.`,
+      })),
+      stateDir: optional(option("--state-dir", path("DIR"), {
+        description: message`The state directory. Overrides paths.state in the configuration file.`,
+      })),
+      runtimeDir: optional(option("--runtime-dir", path("DIR"), {
+        description:
+          message`The directory for sockets. Overrides paths.runtime in the configuration file.`,
+      })),
+    }),
+    ({ config, node, stateDir, runtimeDir }): GlobalOptions => ({
+      config,
+      node,
+      paths: {
+        ...(stateDir !== undefined && { state: stateDir }),
+        ...(runtimeDir !== undefined && { runtime: runtimeDir }),
+      },
+    }),
+  );
+}
+
+/** Makes the directories absolute. */
+export async function withAbsolutePaths(options: GlobalOptions): Promise<GlobalOptions> {
+  const given = Object.entries(options.paths);
+  if (given.length === 0) return options;
+  const { resolve } = await import("node:path");
+  return {
+    ...options,
+    paths: Object.fromEntries(given.map(([key, path]) => [key, resolve(path)])),
+  };
+}

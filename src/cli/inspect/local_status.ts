@@ -1,0 +1,31 @@
+/** Fetches the status for `health` and `status`, which monitoring runs every few seconds. */
+import { evidentRuntime, readText } from "../../config/file.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent, hasSocket } from "../base/agent_socket.ts";
+import type { GlobalOptions } from "../base/global_options.ts";
+
+/**
+ * Has the same result as `runtimeDirectory`, but usually does not load the configuration parser. Errors
+ * in the file are reported only if there is no agent, so the file need not be checked if there is one.
+ */
+export async function findRuntimeDirectory(options: GlobalOptions): Promise<string> {
+  if (options.paths.runtime !== undefined) return options.paths.runtime;
+  const text = isRegularFile(options.config) ? readText(options.config) : undefined;
+  const directory = text === undefined ? undefined : evidentRuntime(text);
+  if (directory !== undefined && hasSocket(directory)) return directory;
+  return (await import("../base/ask_agent.ts")).runtimeDirectory(options);
+}
+
+/** A pipe can be read only once, so it is left to the parser. */
+function isRegularFile(path: string): boolean {
+  try {
+    return Deno.statSync(path).isFile;
+  } catch {
+    return false;
+  }
+}
+
+/** Asks the agent for its status. */
+export async function askStatus(runtimeDir: string): Promise<StatusDocument> {
+  return await askAgent(runtimeDir, "GET", "/v1/status") as StatusDocument;
+}

@@ -1,0 +1,84 @@
+/** Reads the text of the configuration file, and finds its directories without loading the parser. */
+import { Problems, WHOLE_FILE } from "./syntax/problem.ts";
+import type { PathsConfig } from "./types.ts";
+import { DEFAULT_PATHS } from "./values/default_paths.ts";
+
+/** The file that every node of a cluster has. */
+export const DEFAULT_CONFIG_FILE = "/etc/bascule/bascule.toml";
+
+/** A configuration is a few kilobytes; whatever is larger is another file. */
+const MAX_BYTES = 1 << 20;
+
+/**
+ * The directory that a file names though it has mistakes, in its syntax too: the agent runs on with
+ * what it read before. Undefined when there is no such file.
+ */
+export function directoryDespiteMistakes(path: string, key: keyof PathsConfig): string | undefined {
+  const text = readText(path);
+  const written = new RegExp(String.raw`^(?!\s*#).*\b${key}\s*=\s*(["'])(.+?)\1`, "m").exec(
+    text ?? "",
+  )?.[2];
+  return text === undefined ? undefined : written ?? DEFAULT_PATHS[key];
+}
+
+const PLAIN_PATHS = /^\[paths\].*\n(?:state\b.*\n)?runtime *= *"((?:\/[\w-][\w.-]*)+)"/m;
+
+/**
+ * The runtime directory of a configuration that omits it or writes it in the usual way. Undefined if
+ * only the parser can tell. For an invalid file, it agrees with {@link directoryDespiteMistakes}.
+ */
+export function evidentRuntime(text: string): string | undefined {
+  // An escape sequence can spell a key, and a string can contain lines that look like a table.
+  if (/\\[uUx]|[\u2028\u2029]/.test(text)) return undefined;
+  if (text.includes("runtime") && /"{3}|'{3}/.test(text)) return undefined;
+  const code = text.split(/[\r\n]/).map((line) => line.trim())
+    .filter((line) => line !== "" && !line.startsWith("#")).join("\n");
+  const { length } = code.match(/\bruntime["']?\s*=/g) ?? [];
+  if (length === 0) return DEFAULT_PATHS.runtime;
+  return length === 1 ? PLAIN_PATHS.exec(code)?.[1] : undefined;
+}
+
+/** The text of a configuration file. Undefined if it is unreadable; `problems` then has the reason. */
+export function readText(path: string, problems: Problems = new Problems()): string | undefined {
+  try {
+    const bytes = readAtMost(path, MAX_BYTES);
+    if (bytes === undefined) {
+      const text =
+        `the file has more than ${MAX_BYTES} bytes; is this a bascule configuration file?`;
+      problems.error(WHOLE_FILE, text);
+      return undefined;
+    }
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch (error) {
+    problems.error(WHOLE_FILE, whyUnreadable(error));
+    return undefined;
+  }
+}
+
+/** All of a file, or undefined where it is longer: a device may have no end, and no size. */
+function readAtMost(path: string, most: number): Uint8Array | undefined {
+  const file = Deno.openSync(path);
+  try {
+    const buffer = new Uint8Array(most + 1);
+    let length = 0;
+    while (length <= most) {
+      const read = file.readSync(buffer.subarray(length));
+      if (read === null) return buffer.subarray(0, length);
+      length += read;
+    }
+    return undefined;
+  } finally {
+    file.close();
+  }
+}
+
+function whyUnreadable(error: unknown): string {
+  if (error instanceof Deno.errors.NotFound) {
+    return "no such file; specify the configuration file with --config";
+  }
+  if (error instanceof Deno.errors.PermissionDenied) {
+    return "permission denied; make the file readable or run the command as root";
+  }
+  if (error instanceof TypeError) return "the file is not UTF-8 text; save it as UTF-8";
+  return `cannot be read: ${error instanceof Error ? error.message : String(error)}`;
+}
