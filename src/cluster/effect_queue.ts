@@ -44,7 +44,9 @@ export class EffectQueue {
   #writing: { readonly votes: ReadonlySet<ClusterEffect>; readonly since: number } | null = null;
   /** The newest heartbeat that waits for votes. */
   #late: PromptEffect | null = null;
-  /** The newest one that was sent, of which all was durable. */
+  /** Heartbeats whose sequence number a sign of life has used. Later signs of life carry their content. */
+  readonly #replaced = new WeakSet<ClusterEffect>();
+  /** The newest heartbeat whose votes are all durable. */
   #heartbeat: Heartbeat | null = null;
 
   /** @param now milliseconds of the core's clock */
@@ -85,16 +87,17 @@ export class EffectQueue {
       (subject === undefined || subject === "cluster" || this.#holdsBack(subject));
     if (waits && endsByForce(effect)) return this.#overtake(effect);
     if (!waits && effect.type !== "persist") return this.#carryOut(effect);
-    if (!waits || !isHeartbeat(effect)) this.#effects.push(effect);
-    else this.#late = this.#saysAlive(effect) ? null : effect;
+    if (!isHeartbeat(effect)) return void this.#effects.push(effect);
+    if (this.#saysAlive(effect)) this.#replaced.add(effect);
+    this.#late = effect;
   }
 
   /** Carries out what no vote stands before, and begins to write the next votes. */
   drain(): void {
     while (this.#writing === null && this.#effects.length > 0) {
-      const [first] = this.#effects;
-      if (first!.type === "persist") this.#write();
-      else this.#carryOut(this.#effects.shift() as PromptEffect);
+      const next = this.#effects[0]!.type === "persist" ? this.#firstFree() : 0;
+      if (next < 0) this.#write();
+      else this.#carryOut(this.#effects.splice(next, 1)[0] as PromptEffect);
     }
     if (this.#effects.length > 0 || this.#late === null) return;
     const late = this.#late;
@@ -133,6 +136,18 @@ export class EffectQueue {
     this.#ports.persist(votes.map(({ record }) => record));
   }
 
+  /** The index of the first effect on a group that only waits behind other groups, or -1. */
+  #firstFree(): number {
+    const blocked = new Set<RegisterName | undefined>([undefined]);
+    for (const [index, effect] of this.#effects.entries()) {
+      const subject = this.#subjects.get(effect);
+      if (subject === "cluster") break;
+      if (effect.type !== "persist" && !blocked.has(subject)) return index;
+      blocked.add(subject);
+    }
+    return -1;
+  }
+
   /** Whether a vote or an effect is waiting that concerns this group or the whole cluster. */
   #holdsBack(register: RegisterName): boolean {
     return this.#effects.some((effect) => {
@@ -142,7 +157,7 @@ export class EffectQueue {
   }
 
   #carryOut(effect: PromptEffect): void {
-    this.#ports.carryOut(effect);
+    if (!this.#replaced.has(effect)) this.#ports.carryOut(effect);
     if (isHeartbeat(effect)) this.#heartbeat = effect.frame.body as Heartbeat;
   }
 
@@ -177,12 +192,18 @@ export class EffectQueue {
     if (said === null || body.type !== "HEARTBEAT" || this.#writing === null) return false;
     // It is over in a moment, as a rule.
     if (this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
-    const free = Object.keys(body.asks).filter((group) => !this.#holdsBack(groupRegister(group)));
+    // Grants count under the voters that a heartbeat names, and reserve the resources of its file.
+    const isSame = said.votersVersion === body.votersVersion && said.era === body.era &&
+      said.configHash === body.configHash;
+    const free = Object.keys(body.asks).filter((group) =>
+      isSame && !this.#holdsBack(groupRegister(group))
+    );
     if (free.length === 0 && Object.keys({ ...said.asks, ...body.asks }).length > 0) return false;
     const asked = asksMeanwhile(said, body, free);
-    const { replicas, heard, grants, reservations } = body;
+    const { replicas, heard, grants, reservations, layout } = body;
     // A grant must never leave without the reservations that stand against it.
-    const granted = { grants, ...(reservations && { reservations }) };
+    const granted = isSame &&
+      { grants, ...(reservations && { reservations }), ...(layout && { layout }) };
     // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     this.#ports.carryOut({
@@ -196,7 +217,7 @@ export class EffectQueue {
 
 /** The register that an effect concerns. Messages concern none, and effects on the whole node `cluster`. */
 function subjectOf({ groups }: ClusterState, effect: ClusterEffect): RegisterName | undefined {
-  if (effect.type === "send") return undefined;
+  if (effect.type === "send" || effect.type === "commandDone") return undefined;
   if (effect.type === "persist") {
     return "register" in effect.record ? effect.record.register : "cluster";
   }

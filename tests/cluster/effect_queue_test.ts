@@ -168,3 +168,30 @@ Deno.test("an owner keeps asking for the leases that do not rest on a waiting vo
   take(asking({ mail: 1 }));
   assert.equal(sent.length, 2, "it is silent if all its groups wait, or if its disk hangs");
 });
+
+Deno.test("an effect waits no longer than the votes of its own group", () => {
+  // Breaks when each waiting lease holds back the next one for as long as other groups vote.
+  const { done, queue, take } = slowDisk();
+  take(vote());
+  take(vote(1, "mail"), { type: "commandDone", id: 1 }, LEASE);
+  queue.durable();
+  queue.drain();
+  assert.deepEqual([done, queue.isEmpty], [["lease"], false]);
+});
+
+Deno.test("a sign of life reports no new grant under an outdated list of voters", () => {
+  const { state, clock, sent, queue, take } = slowDisk();
+  const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
+  const grants = { web: { node: "b", incarnation: 1, epoch: 1, seq: 9 } };
+  const body = { ...first.frame.body, votersVersion: 2, grants };
+  take(first, vote(1));
+  for (let n = 2; n <= 4; n++) {
+    clock.now += DEADTIME / 2;
+    take(vote(n), { ...first, frame: { ...first.frame, body } });
+    queue.durable();
+    queue.drain();
+  }
+  // The new list gets through although the votes never pause.
+  const told = sent.map(({ votersVersion, grants }) => [votersVersion, "web" in grants]);
+  assert.deepEqual(told, [[0, false], [0, false], [0, false], [2, true]]);
+});

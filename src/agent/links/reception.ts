@@ -65,11 +65,7 @@ export class Reception {
       ? { ...frame, body: { ...body, ...(findings && { findings }), ...ABILITIES } }
       : frame;
     const stamped = this.#meter.stamp(this.#files.told(whole), boottimeMs());
-    const inflates = (node: string) => {
-      const peer = this.#peers.get(node);
-      // A node that was away may come back with an older program.
-      return peer?.liveness === "alive" && peer.heartbeat?.inflates === true;
-    };
+    const inflates = (node: string) => this.#peers.get(node)?.heartbeat?.inflates === true;
     return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each, inflates));
   }
 
