@@ -12,7 +12,7 @@ const rounds = new Map<number, Round>();
 
 /**
  * Calls `work` every `period` milliseconds. The first call may come earlier. Returns the function that
- * ends the calls.
+ * ends the calls. They do not keep the process alive.
  */
 export function every(period: number, work: () => void): () => void {
   const round = rounds.get(period) ?? beginRound(period);
@@ -27,6 +27,7 @@ export function every(period: number, work: () => void): () => void {
 function beginRound(period: number): Round {
   const work = new Set<() => void>();
   const round = { work, timer: setInterval(() => work.forEach((each) => each()), period) };
+  Deno.unrefTimer(round.timer);
   rounds.set(period, round);
   return round;
 }

@@ -7,6 +7,7 @@
  */
 
 import { Fifo } from "../../../os/process/fifo.ts";
+import { every } from "../../../os/process/periodic.ts";
 import type { ResourceContext } from "../../kind.ts";
 import { fileNameOf } from "./file_name.ts";
 import { Lines, LINES_AT_ONCE } from "./lines.ts";
@@ -91,6 +92,8 @@ export class Outlet {
   #waiting: string[] = [];
   #drained: PromiseWithResolvers<void> | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** Set while the outlet is silent, and shares one timer with the other silent ones. */
+  #stopResting: (() => void) | undefined;
   #rest = 1;
 
   /** Use {@linkcode makeOutlet} or {@linkcode readOn}. */
@@ -115,6 +118,7 @@ export class Outlet {
     if (beingRead.get(this.#path) !== this) return;
     beingRead.delete(this.#path);
     clearTimeout(this.#timer);
+    this.#stopResting?.();
     this.#fifo.close();
     this.#pass([...this.#waiting.splice(0), ...this.#lines.takeRest()]);
     this.#drained?.resolve();
@@ -151,6 +155,12 @@ export class Outlet {
   }
 
   #lookLater(): void {
+    if (this.#rest === LONGEST_REST) {
+      this.#stopResting ??= every(LONGEST_REST, () => this.#look());
+      return;
+    }
+    this.#stopResting?.();
+    this.#stopResting = undefined;
     this.#timer = setTimeout(() => this.#look(), this.#rest);
     if (this.#drained === null) Deno.unrefTimer(this.#timer);
   }
