@@ -50,6 +50,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/dataplane/tools_test.ts": 7,
   "tests/dataplane/verify_test.ts": 14,
   "tests/demo/demo_test.ts": 41,
+  "tests/dataplane/shared_thread_test.ts": 14,
+  "tests/e2e/many_groups_test.ts": 25,
   "tests/e2e/active_active_test.ts": 12,
   "tests/e2e/address_test.ts": 14,
   "tests/e2e/agent_death_test.ts": 37,
