@@ -103,8 +103,7 @@ function warmUpAhead(state: ClusterState, group: Group): void {
 
 function decideNow(state: ClusterState, group: Group): Decision {
   // Until the stop has come to its end the group's way is settled.
-  if (isLeaving(group)) return group.decision;
-  if (state.restart === "parked") return group.decision;
+  if (isLeaving(group) || state.restart === "parked") return group.decision;
   const decision = afterFence(state, group, decideWithTies(state, group));
   const before = group.decision;
   group.decision = decision;
