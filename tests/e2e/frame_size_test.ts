@@ -101,9 +101,10 @@ e2eTest(
     withCluster({}, async (cluster) => {
       // Breaks when they are lost: each node takes the other one for dead.
       const { alpha } = cluster;
+      // With many more groups, the heartbeats would be compressed and fit the path again.
       const groups = Array.from(
-        { length: 20 },
-        (_, n) => `[groups.${"long".repeat(8)}-${n}]\nresources = ["ip:10.88.0.${100 + n}/24"]\n`,
+        { length: 7 },
+        (_, n) => `[groups.${"long".repeat(8)}-${n}]\nresources = ["ip:10.88.0.${101 + n}/24"]\n`,
       );
       cluster.reconfigure(["[groups.web]", `${groups.join("")}[groups.web]`]);
       await setFrames(cluster, 9000, [0, 1]);

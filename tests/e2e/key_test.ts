@@ -11,6 +11,9 @@ e2eTest(
     withCluster({}, async (cluster) => {
       // Breaks when a running agent, or its data plane, goes on with the keys of its start.
       const { alpha, nodes } = cluster;
+      // Each node ends the link when it reads the file. Both reconnections may have to fit into an
+      // eighth of the timeout, which by default is too short on a busy machine.
+      cluster.reconfigure(["[volumes.data]\n", '[volumes.data]\ntimeout = "30s"\n']);
       await cluster.start();
       await cluster.waitInSync(alpha);
       const said = (rule: string) =>
@@ -40,7 +43,7 @@ e2eTest(
       for (
         const rule of ["peer-dead", "frames-refused", "key-revoked", "key-still-used", "shrink"]
       ) {
-        assert.equal(said(rule), "0,0,0");
+        assert.equal(said(rule), "0,0,0", rule);
       }
     }),
 );

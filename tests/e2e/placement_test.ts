@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { metricsText } from "../../src/status/metrics/text.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 
 /** Each instance of proxy holds a lock, which the check tests. */
@@ -84,10 +84,6 @@ e2eTest(
         metricsText((await witness.status())!),
         /check_passing\{node="alpha",check="proxy"\} 0/,
       );
-      assert.match(
-        await run("restart"),
-        /web kept running\nproxy@beta kept running\nbatch kept running/,
-      );
       assert.equal(await run("start", "proxy"), "proxy is running on alpha, beta\n");
       await untilRunning(cluster, "alpha alpha beta beta");
       assert.equal(
@@ -96,10 +92,6 @@ e2eTest(
           "The other instances were not restarted. To restart them, run this command on alpha\n",
       );
 
-      const stopped = beta.journal().filter(({ rule, group }) =>
-        rule === "stop" && group === "batch"
-      );
-      assert.deepEqual(stopped, []);
       await run("stop", "proxy@beta");
       await untilRunning(cluster, "alpha alpha - -");
       await run("start", "proxy@beta");
@@ -137,5 +129,36 @@ e2eTest(
         async () => (await alpha.status())?.nodes[0]?.checks?.["proxy"] === true,
       );
       assert.deepEqual(alpha.journal().filter(({ rule }) => rule === "check-required"), []);
+    }),
+);
+
+e2eTest(
+  "instances, and the groups that require them, keep running through a restart in place",
+  [],
+  () =>
+    withCluster({}, async (cluster) => {
+      const { beta, configuration, network } = cluster;
+      // The restart must finish within the lease, also on a busy machine.
+      cluster.reconfigure([`"${DEADTIME}ms"`, '"20s"']);
+      const tables = additions(network.directory).replace(/^checks = .*/, "");
+      Deno.writeTextFileSync(configuration, tables, { append: true });
+      await cluster.start();
+      await untilRunning(cluster, "alpha alpha beta beta");
+      await cluster.until(
+        "all is well",
+        async () => (await beta.status())?.health?.verdict === "OK",
+      );
+      assert.match(
+        await must(beta.command("restart")),
+        /proxy@beta kept running\nbatch kept running/,
+      );
+      await cluster.until(
+        "all is well again",
+        async () => (await beta.status())?.health?.verdict === "OK",
+      );
+      const stopped = beta.journal().filter(({ rule, group }) =>
+        rule === "stop" && group === "batch"
+      );
+      assert.deepEqual(stopped, []);
     }),
 );

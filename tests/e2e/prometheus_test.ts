@@ -19,7 +19,11 @@ allow = ["${CLIENT_ADDRESS}"]
 [power]
 ups = "rack@${CLIENT_ADDRESS}"
 action = "wait"
+[checks.loopback]
+interface = "lo"
 [groups.web]
+checks = ["loopback"]
+ping = ["${CLIENT_ADDRESS}"]
 `;
 
 /** A query that has a result if `condition` holds for exactly that many series. */
