@@ -84,7 +84,9 @@ async function* figuresOf(crowd: Crowd, idle: number): AsyncGenerator<number> {
   yield (processorTime(pid) - before) / idle * 100;
   yield Number(/^Pss:\s*(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/smaps_rollup`))![1]) /
     1024;
-  for (const name of ["status", "health"]) yield await relativeCostOf(crowd.userCommand(name));
+  yield await relativeCostOf(crowd.userCommand("status"));
+  // Older releases have no `health` command.
+  yield await relativeCostOf(crowd.userCommand("health")).catch(() => NaN);
   yield await secondsOf(() => crowd.standby("node1", true).then(() => crowd.runsOn("node2", 2)));
   await crowd.standby("node1", false);
   await pause(2000);
@@ -99,7 +101,9 @@ async function measure(size: string, executable: string, idle: number): Promise<
   await crowd.prepare();
   const cells: string[] = [];
   try {
-    for await (const figure of figuresOf(crowd, idle)) cells.push(figure.toFixed(1));
+    for await (const figure of figuresOf(crowd, idle)) {
+      cells.push(Number.isNaN(figure) ? "-" : figure.toFixed(1));
+    }
   } catch (error) {
     printError(`${size}, ${executable}: ${error instanceof Error ? error.message : error}`);
     cells.push("failed");
