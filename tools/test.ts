@@ -47,6 +47,8 @@ function start({ files, computes }: Job): Deno.ChildProcess {
     // The shell merges standard error into standard output, which keeps the order of their lines.
     args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...paths],
     cwd: ROOT,
+    // Deno's search for a new version would send packets into the networks of the tests.
+    env: { DENO_NO_UPDATE_CHECK: "1" },
     stdin: "null",
     stdout: "piped",
   }).spawn();

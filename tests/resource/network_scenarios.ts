@@ -26,6 +26,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async "a route overrides the node's own route, and never removes it"() {
     for (const [net, far] of [["10.9.0.", "10.1.1.1"], ["fd00:9::", "fd01::1"]]) {
       await run(`ip route add default via ${net}7`);
+      // The kernel prefers the gateway that has answered recently, if it regards the routes as equal.
+      await run(`ip neighbour replace ${net}7 lladdr 02:00:00:00:00:07 dev v0 nud reachable`);
+      await run(`ip neighbour replace ${net}8 dev v0 nud incomplete`);
       for (const gateway of [`${net}8`, `${net}7`]) {
         const route = await started(`"route:default via ${gateway}"`);
         assert.match(await run(`ip route get ${far}`), new RegExp(`via ${gateway} `));

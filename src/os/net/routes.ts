@@ -12,7 +12,7 @@ import { failure, NETLINK, request } from "./netlink_socket.ts";
 const AF = { INET: 2, INET6: 10 } as const;
 const RTM = { NEWROUTE: 24, DELROUTE: 25 } as const;
 const RTA = { DST: 1, OIF: 4, GATEWAY: 5, PRIORITY: 6, PREFSRC: 7, TABLE: 15 } as const;
-const SCOPE = { UNIVERSE: 0, LINK: 253, ANY: 255 } as const;
+const SCOPE = { UNIVERSE: 0, UNASSIGNED: 1, LINK: 253, ANY: 255 } as const;
 const UNICAST = 1;
 const MAIN_TABLE = 254;
 /** An unassigned routing protocol. A deletion matches only routes that have it. */
@@ -32,8 +32,8 @@ export interface Route {
 
 /** Adds a route without replacing any other. Returns false if it existed. Throws an OsError. */
 export function addRoute(route: Route, interfaceIndex?: number): boolean {
-  const { destination, gateway, source, metric } = route;
-  const [header, attributes] = keyOf(route, gateway === undefined ? SCOPE.LINK : SCOPE.UNIVERSE);
+  const { destination, source, metric } = route;
+  const [header, attributes] = keyOf(route, scopeOf(route));
   attributes.push([RTA.PRIORITY, u32(metric ?? (destination.includes(":") ? IPV6_METRIC : 0))]);
   if (interfaceIndex !== undefined) attributes.push([RTA.OIF, u32(interfaceIndex)]);
   if (source !== undefined) attributes.push([RTA.PREFSRC, parseIp(source)]);
@@ -66,6 +66,15 @@ export function deleteRoute(route: Route): boolean {
 /** The message that removes a route, for another process to send. */
 export function routeDeletion(route: Route): Uint8Array {
   return encodeMessage(RTM.DELROUTE, NLM_F.REQUEST, 0, ...keyOf(route, SCOPE.ANY));
+}
+
+/**
+ * The kernel alternates between IPv4 default routes of the same metric and scope whenever the ARP entry
+ * of a gateway is stale (fib_select_default). A scope of its own keeps this route in use.
+ */
+function scopeOf({ destination, gateway }: Route): number {
+  if (gateway === undefined) return SCOPE.LINK;
+  return destination === "0.0.0.0/0" ? SCOPE.UNASSIGNED : SCOPE.UNIVERSE;
 }
 
 function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
