@@ -130,7 +130,7 @@ export class ClusterShell {
   get wakeAt(): number {
     const { state } = this;
     this.#deadline ??= Math.min(wakeAt(state), state.now + tickPeriod(state));
-    return Math.min(this.#deadline, this.#events.dueAt);
+    return Math.min(this.#deadline, this.#events.dueAt, this.#effects.dueAt);
   }
 
   /** For how long a vote has been on its way to the disk, milliseconds. */

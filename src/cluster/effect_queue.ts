@@ -3,16 +3,21 @@
  *
  * An effect that follows a `persist` is held back until the `persist` is durable, and the core
  * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, forced
- * stops on this node, and the effects of groups that no waiting vote concerns.
+ * stops on this node, the leases of its groups, and the effects of groups that no waiting vote concerns.
  */
+import { sameRun } from "./protocol/ballot.ts";
 import type { ClusterEffect } from "./protocol/events.ts";
 import type { Heartbeat, RegisterName, VoterLogRecord } from "./protocol/messages.ts";
+import { ownEra } from "./register/era.ts";
+import { ownVotersVersion } from "./register/own_voter.ts";
+import { leasesAlone } from "./register/pair_quorum.ts";
 import { type ClusterState, groupRegister } from "./state/cluster_state.ts";
 
 /** An effect that is carried out at once when its turn comes. */
 export type PromptEffect = Exclude<ClusterEffect, { type: "persist" }>;
 
 type Ending = Extract<ClusterEffect, { type: "suspend" | "stop" }>;
+type Send = Extract<ClusterEffect, { type: "send" }>;
 
 /** What the queue asks for. */
 export interface EffectPorts {
@@ -37,13 +42,17 @@ export class EffectQueue {
   readonly #ports: EffectPorts;
   readonly #now: () => number;
   /** In order; the first one is a vote that is not durable yet, or nothing waits. */
-  readonly #effects: ClusterEffect[] = [];
+  #effects: ClusterEffect[] = [];
   /** What each waiting effect concerns. */
   readonly #subjects = new WeakMap<ClusterEffect, RegisterName | undefined>();
   /** Which votes at the head of the effects are being made durable, and since when. */
   #writing: { readonly votes: ReadonlySet<ClusterEffect>; readonly since: number } | null = null;
   /** The newest heartbeat that waits for votes. */
   #late: PromptEffect | null = null;
+  /** The newest waiting heartbeat, until it is decided whether a sign of life replaces it. */
+  #unsent: Send | null = null;
+  /** The epochs of the groups that this run owns, according to votes that are durable. */
+  readonly #owned = new Map<string, number>();
   /** Heartbeats whose sequence number a sign of life has used. Later signs of life carry their content. */
   readonly #replaced = new WeakSet<ClusterEffect>();
   /** The newest heartbeat whose votes are all durable. */
@@ -66,6 +75,12 @@ export class EffectQueue {
     return this.#writing === null ? 0 : this.#now() - this.#writing.since;
   }
 
+  /** When {@linkcode drain} has a sign of life to send. Most votes are durable before that time. */
+  get dueAt(): number {
+    if (this.#unsent === null || this.#writing === null) return Infinity;
+    return this.#writing.since + this.#state.timing.keepalive / 4;
+  }
+
   /** Whether a vote takes so long that it may take for ever. */
   get stalls(): boolean {
     return this.waitsFor >= 2 * PATIENCE;
@@ -81,6 +96,10 @@ export class EffectQueue {
   /** Carries an effect out, or keeps it until the votes before it are durable. */
   add(effect: ClusterEffect): void {
     if (this.#effects.length === 0 && effect.type !== "persist") return this.#carryOut(effect);
+    if (effect.type === "lease" && this.#needsNoVote(effect.group, effect.epoch)) {
+      this.#remove((each) => each.type === "lease" && each.group === effect.group);
+      return this.#carryOut(effect);
+    }
     const subject = subjectOf(this.#state, effect);
     this.#subjects.set(effect, subject);
     const waits = !WAITS_FOR_NONE.has(effect.type) &&
@@ -88,8 +107,7 @@ export class EffectQueue {
     if (waits && endsByForce(effect)) return this.#overtake(effect);
     if (!waits && effect.type !== "persist") return this.#carryOut(effect);
     if (!isHeartbeat(effect)) return void this.#effects.push(effect);
-    if (this.#saysAlive(effect)) this.#replaced.add(effect);
-    this.#late = effect;
+    this.#late = this.#unsent = effect;
   }
 
   /** Carries out what no vote stands before, and begins to write the next votes. */
@@ -98,6 +116,10 @@ export class EffectQueue {
       const next = this.#effects[0]!.type === "persist" ? this.#firstFree() : 0;
       if (next < 0) this.#write();
       else this.#carryOut(this.#effects.splice(next, 1)[0] as PromptEffect);
+    }
+    if (this.#unsent !== null && this.#now() >= this.dueAt) {
+      if (this.#saysAlive(this.#unsent)) this.#replaced.add(this.#unsent);
+      this.#unsent = null;
     }
     if (this.#effects.length > 0 || this.#late === null) return;
     const late = this.#late;
@@ -108,8 +130,7 @@ export class EffectQueue {
   /** The votes that were asked for last are durable; gives how long that took, milliseconds. */
   durable(): number {
     const { votes, since } = this.#writing!;
-    const left = this.#effects.filter((effect) => !votes.has(effect));
-    this.#effects.splice(0, this.#effects.length, ...left);
+    this.#remove((effect) => votes.has(effect));
     this.#writing = null;
     return this.#now() - since;
   }
@@ -156,7 +177,30 @@ export class EffectQueue {
     });
   }
 
+  /**
+   * Whether a lease depends on no waiting vote. Once the take is durable, the lease rests only on
+   * grants, which are never written to the disk, unless a vote changes whose grants count.
+   */
+  #needsNoVote(name: string, epoch: number): boolean {
+    const state = this.#state;
+    const said = this.#heartbeat;
+    const group = state.groups.get(name);
+    if (said === null || group === undefined || this.#owned.get(name) !== epoch) return false;
+    return said.votersVersion === ownVotersVersion(state) && (said.era ?? 0) === ownEra(state) &&
+      said.configHash === state.config.hash && !leasesAlone(state, group);
+  }
+
+  #remove(matches: (effect: ClusterEffect) => boolean): void {
+    this.#effects = this.#effects.filter((effect) => !matches(effect));
+  }
+
   #carryOut(effect: PromptEffect): void {
+    if (effect === this.#unsent) this.#unsent = null;
+    if (effect.type === "record") {
+      const { group, record: { owner, epoch } } = effect;
+      if (sameRun(owner, this.#state.self)) this.#owned.set(group, epoch);
+      else this.#owned.delete(group);
+    }
     if (!this.#replaced.has(effect)) this.#ports.carryOut(effect);
     if (isHeartbeat(effect)) this.#heartbeat = effect.frame.body as Heartbeat;
   }
@@ -182,23 +226,21 @@ export class EffectQueue {
    * and what no vote is needed for: whom it hears, and that it lets nobody take a group from its owner. And
    * what its replicas hold now: by that a taker judges whether its own may lack writes.
    *
-   * A node is silent if its disk seems to hang. So is an owner whose groups all wait for the disk, because
-   * it cannot release them now.
+   * A node is silent if its disk seems to hang. So is an owner whose voters or file are changing.
    */
-  #saysAlive({ to, frame }: Extract<ClusterEffect, { type: "send" }>): boolean {
+  #saysAlive({ to, frame }: Send): boolean {
     const { body } = frame;
     const said = this.#heartbeat;
-    const { deadtime, keepalive } = this.#state.timing;
-    if (said === null || body.type !== "HEARTBEAT" || this.#writing === null) return false;
-    // It is over in a moment, as a rule.
-    if (this.waitsFor < keepalive / 4 || this.waitsFor > deadtime) return false;
+    const { deadtime } = this.#state.timing;
+    if (said === null || body.type !== "HEARTBEAT" || this.waitsFor > deadtime) return false;
     // Grants count under the voters that a heartbeat names, and reserve the resources of its file.
     const isSame = said.votersVersion === body.votersVersion && said.era === body.era &&
       said.configHash === body.configHash;
     const free = Object.keys(body.asks).filter((group) =>
-      isSame && !this.#holdsBack(groupRegister(group))
+      isSame &&
+      (this.#needsNoVote(group, body.asks[group]!) || !this.#holdsBack(groupRegister(group)))
     );
-    if (free.length === 0 && Object.keys({ ...said.asks, ...body.asks }).length > 0) return false;
+    if (!isSame && Object.keys({ ...said.asks, ...body.asks }).length > 0) return false;
     const asked = asksMeanwhile(said, body, free);
     const { replicas, heard, grants, reservations, layout } = body;
     // A grant must never leave without the reservations that stand against it.
@@ -215,10 +257,14 @@ export class EffectQueue {
   }
 }
 
-/** The register that an effect concerns. Messages concern none, and effects on the whole node `cluster`. */
+/**
+ * The register that an effect concerns. Effects on the whole node concern `cluster`. Messages concern
+ * none, and neither does a promise: whether a record is chosen depends only on accepted values.
+ */
 function subjectOf({ groups }: ClusterState, effect: ClusterEffect): RegisterName | undefined {
   if (effect.type === "send" || effect.type === "commandDone") return undefined;
   if (effect.type === "persist") {
+    if (effect.record.kind === "promise") return undefined;
     return "register" in effect.record ? effect.record.register : "cluster";
   }
   if ("group" in effect) return groupRegister(effect.group);
@@ -245,6 +291,6 @@ function endsByForce(effect: ClusterEffect): effect is Ending {
   return effect.type === "suspend" || (effect.type === "stop" && effect.forced);
 }
 
-function isHeartbeat(effect: ClusterEffect): effect is Extract<ClusterEffect, { type: "send" }> {
+function isHeartbeat(effect: ClusterEffect): effect is Send {
   return effect.type === "send" && effect.frame.body.type === "HEARTBEAT";
 }

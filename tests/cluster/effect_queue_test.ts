@@ -10,10 +10,10 @@ import type {
 } from "../../src/cluster/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 
-const vote = (n = 1, group = "web"): ClusterEffect => ({
+const vote = (n = 1, group = "web", kind = "accept") => ({
   type: "persist",
-  record: { kind: "promise", register: `group:${group}`, ballot: { n, node: "b", incarnation: 1 } },
-});
+  record: { kind, register: `group:${group}`, ballot: { n, node: "b", incarnation: 1 } },
+} as ClusterEffect);
 const SUSPEND: ClusterEffect = { type: "suspend", group: "web" };
 const RESUME: ClusterEffect = { type: "resume", group: "web" };
 const LEASE: ClusterEffect = {
@@ -166,7 +166,7 @@ Deno.test("an owner keeps asking for the leases that do not rest on a waiting vo
   take(asking({ web: 1 }));
   clock.now = DEADTIME + 1;
   take(asking({ mail: 1 }));
-  assert.equal(sent.length, 2, "it is silent if all its groups wait, or if its disk hangs");
+  assert.deepEqual(sent.slice(2).map(({ asks }) => asks), [{}], "it is silent if its disk hangs");
 });
 
 Deno.test("an effect waits no longer than the votes of its own group", () => {
@@ -194,4 +194,30 @@ Deno.test("a sign of life reports no new grant under an outdated list of voters"
   // The new list gets through although the votes never pause.
   const told = sent.map(({ votersVersion, grants }) => [votersVersion, "web" in grants]);
   assert.deepEqual(told, [[0, false], [0, false], [0, false], [2, true]]);
+});
+
+Deno.test("a promise holds back messages, but no effect on its group", () => {
+  const { state, done, take } = slowDisk();
+  const heartbeat = step(state, 0, { type: "tick" }).find(({ type }) => type === "send")!;
+  take(vote(1, "web", "promise"), heartbeat, RESUME);
+  assert.deepEqual(done, ["resume"]);
+});
+
+Deno.test("a lease waits for the take of its epoch and for a new file, and for no other vote", () => {
+  const { state, done, queue, take } = slowDisk();
+  take(step(state, 0, { type: "tick" }).find(({ type }) => type === "send")!);
+  const record = { version: 1, epoch: 1, owner: state.self, volumes: {} } as GroupRecord;
+  take(vote(), { type: "record", group: "web", record }, vote(2), LEASE);
+  assert.deepEqual(done.splice(0), ["send"]);
+  queue.durable();
+  queue.drain();
+  take(LEASE);
+  assert.deepEqual(done.splice(0), ["record", "lease"]);
+  queue.durable();
+  queue.drain();
+  assert.deepEqual(done, [], "the older lease must not replace the newer one");
+  take(vote(3), { ...LEASE, epoch: 2 });
+  state.config = { ...state.config, hash: "another" };
+  take(LEASE);
+  assert.deepEqual(done, []);
 });

@@ -105,6 +105,7 @@ export class Agent {
     this.#queue.add(event, this.machine.now);
     if (this.#running) return;
     this.#running = true;
+    this.#effects.drain();
     for (let batch; (batch = this.#queue.take(this.machine.now)) !== null;) {
       if (this.#effects.isTooLate) this.machine.fail("the disk that stores the votes hangs");
       const effects = step(this.state, this.machine.now, ...batch);
@@ -162,7 +163,8 @@ export class Agent {
     const { machine } = this;
     const { world, rate } = machine;
     const period = tickPeriod(this.state);
-    const asked = Math.max(0, Math.min(wakeAt(this.state), this.#queue.dueAt) - machine.now);
+    const due = Math.min(wakeAt(this.state), this.#queue.dueAt, this.#effects.dueAt);
+    const asked = Math.max(0, due - machine.now);
     // Timers fire late, by a little.
     const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
     const at = world.now + wait;
