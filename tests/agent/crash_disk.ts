@@ -56,7 +56,7 @@ export class CrashDisk {
     this.#short = short;
     const real = { openSync: Deno.openSync, renameSync: Deno.renameSync };
     const file = Deno.FsFile.prototype;
-    const { writeSync, seekSync, syncSync, syncDataSync, syncData, truncateSync } = file;
+    const { writeSync, seekSync, sync, syncSync, syncDataSync, syncData, truncateSync } = file;
     const begin = this.#begin.bind(this);
     const opened = this.#opened;
     const directories = this.#directories;
@@ -85,20 +85,17 @@ export class CrashDisk {
       entry.position += written;
       return written;
     };
-    const sync = (perform: () => void) =>
+    const watched = <T>(perform: () => T) =>
       function (this: Deno.FsFile) {
         const entry = opened.get(this);
         if (entry !== undefined) begin({ what: "sync", file: entry.file });
         else if (directories.has(this)) begin({ what: "syncDirectory" });
-        perform.call(this);
+        return perform.call(this);
       };
-    file.syncSync = sync(syncSync);
-    file.syncDataSync = sync(syncDataSync);
-    file.syncData = async function () {
-      const entry = opened.get(this);
-      if (entry !== undefined) begin({ what: "sync", file: entry.file });
-      await syncData.call(this);
-    };
+    file.syncSync = watched(syncSync);
+    file.syncDataSync = watched(syncDataSync);
+    file.syncData = watched(syncData);
+    file.sync = watched(sync);
     file.truncateSync = function (length = 0) {
       const entry = opened.get(this);
       if (entry !== undefined) begin({ what: "truncate", file: entry.file, length });
@@ -108,7 +105,8 @@ export class CrashDisk {
       await body();
     } finally {
       Object.assign(files, real);
-      Object.assign(file, { writeSync, seekSync, syncSync, syncDataSync, syncData, truncateSync });
+      Object.assign(file, { writeSync, seekSync, truncateSync });
+      Object.assign(file, { sync, syncSync, syncDataSync, syncData });
     }
   }
 

@@ -16,7 +16,12 @@
  * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
 import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
-import { replaceFile, syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
+import {
+  replaceFile,
+  replaceFileInBackground,
+  syncDirectory,
+  writeAt,
+} from "../../os/disk/durable_file.ts";
 import {
   appendRecord,
   compactRecords,
@@ -74,6 +79,8 @@ export class VoterStore {
   #state: LogState;
   #failure: string | null = null;
   #reserves = false;
+  /** Without the lock, a rewrite could replace the log of the next process. */
+  readonly #closed = new AbortController();
 
   /** Use {@linkcode VoterStore.open}. */
   private constructor(
@@ -87,8 +94,8 @@ export class VoterStore {
     this.#lock = lock;
     this.#rewriteAbove = rewriteAbove;
     for (const record of records) this.#live.set(recordSlot(record), record);
-    const written = rewrite(dir, generation, records);
-    this.#log = written.log;
+    const written = writeLog(generation, records);
+    this.#log = replaceFile(dir, LOG, written.bytes);
     this.#state = written.state;
     try {
       this.#mark = openMark(dir);
@@ -97,7 +104,8 @@ export class VoterStore {
       throw error;
     }
     try {
-      this.#writeMark();
+      this.#putMark();
+      this.#mark.syncDataSync();
     } catch (error) {
       this.#log.close();
       this.#mark.close();
@@ -142,7 +150,7 @@ export class VoterStore {
     try {
       const version = Math.max(this.#state.version, logVersionFor(records));
       if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {
-        this.#compact(version);
+        await this.#compact(version);
       }
       for (const record of records) {
         const { bytes, state } = appendRecord(this.#state, record);
@@ -179,39 +187,41 @@ export class VoterStore {
    */
   reserve(): void {
     this.#reserves = true;
-    try {
-      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
-    } catch (error) {
-      if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
-    }
+    this.#putZeros();
     this.#log.syncSync();
   }
 
   /** Closes the files and lets another process open them. */
   close(): void {
+    this.#closed.abort();
     this.#log.close();
     this.#mark.close();
     this.#lock.close();
   }
 
-  #compact(version: number): void {
+  /** The heartbeats continue meanwhile. The sync of the next record also allocates the zeros. */
+  async #compact(version: number): Promise<void> {
     this.#log.truncateSync(this.#state.length);
-    const written = rewrite(
-      this.#dir,
+    const { bytes, state } = writeLog(
       this.#state.generation + 1,
       [...this.#live.values()],
       version,
     );
+    const log = await replaceFileInBackground(this.#dir, LOG, bytes, this.#closed.signal);
     this.#log.close();
-    this.#log = written.log;
-    this.#state = written.state;
-    this.#writeMark();
-    if (this.#reserves) this.reserve();
+    this.#log = log;
+    this.#state = state;
+    this.#putMark();
+    await this.#mark.syncData();
+    if (this.#reserves) this.#putZeros();
   }
 
-  #writeMark(): void {
-    this.#putMark();
-    this.#mark.syncDataSync();
+  #putZeros(): void {
+    try {
+      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
+    } catch (error) {
+      if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
+    }
   }
 
   #putMark(): void {
@@ -267,18 +277,6 @@ function cut(path: string, length: number): void {
   } finally {
     log.close();
   }
-}
-
-/** Puts a new log into place: a crash leaves the old one whole or the new one whole. */
-function rewrite(
-  dir: string,
-  generation: number,
-  records: readonly VoterLogRecord[],
-  version?: number,
-): { log: Deno.FsFile; state: LogState } {
-  const { bytes, state } = writeLog(generation, records, version);
-  const log = replaceFile(dir, LOG, bytes);
-  return { log, state };
 }
 
 /** The mark's file; its name is made durable at once, since only its content is synced later. */

@@ -28,18 +28,45 @@ export function syncDirectory(dir: string): void {
  * @param dir directory of the file, which must exist
  */
 export function replaceFile(dir: string, name: string, bytes: Uint8Array): Deno.FsFile {
-  const path = `${dir}/${name}`;
-  const file = Deno.openSync(`${path}.new`, {
-    create: true,
-    truncate: true,
-    write: true,
-    mode: 0o600,
-  });
+  const file = openReplacement(dir, name, bytes);
+  try {
+    file.syncSync();
+    Deno.renameSync(`${dir}/${name}.new`, `${dir}/${name}`);
+    syncDirectory(dir);
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+  return file;
+}
+
+/** Like {@link replaceFile}, but other threads wait for the disk. After an abort, nothing is renamed. */
+export async function replaceFileInBackground(
+  dir: string,
+  name: string,
+  bytes: Uint8Array,
+  signal: AbortSignal,
+): Promise<Deno.FsFile> {
+  const file = openReplacement(dir, name, bytes);
+  try {
+    await file.sync();
+    signal.throwIfAborted();
+    Deno.renameSync(`${dir}/${name}.new`, `${dir}/${name}`);
+    using directory = Deno.openSync(dir, { read: true });
+    await directory.sync();
+    signal.throwIfAborted();
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+  return file;
+}
+
+function openReplacement(dir: string, name: string, bytes: Uint8Array): Deno.FsFile {
+  const options = { create: true, truncate: true, write: true, mode: 0o600 };
+  const file = Deno.openSync(`${dir}/${name}.new`, options);
   try {
     writeAt(file, 0, bytes);
-    file.syncSync();
-    Deno.renameSync(`${path}.new`, path);
-    syncDirectory(dir);
   } catch (error) {
     file.close();
     throw error;
