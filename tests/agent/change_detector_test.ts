@@ -65,6 +65,7 @@ class Node {
     const replica = this.lock();
     try {
       this.#rewrite({ bootId: this.bootId, watch: replica.verdict.watch });
+      replica.superblocks.written(0, Deno.readFileSync(this.#places.metaDisk).subarray(0, 4096));
       replica.opened();
       work(replica);
       if (end === "close") replica.closed(this.#places.size);

@@ -138,6 +138,8 @@ for (const io of ["buffered", "direct"] as const) {
         const good = await rig.serve({ node: "good", disk: device, ...common });
         const client = await NbdConnection.open(bad.socket, "data");
         await writePieces(client, 0, 4);
+        // Under memory pressure, not even the superblocks stay in the page cache.
+        await must("blockdev", ["--flushbufs", disk.path]);
         disk.cache = 4 * MIB;
         disk.silent = true;
         // These are more operations than the kernel has threads for by default.

@@ -4,6 +4,7 @@ import { ERRNO } from "../../os/errno.ts";
 import { isCachedRange } from "../../os/disk/files.ts";
 import { Slab } from "../../os/memory.ts";
 import { RequestKind } from "../../volume/types.ts";
+import type { DurableSuperblocks } from "../disk/durable_superblocks.ts";
 import type { SectorWatch } from "../disk/sector_watch.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
@@ -35,6 +36,7 @@ export interface DiskPlaces {
   readonly zeroUnit: number;
   /** Is told of each write to the data before it is submitted. */
   readonly sectors?: SectorWatch;
+  readonly superblocks?: DurableSuperblocks;
 }
 
 /** Tells the volume that an operation ended. `errno` is positive, 0 for success. */
@@ -286,10 +288,16 @@ export class DiskIo {
     if (buffer < 0) return false;
     const at = this.#meta.offset(buffer);
     this.#meta.slab.bytes.set(bytes, at);
-    const { metaFd, metaStart } = this.#places;
+    const { metaFd, metaStart, superblocks } = this.#places;
     const operation = this.#begin(tag, RequestKind.Write, bytes.length, this.#meta, buffer, true);
-    const engineTag = this.#operations.begin(operation, 0);
     const place = metaStart + offset;
+    const copy = this.#meta.slab.bytes.subarray(at, at + bytes.length);
+    const engineTag = this.#operations.begin({
+      completed(what, result) {
+        if (result === copy.length) superblocks?.written(place, copy);
+        operation.completed(what, result);
+      },
+    }, 0);
     this.#engine.write(metaFd, this.#meta.slab, at, bytes.length, place, true, engineTag);
     return true;
   }

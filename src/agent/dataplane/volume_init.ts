@@ -56,11 +56,11 @@ export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): E
 
 /** What the disk half of the volume's I/O works on. */
 export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): DiskPlaces {
-  const { disk, metaFd, metaStart, sectors } = replica;
+  const { disk, metaFd, metaStart, sectors, superblocks } = replica;
   const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
   const buffered = io === "buffered";
   const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
-  return { dataFd, buffered, alignment, metaFd, metaStart, sectors, ...zeroing };
+  return { dataFd, buffered, alignment, metaFd, metaStart, sectors, superblocks, ...zeroing };
 }
 
 /** The volume's own refusals are for operators, as those of the disk are: without its name before them. */

@@ -1,5 +1,5 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
-import { diskSize, forgetCached, readRange } from "../../os/disk/files.ts";
+import { diskSize, forgetCached } from "../../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
@@ -16,6 +16,7 @@ import {
   statDisk,
 } from "./disk.ts";
 import { readAt, signaturesOf } from "./disk_content.ts";
+import { DurableSuperblocks } from "./durable_superblocks.ts";
 import { holdersOf, inUseText } from "./holders.ts";
 import type { ReplicaMemory } from "./replica_memory.ts";
 import type { SectorWatch } from "./sector_watch.ts";
@@ -49,6 +50,7 @@ export interface DiskRelease {
 export interface ReplicaDisk extends LockedReplica {
   /** Must be told of every write to the data. */
   readonly sectors: SectorWatch;
+  readonly superblocks: DurableSuperblocks;
   /** The volume has opened: what was found is durable. */
   opened(): void;
   /** What it had completed may be lost. */
@@ -115,14 +117,15 @@ export function useReplica(
   const { disk, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
   const internal = places.metaDisk === "internal";
   const metaPath = internal ? places.disk : places.metaDisk;
-  const headAt = (size: number) =>
-    readRange(metaFd, internal ? internalMetadataOffset(size) : 0, LOG_OFFSET);
+  const superblocks = new DurableSuperblocks(locked.metaStart, metadata);
+  const headAt = (size: number) => superblocks.headAt(internal ? internalMetadataOffset(size) : 0);
   const fds = descriptorsOf(locked);
   let closedHead: Uint8Array | null = null;
   return {
     ...locked,
     verdict: watch !== undefined && detector.sectors.resume() ? locked.verdict : unwatched,
     sectors: detector.sectors,
+    superblocks,
     opened: () => {
       detector.opened();
       memory.remember(metadata);

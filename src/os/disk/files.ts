@@ -14,7 +14,6 @@ import {
   PAGE_SIZE,
   throwErrno,
 } from "../libc.ts";
-import { Slab } from "../memory.ts";
 
 const TWO_32 = 4294967296;
 const O_RDONLY = 0;
@@ -101,18 +100,6 @@ export function diskSize(fd: number, subject = `descriptor ${fd}`): number {
   const end = libc.lseek(fd, 0, SEEK_END);
   if (end < 0n) throwErrno("lseek", subject);
   return Number(end);
-}
-
-/** Reads without seeking, because a seek waits for every write to a block device. Throws an OsError. */
-export function readRange(fd: number, position: number, length: number): Uint8Array {
-  const slab = Slab.allocate(length);
-  try {
-    const count = libc.pread64(fd, slab.address, length, position);
-    if (count < 0) throwErrno("pread", `descriptor ${fd}`);
-    return slab.bytes.slice(0, count);
-  } finally {
-    slab.free();
-  }
 }
 
 /** Logical sector size: the alignment that `direct` asks for, and the unit of a torn write. */
