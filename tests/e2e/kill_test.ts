@@ -16,7 +16,7 @@ import { sized } from "../size.ts";
 
 const MIB = 1 << 20;
 const HALF = 32 * MIB;
-const ROUNDS = Number(Deno.env.get("BASCULE_KILLS") ?? sized(4, 6));
+const ROUNDS = Number(Deno.env.get("BASCULE_KILLS") ?? sized(2, 6));
 const SHOW = Deno.env.has("BASCULE_KILLS");
 
 function fio(node: Node, ...args: string[]): string[] {

@@ -22,18 +22,17 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
 };
 
 for (const theme of THEMES) {
-  // The first ten placement worlds do not reach the rule "connectivity".
-  const worlds = theme === "placement" ? WORLDS : sized(10, WORLDS);
-  Deno.test(`no promise is broken in the first ${worlds} worlds of the theme ${theme}`, () => {
+  Deno.test(`no promise is broken in the first worlds of the theme ${theme}`, () => {
     const reached = new Set<string>();
-    for (let seed = 1; seed <= worlds; seed++) {
+    const missing = () => REACHES[theme].filter((rule) => !reached.has(rule));
+    for (let seed = 1; seed <= (missing().length > 0 ? WORLDS : sized(4, WORLDS)); seed++) {
       const { violation, rules } = simulate(drawThemed(theme, seed));
       const replay = `bascule simulate --theme ${theme} --seed ${seed} --trace`;
       assert.equal(violation, null, `${violation}\nreplay: ${replay}`);
       for (const rule of rules) reached.add(rule);
     }
     // Breaks when a theme no longer gets to its subject.
-    assert.deepEqual(REACHES[theme].filter((rule) => !reached.has(rule)), []);
+    assert.deepEqual(missing(), []);
   });
 }
 

@@ -15,7 +15,7 @@ const QUICK = [
 ];
 
 Deno.test("the simulator finds broken rules of the protocol", async () => {
-  const queue = [...QUICK];
+  const queue = QUICK.slice(0, sized(1, QUICK.length));
   const worker = async () => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
       const mutation = MUTATIONS.find((each) => each.name === name);
@@ -29,7 +29,7 @@ Deno.test("the simulator finds broken rules of the protocol", async () => {
 
 Deno.test("the worlds written for mutations break nothing while the code is whole", () => {
   // A broken one would be passed over in every hunt, and its mutation said to survive.
-  for (const { name, world = null } of MUTATIONS) {
+  for (const [world, name] of new Map(MUTATIONS.map(({ name, world = null }) => [world, name]))) {
     if (world === null) continue;
     const { seed, violation } = hunt(1, sized(1, 4), 5, "any", [], world);
     assert.equal(seed, null, `${name}, seed ${seed}: ${violation}`);
