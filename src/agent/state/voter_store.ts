@@ -22,6 +22,7 @@ import {
   syncDirectory,
   writeAt,
 } from "../../os/disk/durable_file.ts";
+import { prioritizeFileThreads } from "../../os/process/scheduling.ts";
 import {
   appendRecord,
   compactRecords,
@@ -147,6 +148,7 @@ export class VoterStore {
    */
   async append(...records: readonly VoterLogRecord[]): Promise<void> {
     if (this.#failure !== null) throw new AgentError(this.#failure);
+    prioritizeFileThreads();
     try {
       const version = Math.max(this.#state.version, logVersionFor(records));
       if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {

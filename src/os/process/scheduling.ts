@@ -52,6 +52,39 @@ export function lendingPriority<T>(spawn: () => T): T {
   }
 }
 
+/** The name of the threads on which Deno performs asynchronous file operations. */
+const FILE_THREAD = "tokio-runtime-w\n";
+/** The least time between two searches for such threads, in milliseconds. */
+const SEARCH_SPACING = 200;
+let searched = { at: -Infinity, threads: new Set<string>() };
+
+/**
+ * Extends the real-time priority to the threads for file operations, which Deno starts and ends on
+ * demand. The main thread shares a lock with them, so on a busy machine each operation could otherwise
+ * block it until an ordinary thread is scheduled.
+ */
+export function prioritizeFileThreads(): void {
+  const at = performance.now();
+  if (!isRealTime || at - searched.at < SEARCH_SPACING) return;
+  try {
+    const threads = new Set(Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => name));
+    for (const id of threads.difference(searched.threads)) {
+      const name = Deno.readTextFileSync(`/proc/self/task/${id}/comm`);
+      // A thread has the name of the process until it has run.
+      if (name === Deno.readTextFileSync("/proc/self/comm")) threads.delete(id);
+      if (name !== FILE_THREAD) continue;
+      libc.sched_setscheduler(
+        Number(id),
+        SCHED_RR | SCHED_RESET_ON_FORK,
+        Int32Array.of(PRIORITY - 1),
+      );
+    }
+    searched = { at, threads };
+  } catch {
+    // A thread has just ended. The next call searches again.
+  }
+}
+
 const PR_SET_IO_FLUSHER = 57;
 
 /**
