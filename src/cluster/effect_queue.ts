@@ -248,11 +248,10 @@ export class EffectQueue {
       { grants, ...(reservations && { reservations }), ...(layout && { layout }) };
     // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
-    this.#ports.carryOut({
-      type: "send",
-      to,
-      frame: { ...frame, body: { ...said, ...asked, replicas, heard, ...granted, voteTime } },
-    });
+    // A reunion takes the claims to be as recent as `heard`. Only a durable vote may withdraw one.
+    const claimed = body.claims && { claims: { ...said.claims, ...body.claims } };
+    const current = { ...asked, replicas, heard, ...claimed, ...granted, voteTime };
+    this.#ports.carryOut({ type: "send", to, frame: { ...frame, body: { ...said, ...current } } });
     return true;
   }
 }

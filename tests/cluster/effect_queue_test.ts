@@ -221,3 +221,17 @@ Deno.test("a lease waits for the take of its epoch and for a new file, and for n
   take(LEASE);
   assert.deepEqual(done, []);
 });
+
+Deno.test("a survivor's sign of life reports its latest writes, and withdraws no claim", () => {
+  // Breaks when a reunion takes an outdated claim as final, and decides against the only node that wrote.
+  const { state, clock, sent, take } = slowDisk();
+  const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
+  const claiming = (claims: NonNullable<Heartbeat["claims"]>) => (
+    { ...first, frame: { ...first.frame, body: { ...first.frame.body, asks: { web: 1 }, claims } } }
+  );
+  const wrote = { epoch: 1, wrote: true } as const;
+  take(claiming({ web: { epoch: 1 }, mail: wrote }), vote(1, "web", "promise"), vote(1, "mail"));
+  clock.now = DEADTIME / 2;
+  take(claiming({ web: wrote }));
+  assert.deepEqual(sent[1]!.claims, { web: wrote, mail: wrote });
+});
