@@ -2,6 +2,7 @@
  * A data plane whose volume only passes requests on to the local disk: the module that tests start
  * as a Worker to look at the NBD side, the engine and the disk without replication.
  */
+import type { DataPlane } from "../../src/agent/dataplane/data_plane.ts";
 import { serveDataPlane } from "../../src/agent/dataplane/worker.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import { RequestKind, type VolumeIo } from "../../src/volume/types.ts";
@@ -9,6 +10,15 @@ import type { VolumeOrder, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 
 const ESHUTDOWN = 108;
+
+/** Fails, and makes the named step of the cleanup fail too. */
+function breakPlane(plane: DataPlane, step: string): never {
+  const fail = () => {
+    throw new Error(`${step} failed`);
+  };
+  Object.assign(step === "stop" ? plane : plane.engine, { [step]: fail });
+  throw new Error("the first failure");
+}
 
 class LocalVolume implements Volume {
   readonly #io: VolumeIo;
@@ -68,6 +78,8 @@ class LocalVolume implements Volume {
         this.#primary = false;
         if (this.#pending === 0) this.#demoted();
         return;
+      case "disown":
+        return breakPlane(this.#io as DataPlane, order.node);
       case "close":
         return this.#io.ask({ type: "closed" });
     }

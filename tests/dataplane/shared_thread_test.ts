@@ -216,3 +216,19 @@ testUnless(
     assert.equal(replica.fatal, null);
   }),
 );
+
+testUnless(
+  NO_SHARING,
+  "a volume that fails again while it is cleaned up does not end its neighbour",
+  inOneThread(LOCAL_WORKER, async (rig, threads) => {
+    const good = await rig.serve({ node: "good", threads });
+    for (const step of ["wait", "destroy", "stop"]) {
+      const bad = await rig.serve({ node: step, threads });
+      bad.worker.order({ type: "disown", node: step });
+      await bad.until("it fails", () => bad.fatal !== null);
+      assert.equal(good.fatal, null);
+      assert.match(bad.fatal!, /the first failure/);
+      await assertServes(good);
+    }
+  }),
+);

@@ -27,7 +27,7 @@ interface Member {
   readonly finish: (message: WorkerMessage) => void;
   dueAt: number;
   /** Set when the data plane has stopped, and only waits for its pending operations. */
-  ending: { readonly by: number; readonly message: WorkerMessage } | null;
+  ending: { readonly by: number; message: WorkerMessage } | null;
 }
 
 /** The volumes of this thread. */
@@ -108,10 +108,10 @@ export class SharedLoop {
   }
 
   #drain(member: Member, now: number): void {
-    const [{ plane, engine }, { by, message }] = [member, member.ending!];
-    engine.wait(0, plane.operations.discard);
-    member.dueAt = engine.isIdle ? by : 0;
-    if (engine.pending > 0 && now < by) return;
+    const [{ plane, engine }, ending] = [member, member.ending!];
+    const works = cleanUp(member, () => engine.wait(0, plane.operations.discard));
+    member.dueAt = engine.isIdle ? ending.by : 0;
+    if (works && engine.pending > 0 && now < ending.by) return;
     this.#members.delete(engine.fd);
     try {
       // A child process that is just being started may keep the descriptor open after `end`.
@@ -119,8 +119,8 @@ export class SharedLoop {
     } catch {
       // The volume ends because the descriptor could not be added.
     }
-    plane.end(0);
-    member.finish(message);
+    cleanUp(member, () => plane.end(0));
+    member.finish(ending.message);
   }
 }
 
@@ -138,7 +138,18 @@ function turn(member: Member): void {
 function stop(member: Member, message: WorkerMessage): void {
   member.ending = { by: boottimeMs() + DRAIN_PATIENCE, message };
   member.dueAt = 0;
-  member.plane.stop();
+  cleanUp(member, () => member.plane.stop());
+}
+
+/** Runs one step of a volume's end, and returns whether it succeeded. The first failure is reported. */
+function cleanUp({ ending }: Member, step: () => void): boolean {
+  try {
+    step();
+    return true;
+  } catch (error) {
+    if (ending?.message.type === "ended") ending.message = failure(error);
+    return false;
+  }
 }
 
 function failure(error: unknown): WorkerMessage {
