@@ -76,8 +76,11 @@ Deno.test("another disk under metadata of their own is refused, and taken when t
     assert.deepEqual(memory.sizes, [size]);
 
     // The inode stays in use, so that the new file cannot get it again.
+    const replaced = open();
     Deno.renameSync(disk, `${disk}.old`);
     Deno.writeFileSync(disk, new Uint8Array(size));
+    replaced.closed(size);
+    replaced.close();
     assert.throws(open, /data is not the disk that .*meta describes \(inode /);
     Deno.removeSync(`${rig.directory}/replica-data.json`);
     begin();

@@ -3,6 +3,7 @@ import { diskSize, forgetCached } from "../../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
+import { type DiskIdentity, diskIdentity } from "./block_device.ts";
 import type { ChangeDetector, Verdict } from "./change_detector.ts";
 import {
   checkSize,
@@ -24,6 +25,8 @@ import type { SectorWatch } from "./sector_watch.ts";
 /** A locked replica, as plain data that can be passed to another thread. */
 export interface LockedReplica {
   readonly disk: Disk;
+  /** Read once, because the disk may hang later, or its path may lead to another disk. */
+  readonly identity: DiskIdentity;
   /** For metadata: through the page cache, since their writes are small and always synced. */
   readonly metaFd: number;
   /** Byte of `metaFd` at which the metadata begin. */
@@ -95,9 +98,10 @@ export function lockReplica(
     const { superblock: found = places } = newest;
     const size = Math.min(found.size, places.size);
     checkSize(disk, { ...places, size, alExtents: found.alExtents });
-    const lostCache = memory.check(metadata);
+    const identity = internal ? {} : diskIdentity(places.disk);
+    const lostCache = memory.check(metadata, identity);
     const verdict = newest.error === undefined ? detector.open(newest, lostCache) : {};
-    return { disk, metaFd, metaStart, metadata, size, lostCache, verdict };
+    return { disk, identity, metaFd, metaStart, metadata, size, lostCache, verdict };
   } catch (error) {
     fds.forEach(releaseDisk);
     throw error;
@@ -114,7 +118,7 @@ export function useReplica(
   detector: ChangeDetector,
   release = (rest: DiskRelease) => releaseReplica(rest, detector),
 ): ReplicaDisk {
-  const { disk, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
+  const { disk, identity, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
   const internal = places.metaDisk === "internal";
   const metaPath = internal ? places.disk : places.metaDisk;
   const superblocks = new DurableSuperblocks(locked.metaStart, metadata);
@@ -128,12 +132,12 @@ export function useReplica(
     superblocks,
     opened: () => {
       detector.opened();
-      memory.remember(metadata);
+      memory.remember(metadata, identity);
     },
     cacheLost: () => memory.cacheLost(),
     growing: (size) => memory.growing(size),
-    grown: (size) => memory.remember(headAt(size)),
-    closed: (size) => memory.remember(closedHead = headAt(size)),
+    grown: (size) => memory.remember(headAt(size), identity),
+    closed: (size) => memory.remember(closedHead = headAt(size), identity),
     room: (size, metadata) =>
       internal
         ? lengthen(places.disk, disk.fd, size + metadata)

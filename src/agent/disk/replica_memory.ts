@@ -7,7 +7,7 @@
 import { replaceFile } from "../../os/disk/durable_file.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { count, flag, map, object, optional, ShapeError, text } from "../../wire/shape.ts";
-import { type DiskIdentity, diskIdentity } from "./block_device.ts";
+import type { DiskIdentity } from "./block_device.ts";
 import { DiskError, type ReplicaPlaces } from "./disk.ts";
 
 interface Remembered {
@@ -69,8 +69,8 @@ export class ReplicaMemory {
    * Throws a {@linkcode DiskError} if the metadata or the data are not those of the last time. Returns
    * whether the disk lost its cache then.
    */
-  check(metadata: Uint8Array): boolean {
-    const found = this.#present(metadata);
+  check(metadata: Uint8Array, data: DiskIdentity): boolean {
+    const found = this.#present(metadata, data);
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
     const { volume, disk, metaDisk } = this.#places;
@@ -98,8 +98,8 @@ export class ReplicaMemory {
   }
 
   /** Remembers what these metadata say. They must be durable: a later start insists on them. */
-  remember(metadata: Uint8Array): void {
-    const found = this.#present(metadata);
+  remember(metadata: Uint8Array, data: DiskIdentity): void {
+    const found = this.#present(metadata, data);
     if (found !== null) this.#write(found);
   }
 
@@ -120,11 +120,9 @@ export class ReplicaMemory {
     replaceFile(this.#directory, this.#name, bytes).close();
   }
 
-  #present(metadata: Uint8Array): Remembered | null {
+  #present(metadata: Uint8Array, data: DiskIdentity): Remembered | null {
     const newest = newestSuperblock(metadata);
     if (newest.superblock === undefined) return null;
-    const { disk, metaDisk } = this.#places;
-    const data = metaDisk === "internal" ? {} : diskIdentity(disk);
     return {
       replicaId: newest.superblock.replicaId,
       size: newest.superblock.size,
