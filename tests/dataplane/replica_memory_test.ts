@@ -78,6 +78,7 @@ Deno.test("another disk under metadata of their own is refused, and taken when t
     // The inode stays in use, so that the new file cannot get it again.
     const replaced = open();
     Deno.renameSync(disk, `${disk}.old`);
+    assert.match(replaced.room(2 * size, 0)!, /data cannot be enlarged to 8388608 bytes: No such/);
     Deno.writeFileSync(disk, new Uint8Array(size));
     replaced.closed(size);
     replaced.close();

@@ -227,9 +227,15 @@ function startOfRegion(places: ReplicaPlaces, memory: ReplicaMemory): number {
 function lengthen(path: string, fd: number, needed: number): string | null {
   const size = diskSize(fd, path);
   if (size >= needed) return null;
-  if (Deno.statSync(path).isFile) {
-    setFileSize(path, needed);
-    return null;
+  try {
+    if (Deno.statSync(path).isFile) {
+      setFileSize(path, needed);
+      return null;
+    }
+  } catch (error) {
+    // The volume must keep serving at its present size.
+    const reason = error instanceof Error ? error.message : String(error);
+    return `${path} cannot be enlarged to ${needed} bytes: ${reason}`;
   }
   return `${path} has ${size} bytes but needs ${needed}. Enlarge it by at least ${needed - size} ` +
     "bytes";
