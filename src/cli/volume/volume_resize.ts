@@ -60,7 +60,9 @@ export async function runVolumeResize(
   for (let waited = 0, against = 0; waited < PATIENCE; waited += INTERVAL) {
     const { volumes } = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
     const found = volumes.find((volume) => volume.name === name);
-    if (found?.size === size) {
+    // The status of a replica that is not open shows the configured size.
+    const isClosed = found?.disk === "Diskless" && found.role !== "Primary";
+    if (found?.size === size && !isClosed) {
       printLine(
         `volume ${name}: the size is now ${formatSize(size)}. The added space reads as ` +
           "zeroes. Clients of the export see the new size when they reconnect",
@@ -68,7 +70,9 @@ export async function runVolumeResize(
       await growFileSystem?.();
       return EXIT.done;
     }
-    const problem = found?.growth === undefined
+    const problem = isClosed
+      ? 'the disk on this node is not in use. Check "bascule status"'
+      : found?.growth === undefined
       ? 'the agent on this node has not applied the new configuration yet. Check "bascule status"'
       : found.growth.problem;
     against = problem === null ? 0 : against + INTERVAL;
