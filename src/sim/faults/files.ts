@@ -46,6 +46,10 @@ export function restartForFile({ machines, file, options }: World): void {
 export function chooseReplica(world: World, group: GroupConfig): Machine | undefined {
   if (!world.options.lasting) return undefined;
   const record = groupRecordOf(world, group.name);
+  // The command is refused on a node where any replica of the group is Inconsistent.
+  const refusing = planesOf(world).filter(({ volume, state }) =>
+    volumesOf(group).includes(volume) && state.disk === "Inconsistent"
+  ).map(({ machine }) => machine.name);
   for (const volume of volumesOf(group)) {
     const [one, other = one] = planesOf(world).filter((plane) => plane.volume === volume)
       .map(({ machine, state }) => ({ node: machine.name, ...state }))
@@ -56,7 +60,8 @@ export function chooseReplica(world: World, group: GroupConfig): Machine | undef
       one.generation !== other.generation;
     if (isRecorded ? record.volumes[volume]!.upToDate.length > 0 : !differ) continue;
     const isNewer = one.epoch === other.epoch ? one.sole !== null : one.epoch > other.epoch;
-    return world.machine((isNewer ? one : other).node);
+    const [newer, older] = isNewer ? [one, other] : [other, one];
+    return world.machine((refusing.includes(newer.node) ? older : newer).node);
   }
   return undefined;
 }
