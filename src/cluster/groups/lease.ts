@@ -161,7 +161,7 @@ function isWithdrawn(state: ClusterState, group: Group, until: number): boolean 
   if (!isServing(group)) return group.withdrawn;
   if (until > state.now) return false;
   return isSuperseded(state, group) || isHeldBack(state, group) ||
-    state.config.cluster.quorum === "survivor" && peerServes(state, group);
+    peerServes(state, group);
 }
 
 /** Until when the group may be served now. 0: not at all. */

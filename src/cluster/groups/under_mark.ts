@@ -1,6 +1,7 @@
 /** The only start that needs no quorum: under a `sole` mark that a previous agent process wrote. */
 import { isForgotten } from "../register/era.ts";
 import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
+import { peerServes } from "../register/pair_quorum.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, markedRecord } from "../state/group_state.ts";
@@ -28,7 +29,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   const register = state.registers.get(group.register)!;
   const record = knownGroup(state, group);
   if (register.doubt || register.attempt || hasQuorum(state)) return false;
-  if (isForgotten(state, group.register)) return false;
+  if (isForgotten(state, group.register) || peerServes(state, group)) return false;
   if (record && (record.epoch !== epoch || record.owner?.node !== self.node)) return false;
   const marked = group.volumes.every(({ name }) => {
     const replica = state.replicas.get(name);

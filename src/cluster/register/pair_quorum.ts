@@ -55,7 +55,9 @@ export function isBehind(state: ClusterState): boolean {
 
 /** Whether a survivor hears that its peer serves or contests the group: then not even a `sole` mark is enough. */
 export function peerServes(state: ClusterState, group: Group): boolean {
-  const record = knownCluster(state);
+  if (state.config.cluster.quorum !== "survivor") return false;
+  // With slow votes, a node that has just started hears its peer long before it has read the record.
+  const record = knownCluster(state) ?? acceptedCluster(state.acceptor);
   const peer = record && otherVoter(state, record);
   return peer !== null && isAlive(peer) &&
     (peer.heartbeat?.asks[group.config.name] !== undefined || isContested(state, group, peer));
