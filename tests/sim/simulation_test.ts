@@ -82,3 +82,18 @@ Deno.test("a forced promotion gives the data a lineage of their own in the simul
   assert.equal(outcome.violation, null);
   assert.match(lines.join("\n"), /n2 +\[split-brain\].* SPLIT BRAIN: .* promoted by force/);
 });
+
+Deno.test("the only voter does not readmit a node that has stopped hearing it", () => {
+  // The new list would need that node's vote, so the cluster would lose its quorum.
+  const admissions: number[] = [];
+  const { violation } = simulate({ ...PLAIN, volumes: 0, layout: "web@n1=ip1", duration: 90_000 }, {
+    faults: [
+      { at: 20_000, fault: "cut", routes: ["n2>*"], for: 60_000 },
+      { at: 20_000, fault: "cut", routes: ["n1>n2", "w1>n2"], for: 30_000 },
+      { at: 30_000, fault: "command", node: "n2", command: { type: "forceQuorum" } },
+    ],
+    trace: (line) => line.includes("[admit-voter]") && admissions.push(parseFloat(line)),
+  });
+  assert.equal(violation, null);
+  assert.ok(admissions[0]! >= 80_000, `${admissions}`);
+});

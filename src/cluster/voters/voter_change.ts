@@ -89,7 +89,9 @@ function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): V
   if (!isSteady || phase === "stopping" || unfitFor(record, speaks) !== null) return;
   if (era > (record.era ?? 0)) return;
   // It would miss the record that lists it, and the values that follow.
-  if (heard[state.self.node]?.incarnation !== state.self.incarnation) return;
+  const hearsNow = heard[state.self.node]?.incarnation === state.self.incarnation &&
+    state.now - peer.answeredAt < state.timing.warntime;
+  if (!hearsNow) return;
   if (isListed) return { node, voterId };
   // Values from an earlier time as a voter could outvote newer ones. Those of a past era are discarded.
   const isClean = holds === 0 || era < (record.era ?? 0);
