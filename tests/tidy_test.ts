@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { floorsOf, roomsOf } from "../tools/graph.ts";
 import { checkPatches } from "../tools/mutate/mutation.ts";
+import { FLOORS } from "./floors.ts";
 import { LONG_FILES } from "./long_files.ts";
 import { MUTATIONS } from "../tools/mutate/mutations.ts";
 import { codeOf, filesUnder, type Import, importsOf, ROOT, textOf } from "../tools/source_tree.ts";
@@ -11,7 +12,7 @@ const isText = (path: string) => /\.(ts|js|c|h|sh|md|json|toml|html|css|txt)$|\/
 const SOURCES = FILES.filter((path) => /^(src\/.*|main)\.ts$/.test(path));
 const IMPORTS = SOURCES.flatMap(importsOf);
 
-const PURE = ["journal", "cluster", "volume", "nbd", "wire"];
+const PURE = ["journal", "cluster", "volume", "snapshot", "nbd", "wire"];
 const isPure = (path: string) =>
   [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
   /^src\/config\/(resource_|check_|hook_|notify_|power_)?types\.ts$/.test(path);
@@ -24,6 +25,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   journal: [],
   cluster: [...PURE, "config"],
   volume: [...PURE, "config"],
+  snapshot: PURE,
   nbd: [...PURE, "config"],
   wire: [...PURE, "config"],
   config: PURE,
@@ -179,63 +181,6 @@ Deno.test("no folder needs what needs it", () => {
     .filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
   assertNone(circles, 'a circle; "deno task graph FOLDER" shows it');
 });
-
-/**
- * Folders and files of a part, from the ground up: each imports only from those before it, types included.
- * What is not named stands above them.
- */
-const FLOORS: Readonly<Record<string, readonly string[]>> = {
-  "src": [
-    "journal",
-    "config",
-    "os",
-    "cluster",
-    "wire",
-    "nbd",
-    "volume",
-    "resource",
-    "status",
-    "import",
-    "agent",
-    "sim",
-    "demo",
-    "cli",
-  ],
-  "src/cluster": [
-    "protocol",
-    "power",
-    "ownership",
-    "state",
-    "other_self.ts",
-    "liveness.ts",
-    "register",
-    "groups",
-    "voters",
-    "operator",
-  ],
-  "src/volume": [
-    "types.ts",
-    "join_state.ts",
-    "last_flush.ts",
-    "pace.ts",
-    "tags.ts",
-    "task_queue.ts",
-    "disk",
-    "split_text.ts",
-    "parting.ts",
-    "context.ts",
-    "history",
-    "requests",
-    "size",
-    "copying",
-    "target",
-    "source",
-    "roles",
-  ],
-  "src/agent": ["disk", "dataplane", "tls", "links", "volumes"],
-  "src/agent/dataplane": ["memory", "control", "peers", "clients"],
-  "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
-};
 
 Deno.test("within a part, nothing imports from a floor above its own", () => {
   const problems = Object.entries(FLOORS).flatMap(([part, floors]) => {

@@ -9,6 +9,7 @@ import type { Explanation } from "./explanation.ts";
 import { DECISION_RULES, LIFE_RULES, RESOURCE_RULES } from "./group_rules.ts";
 import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
 import { POWER_RULES } from "./power_rules.ts";
+import { SNAPSHOT_RULES } from "./snapshot_rules.ts";
 import { CLIENT_RULES, DISK_RULES, REPLICA_RULES } from "./volume_rules.ts";
 
 /** The rules by subject, in the order of the manual. */
@@ -20,6 +21,7 @@ export const CHAPTERS = {
   "Voters and configuration": VOTER_RULES,
   "Replicas": REPLICA_RULES,
   "Disks": DISK_RULES,
+  "Snapshots": SNAPSHOT_RULES,
   "Clients of volumes": CLIENT_RULES,
   "Agents": AGENT_RULES,
   "Guards": GUARD_RULES,

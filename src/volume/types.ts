@@ -19,6 +19,7 @@ import type {
 import type { BlockSums } from "../wire/block_frames.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";
+import type { LayerHooks, SnapshotOrder, SnapshotsReport } from "./layer_types.ts";
 
 /** Index of a buffer of the data plane; -1 for none. */
 export type BufferHandle = number;
@@ -47,6 +48,8 @@ export type ConnectionState =
 
 /** The narrow interface through which a volume acts. Offsets and lengths in bytes. */
 export interface VolumeIo {
+  /** Present if the disk operations pass through the snapshot layer. */
+  readonly layer?: LayerHooks;
   /** Local disk, data area. */
   read(
     tag: number,
@@ -165,6 +168,8 @@ export interface VolumeReport extends ReplicaReport {
   /** The own disk has failed and clients are, or will soon be, served from the peer's. */
   readonly throughPeer: boolean;
   readonly peers: readonly PeerReport[];
+  /** Added by the snapshot layer. */
+  readonly store?: SnapshotsReport;
 }
 
 /** A growth that is still to come. */
@@ -241,6 +246,8 @@ export type VolumeAsk =
   | { readonly type: "demoted"; readonly epoch: number; readonly clean: boolean }
   /** An operation of an operator was carried out or begun, or why not. */
   | { readonly type: "operated"; readonly id: number; readonly error: string | null }
+  /** From the snapshot layer: an administrator on the other node wants a snapshot. */
+  | { readonly type: "snapshotWanted"; readonly id: string; readonly name: string }
   /** Clean mark written; the Worker may end. */
   | { readonly type: "closed" };
 
@@ -287,6 +294,8 @@ export type VolumeOrder =
   | { readonly type: "giveWay" }
   /** What an operator wants; answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
+  /** Only for a volume with the snapshot layer, which answers by `operated`. */
+  | { readonly type: "snapshot"; readonly id: number } & SnapshotOrder
   /** The configuration gives the volume so many bytes now. */
   | { readonly type: "resize"; readonly size: number }
   /** The other replica is on this node now. A name is for people: what is copied follows from replica ids. */

@@ -31,6 +31,7 @@ import { dirtyExtents } from "./disk/dirty_extents.ts";
 import { type Metadata, readMetadata } from "./disk/format.ts";
 import { foreignReplica } from "./history/belonging.ts";
 import { judgeSilence } from "./hung_disk.ts";
+import { layerPort } from "./layer_port.ts";
 import { operate } from "./operate.ts";
 import { type ReportedParts, volumeReport } from "./report.ts";
 import { ActivityLog } from "./requests/activity_log.ts";
@@ -211,6 +212,7 @@ class VolumeMachine implements Volume {
       if (context.role === "Secondary") this.#target.close();
       else if (!this.#roles.ending) this.#detachment.begin();
     };
+    io.layer?.bind(layerPort(context, this.#parts));
     this.#roles.open(metadata);
   }
 
@@ -247,14 +249,8 @@ class VolumeMachine implements Volume {
   }
 
   silent(milliseconds: number): void {
-    judgeSilence(this.#context, {
-      table: this.#table,
-      reads: this.#reads,
-      writes: this.#writes,
-      flushes: this.#flushes,
-      walks: this.#walks,
-      source: this.#source,
-    }, milliseconds);
+    const more = { table: this.#table, reads: this.#reads, flushes: this.#flushes };
+    judgeSilence(this.#context, { ...this.#parts, ...more }, milliseconds);
     this.#tell();
   }
 

@@ -1,5 +1,6 @@
 /** The types of the messages that two replicas exchange on a replication link. */
 import type { ReplicationProtocol } from "../config/types.ts";
+import type { SnapshotMessage } from "./snapshot_frames.ts";
 
 /** Data frames of the replication link. The codec is `wire/replication.ts`. */
 export const enum FrameKind {
@@ -159,4 +160,5 @@ export type ControlMessage =
   /** Replica → Primary, from one data plane to the other: its disk would write a TRIM as zeroes. */
   | { readonly type: "NO_HOLES" }
   /** Primary → replica, from one data plane to the other: its clients over TCP. */
-  | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] };
+  | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] }
+  | SnapshotMessage;

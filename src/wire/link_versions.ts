@@ -8,10 +8,11 @@
  * - 4: CLIENTS: the replica's node knows who is connected to the Primary.
  * - 5: NO_HOLES, and keys of an encrypted link are renewed.
  * - 6: frames may have proofs.
+ * - 7: STORE, CUT, SNAPSHOT and SNAPSHOTTED, which only a replica with a snapshot store sends.
  */
 
 /** Oldest and newest version of the replication link that this code speaks. */
-export const LINK_VERSIONS = { oldest: 1, newest: 6 } as const;
+export const LINK_VERSIONS = { oldest: 1, newest: 7 } as const;
 
 /** The first version with CLIENTS. */
 export const CLIENTS_SINCE = 4;
@@ -24,3 +25,6 @@ export const RENEWAL_SINCE = 5;
 
 /** The first version whose frames may have proofs. */
 export const PROOFS_SINCE = 6;
+
+/** The first version with the messages about snapshots. */
+export const SNAPSHOTS_SINCE = 7;

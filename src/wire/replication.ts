@@ -40,6 +40,7 @@ import {
   text,
   TEXT_MAX,
 } from "./shape.ts";
+import { SNAPSHOT_SHAPES } from "./snapshot_frames.ts";
 
 /** Bytes of a header. */
 export const REPLICATION_HEADER_BYTES = 64;
@@ -374,6 +375,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
   }, "drop"),
   PING: object({ type: oneOf("PING"), session: count }, "drop"),
   PONG: object({ type: oneOf("PONG"), session: count }, "drop"),
+  ...SNAPSHOT_SHAPES,
   NO_HOLES: object({ type: oneOf("NO_HOLES") }, "drop"),
   CLIENTS: object({
     type: oneOf("CLIENTS"),

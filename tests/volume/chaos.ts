@@ -25,6 +25,8 @@ export interface ChaosOptions extends WorldOptions {
   readonly grows?: boolean;
   /** Check every member of the in-sync set all the time, not only what a client can see. */
   readonly strict?: boolean;
+  /** Called before each step, to add events of its own. */
+  readonly onStep?: (world: World, step: number) => void;
 }
 
 /** Blocks that clients write: two neighbours in each of many extents, more than the log holds. */
@@ -233,6 +235,7 @@ export function chaos(options: ChaosOptions): string | null {
   };
 
   for (let step = 0; step < options.steps; step++) {
+    options.onStep?.(world, step);
     const kind = random.next();
     if (kind < 0.3) write();
     else if (kind < 0.88) { for (let i = random.below(8); i >= 0; i--) progress(); }

@@ -118,7 +118,8 @@ export class World {
       sessionSeed: this.random.below(2 ** 32),
       now: this.now,
     };
-    node.volume = openVolume(this.#io(node, node.life), init, node.disk.region(node.wanted));
+    const { open = openVolume } = this.options;
+    node.volume = open(this.#io(node, node.life), init, node.disk.region(node.wanted));
     node.report = node.volume.report();
     return node.volume;
   }
@@ -360,8 +361,7 @@ export class World {
         const copy = bytes.slice();
         this.#add(node, "disk meta", () => {
           if (disk.metaError !== 0) {
-            done(tag, disk.metaError);
-            return;
+            return done(tag, disk.metaError);
           }
           disk.writeMetadata(copy, offset);
           done(tag, 0);

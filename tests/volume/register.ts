@@ -351,6 +351,11 @@ export class History {
       this.served.get(block)!.add(found);
       open.clear();
     }
+    // A Primary that has moved on to this epoch without a demotion still completes its own writes.
+    for (const request of this.#cluster.world.requests) {
+      const isOwn = request.node === node.index && request.life === node.life;
+      if (isOwn && request.value > 0 && request.answered === null) this.issued(request);
+    }
   }
 
   /** Every member of the in-sync set holds what was acknowledged. */

@@ -7,6 +7,7 @@ import type {
   VerifySettings,
 } from "../../src/config/types.ts";
 import type { RequestKind } from "../../src/volume/types.ts";
+import type { openVolume } from "../../src/volume/volume.ts";
 
 /** Something that will happen. */
 export interface Pending {
@@ -19,6 +20,8 @@ export interface Pending {
 
 /** How the world is made. */
 export interface WorldOptions {
+  /** Opens each replica in place of `openVolume`. */
+  readonly open?: typeof openVolume;
   readonly seed?: number;
   readonly extents?: number;
   readonly logSlots?: number;

@@ -14,6 +14,7 @@ import { REGISTER_MUTATIONS } from "./register_mutations.ts";
 import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
+import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 
@@ -30,6 +31,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT_MUTATIONS,
   ...ORDER_MUTATIONS,
   ...LASTING_FAULT_MUTATIONS,
+  ...SNAPSHOT_MUTATIONS,
   ...DISK_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,

@@ -131,6 +131,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/sim/shrink_test.ts": 17,
   "tests/sim/simulation_test.ts": 80,
   "tests/sim/themes_test.ts": 20,
+  "tests/snapshot/chaos_test.ts": 6,
   "tests/status/forecast_test.ts": 8,
   "tests/tools/mutate_test.ts": 45,
   "tests/volume/bad_metadata_test.ts": 10,

@@ -8,6 +8,11 @@ export class RegionLock {
   #mover: (() => void) | null = null;
   #waiting: (() => void)[] = [];
 
+  /** Whether the region is moving, or is about to. */
+  get isMoving(): boolean {
+    return this.#mover !== null;
+  }
+
   /** `begin` is called at once, or after the region has moved; {@linkcode unshare} ends what it began. */
   share(begin: () => void): void {
     if (this.#mover !== null) {

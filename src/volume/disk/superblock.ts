@@ -96,6 +96,8 @@ export interface Superblock {
   readonly changed?: string | undefined;
   /** See `VolumeInit.watch`. An older program drops it, and so voids what the agent had recorded. */
   readonly watch?: string | undefined;
+  /** The token of the snapshot store that has seen every write. An older program drops it. */
+  readonly store?: string | undefined;
 }
 
 /** Most characters in {@linkcode Superblock.changed}. */
@@ -162,14 +164,15 @@ const additionsShape = object({
   unwrittenSince: optional(id),
   changed: optional(text(0, CHANGE_REASON_MAX)),
   watch: optional(id),
+  store: optional(id),
 }, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, unwrittenSince, changed, watch, ...first } = superblock;
+  const { node, unwrittenSince, changed, watch, store, ...first } = superblock;
   const content = new TextEncoder().encode(JSON.stringify(first));
   const additions = new TextEncoder().encode(
-    JSON.stringify({ node, unwrittenSince, changed, watch }),
+    JSON.stringify({ node, unwrittenSince, changed, watch, store }),
   );
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {

@@ -17,6 +17,9 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   const rebooted = found.bootId !== init.bootId;
   const lossy = init.volatileCache && (init.cacheLost === true || !found.clean && rebooted);
   const storage = lossy ? { storage: init.freshStorage, unclean: true } : {};
+  // Snapshots depend on the unchanged parts of the disk, so they are void if those may differ.
+  const isTracked = context.io.layer !== undefined && init.changed === undefined && !init.cacheLost;
+  const store = isTracked ? found.store : undefined;
   // Without a peer, too: the one that the last run had may be configured again.
   for (const extent of metadata.logExtents) {
     const first = extent * EXTENT_BLOCKS;
@@ -34,7 +37,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
     context.bitmapWriter.flush(() => {
       const untracked = !hasPeer && found.untracked === true;
       const { bootId, node, watch } = init;
-      const begun = { clean: false, bootId, node, watch, logFrom: log.logFrom, untracked };
+      const begun = { clean: false, bootId, node, watch, store, logFrom: log.logFrom, untracked };
       superblock.update(
         { ...begun, ...storage, ...changeFound(context), growing: undefined },
         () => {

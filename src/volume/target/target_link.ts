@@ -7,13 +7,14 @@
  */
 import { decodeSums } from "../../wire/block_frames.ts";
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
-import { type DataHeader, FLAG_COMPARE, MAX_DIRTY_NUMBERS } from "../../wire/replication.ts";
+import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { sameList } from "../history/learned.ts";
 import { viewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
+import { sendDirty } from "./dirty_list.ts";
 import { consentOf, type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
@@ -115,6 +116,11 @@ export class TargetLink {
       totalBytes: this.#total * BLOCK_BYTES,
       bytesPerSecond: Math.round(this.#context.pace.rate),
     };
+  }
+
+  /** Whether the data frames of this session are being applied. */
+  follows(session: number): boolean {
+    return this.#ready && session === this.#session;
   }
 
   /** A connection of the peer came in; HELLO follows. */
@@ -360,23 +366,7 @@ export class TargetLink {
       ...(own.mark !== undefined && { mark: own.mark }),
       session,
     });
-    this.#tellDirty(session);
-  }
-
-  #tellDirty(session: number): void {
-    const { bitmap, layout } = this.#context;
-    let runs: number[] = [];
-    let block = bitmap.next(0);
-    while (block >= 0) {
-      const blocks = bitmap.runLength(block, layout.blocks);
-      runs.push(block, blocks);
-      if (runs.length === MAX_DIRTY_NUMBERS) {
-        this.#say({ type: "DIRTY", session, runs, last: false });
-        runs = [];
-      }
-      block = bitmap.next(block + blocks);
-    }
-    this.#say({ type: "DIRTY", session, runs, last: true });
+    sendDirty(context, session);
   }
 
   /** The source holds the union of both bitmaps durably: ours has done its duty. */

@@ -1,0 +1,22 @@
+/** Event rules about snapshots. */
+import { news, soon } from "./explanation.ts";
+
+/** Snapshots and their stores. */
+export const SNAPSHOT_RULES = {
+  "snapshot-created": news("The replica has stored a new snapshot."),
+  "snapshot-deleted": news("A snapshot was deleted on request, or because it is no longer needed."),
+  "snapshot-failed": soon(
+    "A snapshot could not be created on this node. The volume is not affected.",
+    "Remove the cause that the message reports, and create the snapshot again.",
+  ),
+  "snapshot-dropped": soon(
+    "A snapshot was lost on this node, usually because its store was full, slow or damaged.",
+    "Check with `bascule snapshot list` whether the other node still has it. Use a larger or " +
+      "faster store, or keep fewer snapshots.",
+  ),
+  "store-failed": soon(
+    "The snapshot store cannot be used, so this node has no snapshots. The volume is not affected.",
+    "Run `bascule health`, which shows how to repair the store.",
+  ),
+  "store-available": news("A snapshot store that had failed is in use again. It is empty."),
+} as const;

@@ -1,0 +1,172 @@
+/**
+ * Supervises the store of one replica. It limits how long the store can delay a write, reports lost
+ * snapshots, and opens a failed store again.
+ */
+import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
+import type { VolumeInit } from "../volume/types.ts";
+import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
+import { WriteGate } from "./gate.ts";
+import { SnapshotReader } from "./reader.ts";
+import { Store, type StoreHost } from "./store.ts";
+import type { Outcome, StoreIo } from "./types.ts";
+
+/** The longest delay of a write, whatever the volume's timeout is. All times are milliseconds. */
+const LONGEST_DELAY = 10_000;
+/** A store has failed if it completes nothing for so long, even if no write is waiting. */
+const LONGEST_SILENCE = 30_000;
+/** A failed store is tried again after this time. */
+const RETRY_AFTER = 30_000;
+/** A mere change of the used space is reported at most this often. */
+const USAGE_INTERVAL = 1000;
+
+/** The local half of the snapshot layer. */
+export class Keeper implements StoreHost {
+  readonly volume: string;
+  readonly node: string;
+  readonly io: StoreIo;
+  readonly gate = new WriteGate(() => this.store);
+  port!: LayerPort;
+  store: Store;
+  reader: SnapshotReader;
+  /** Excludes most of a pause of the whole process, for which the store is not to blame. */
+  clock = 0;
+  readonly #onChange: () => void;
+  /** Half of the time after which the Primary would remove a silent replica from the in-sync set. */
+  readonly #patience: number;
+  #now: number;
+  #hasStarted = false;
+  #progress = { at: 0, finished: 0 };
+  #reported = { at: 0, used: 0 };
+  /** It remains during further attempts, until one of them succeeds. */
+  #failure: { readonly at: number; readonly why: string } | null = null;
+  #droppedTotal = 0;
+  #lastDrop: string | null = null;
+
+  constructor(io: StoreIo, init: VolumeInit, onChange: () => void) {
+    this.io = io;
+    this.volume = init.name;
+    this.node = init.node;
+    this.#now = init.now;
+    this.#patience = Math.min(init.timeout / 2, LONGEST_DELAY);
+    this.#onChange = onChange;
+    this.store = new Store(this);
+    this.reader = new SnapshotReader(this.store);
+  }
+
+  /** The state of the local store. */
+  get report(): SnapshotsReport {
+    return {
+      ...this.store.report,
+      ...(this.#failure !== null && { failure: this.#failure.why }),
+      droppedTotal: this.#droppedTotal,
+      ...(this.#lastDrop !== null && { lastDrop: this.#lastDrop }),
+    };
+  }
+
+  /** Takes a snapshot that contains exactly the writes that the volume has submitted so far. */
+  take(label: SnapshotLabel, done: Outcome): void {
+    const finish: Outcome = (problem) => {
+      const what = `snapshot ${label.name} on ${this.node}`;
+      if (problem === null) this.port.note("info", "snapshot-created", `created ${what}`);
+      else this.port.note("warning", "snapshot-failed", `could not create ${what}: ${problem}`);
+      done(problem);
+    };
+    const refusal = this.store.refusal(label.name) ?? this.port.obstacle();
+    if (refusal !== null) return finish(refusal);
+    if (label.kind === "manual") this.#lastDrop = null;
+    this.gate.cut(this.clock, (problem) => {
+      if (problem === null) this.store.add(label, finish);
+      else finish(problem);
+    });
+  }
+
+  /** Deletes a snapshot if it exists. */
+  delete(name: string, done: Outcome): void {
+    const snapshot = this.store.ready.find(({ label }) => label.name === name);
+    if (snapshot === undefined) return done(null);
+    this.port.note("info", "snapshot-deleted", `deleted snapshot ${name} on ${this.node}`);
+    this.store.delete(snapshot, done);
+  }
+
+  /** Follows the state of the volume. It must not be called from within the volume. */
+  review(): void {
+    if (this.port.hasFailed()) {
+      this.store.fail("the disk of the replica has failed");
+      if (Math.min(this.gate.heldSince, this.gate.cutSince) < Infinity) this.gate.refuseAll();
+    } else if (!this.#hasStarted && this.port.isOpen()) {
+      // Until now the volume has only completed a resize, which writes beyond every snapshot.
+      this.#hasStarted = true;
+      this.store.open();
+    }
+  }
+
+  /** Enforces the time limits. */
+  tick(now: number): void {
+    const { gate, store } = this;
+    const patience = this.#patience;
+    const clock = this.clock += Math.max(0, Math.min(now - this.#now, patience / 2));
+    this.#now = now;
+    this.review();
+    if (clock - gate.cutSince > patience / 2) gate.endCut("earlier writes did not finish in time");
+    if (clock - gate.heldSince >= patience) {
+      store.fail(`copying to the store delayed a write for ${patience / 1000} s`);
+    }
+    const { pending, finished } = store.medium;
+    if (pending === 0 || finished !== this.#progress.finished) {
+      this.#progress.at = clock;
+      this.#progress.finished = finished;
+    } else if (clock - this.#progress.at >= LONGEST_SILENCE) {
+      store.fail(`the store has not responded for ${LONGEST_SILENCE / 1000} s`);
+    }
+    const { at, used } = this.#reported;
+    if (store.table.used !== used && clock - at >= USAGE_INTERVAL) this.changed();
+    if (store.failure !== null && clock - this.#failure!.at >= RETRY_AFTER) this.#retry();
+  }
+
+  wanted(most: number): number[] {
+    return this.gate.wanted(most);
+  }
+
+  progressed(): void {
+    this.gate.release();
+  }
+
+  changed(): void {
+    const { store } = this;
+    if (this.#failure !== null && store.failure === null && !store.isOpening) {
+      this.#failure = null;
+      this.port.note("info", "store-available", `the snapshot store on ${this.node} works again`);
+    }
+    this.#reported = { at: this.clock, used: store.table.used };
+    this.#onChange();
+  }
+
+  dropped(labels: readonly SnapshotLabel[], why: string): void {
+    // The header of a failed store still lists the snapshots whose loss was already reported.
+    if (this.store.isOpening && this.#droppedTotal > 0) return;
+    for (const { name } of labels) {
+      this.#droppedTotal++;
+      this.#lastDrop = `snapshot ${name} on ${this.node} was dropped because ${why}`;
+      this.port.note("warning", "snapshot-dropped", this.#lastDrop);
+    }
+  }
+
+  failed(why: string): void {
+    if (why !== this.#failure?.why) {
+      const text = `the snapshot store on ${this.node} cannot be used: ${why}`;
+      this.port.note("warning", "store-failed", text);
+    }
+    this.#failure = { at: this.clock, why };
+    this.reader.abandon();
+  }
+
+  #retry(): void {
+    const { medium, isEmpty } = this.store;
+    if (medium.pending > 0 || !isEmpty || this.io.unusable !== null || this.port.hasFailed()) {
+      return;
+    }
+    this.store = new Store(this);
+    this.reader = new SnapshotReader(this.store);
+    this.store.open();
+  }
+}

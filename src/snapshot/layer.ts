@@ -1,0 +1,231 @@
+/**
+ * Snapshots by copy-before-write, as a pure layer around a volume. A volume without a snapshot store
+ * does not have this layer. A full, slow or broken store loses snapshots, but never fails a write.
+ *
+ * - `format.ts` and `slot_table.ts` define the store, and `medium.ts` performs its I/O.
+ * - `store.ts` maintains the snapshots, `gate.ts` holds writes back, and `reader.ts` reads.
+ * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
+ * - This file inserts them between the data plane and the volume, in both directions.
+ *
+ * @module
+ */
+import { EIO } from "../volume/context.ts";
+import { TAG_LIMIT } from "../volume/tags.ts";
+import {
+  type BufferHandle,
+  RequestKind,
+  type VolumeInit,
+  type VolumeIo,
+  type VolumeOrder,
+  type VolumeReport,
+} from "../volume/types.ts";
+import type { Volume } from "../volume/volume.ts";
+import type { ControlMessage } from "../wire/link_frames.ts";
+import type { DataHeader } from "../wire/replication.ts";
+import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
+import { Coordinator } from "./coordinator.ts";
+import { Keeper } from "./keeper.ts";
+import type { ChunkReceiver } from "./reader.ts";
+import type { StoreIo } from "./types.ts";
+
+/** Added to the tag of an operation that changes data, so that its completion is recognized. */
+const CHANGES = TAG_LIMIT;
+
+/** A volume with snapshots. */
+export class SnapshotLayer implements Volume {
+  readonly #io: VolumeIo;
+  readonly #keeper: Keeper;
+  readonly #coordinator: Coordinator;
+  readonly #volume: Volume;
+  #lastReport: VolumeReport | null = null;
+
+  /** `open` opens the volume on the interface that it is given. */
+  constructor(io: VolumeIo, store: StoreIo, init: VolumeInit, open: (io: VolumeIo) => Volume) {
+    this.#io = io;
+    this.#keeper = new Keeper(store, init, () => {
+      this.#coordinator.announce();
+      this.#publish();
+    });
+    this.#coordinator = new Coordinator(this.#keeper, io, () => this.#publish());
+    this.#volume = open({ ...passedThrough(io), ...this.#intercepted(io) });
+  }
+
+  /** The snapshots that this replica has. */
+  get snapshots(): readonly SnapshotLabel[] {
+    return this.#keeper.store.report.snapshots;
+  }
+
+  /** See `SnapshotReader.read`. */
+  readChunk(id: string, chunk: number, done: ChunkReceiver): void {
+    this.#keeper.reader.read(id, chunk, done);
+  }
+
+  request(
+    id: number,
+    kind: RequestKind,
+    offset: number,
+    length: number,
+    fua: boolean,
+    buffer: BufferHandle,
+    bufferOffset: number,
+  ): void {
+    // TRIM is only a hint. One run of fstrim would otherwise copy all free space to the stores.
+    if (kind === RequestKind.Trim && this.#hasSnapshots) length = 0;
+    this.#volume.request(id, kind, offset, length, fua, buffer, bufferOffset);
+  }
+
+  done(tag: number, errno: number): void {
+    if (tag >= CHANGES) this.#keeper.gate.finished(errno);
+    this.#volume.done(tag % CHANGES, errno);
+    this.#keeper.review();
+  }
+
+  silent(milliseconds: number): void {
+    this.#volume.silent(milliseconds);
+    this.#keeper.review();
+  }
+
+  bufferFree(): void {
+    this.#volume.bufferFree();
+  }
+
+  connected(peer: number, version?: number): void {
+    this.#coordinator.disconnected();
+    this.#volume.connected(peer, version);
+    this.#coordinator.announce();
+  }
+
+  accepted(peer: number): void {
+    this.#coordinator.disconnected();
+    this.#volume.accepted(peer);
+    this.#coordinator.announce();
+  }
+
+  disconnected(peer: number, why: string): void {
+    this.#volume.disconnected(peer, why);
+    this.#coordinator.disconnected();
+  }
+
+  frame(peer: number, header: DataHeader, buffer: BufferHandle, head?: Uint8Array): void {
+    this.#volume.frame(peer, header, buffer, head);
+  }
+
+  control(peer: number, message: ControlMessage): void {
+    if (!this.#coordinator.receive(message)) this.#volume.control(peer, message);
+  }
+
+  order(order: VolumeOrder): void {
+    if (order.type !== "snapshot") return this.#volume.order(order);
+    const { id } = order;
+    this.#coordinator.order(order, (error) => this.#io.ask({ type: "operated", id, error }));
+  }
+
+  lease(epoch: number, until: number): void {
+    this.#volume.lease(epoch, until);
+  }
+
+  tick(now: number): void {
+    this.#keeper.tick(now);
+    this.#volume.tick(now);
+  }
+
+  dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
+    return this.#volume.dirty(offset, length, extents, most);
+  }
+
+  report(): VolumeReport {
+    return this.#extended(this.#volume.report());
+  }
+
+  get #hasSnapshots(): boolean {
+    return !this.#keeper.store.isEmpty || (this.#coordinator.peer?.snapshots.length ?? 0) > 0;
+  }
+
+  #extended(report: VolumeReport): VolumeReport {
+    const { peer } = this.#coordinator;
+    return { ...report, store: { ...this.#keeper.report, ...(peer !== null && { peer }) } };
+  }
+
+  #publish(): void {
+    // Repeating an outdated report in the middle of a promotion would close the export again.
+    if (this.#lastReport === null || this.#keeper.port.willReport()) return;
+    this.#io.report(this.#extended(this.#lastReport));
+  }
+
+  #intercepted(io: VolumeIo): Omit<VolumeIo, keyof ReturnType<typeof passedThrough>> {
+    const keeper = this.#keeper;
+    const clear = (tag: number, offset: number, length: number, start: () => void) => {
+      if (keeper.gate.admits(offset, length)) start();
+      else this.#hold(tag, offset, length, -1, start);
+    };
+    // A closure in `write` itself would allocate memory even for the writes that are admitted.
+    const holdWrite: VolumeIo["write"] = (tag, offset, length, buffer, at, durable) => {
+      const kept = keeper.io.retain(buffer);
+      const start = () => io.write(tag + CHANGES, offset, length, kept, at, durable);
+      this.#hold(tag, offset, length, kept, start);
+    };
+    return {
+      layer: {
+        bind: (port) => keeper.port = port,
+      },
+      write: (tag, offset, length, buffer, at, durable) => {
+        if (!keeper.gate.admits(offset, length)) {
+          holdWrite(tag, offset, length, buffer, at, durable);
+        } else io.write(tag + CHANGES, offset, length, buffer, at, durable);
+      },
+      discard: (tag, offset, length) =>
+        clear(tag, offset, length, () => io.discard(tag + CHANGES, offset, length)),
+      zero: (tag, offset, length, keepAllocated) =>
+        clear(tag, offset, length, () => io.zero(tag + CHANGES, offset, length, keepAllocated)),
+      hangUp: (peer) => {
+        io.hangUp(peer);
+        this.#coordinator.disconnected();
+      },
+      report: (report) => {
+        this.#lastReport = report;
+        this.#publish();
+      },
+      ask: (ask) => {
+        // The superblock must not change after the clean mark.
+        if (ask.type === "closed") keeper.store.medium.stop();
+        io.ask(ask);
+      },
+    };
+  }
+
+  #hold(tag: number, offset: number, length: number, kept: BufferHandle, start: () => void): void {
+    const releasing = (action: () => void) => () => {
+      action();
+      if (kept >= 0) this.#io.release(kept);
+    };
+    this.#keeper.gate.hold({
+      offset,
+      end: offset + length,
+      since: this.#keeper.clock,
+      start: releasing(start),
+      refuse: releasing(() => this.#volume.done(tag, EIO)),
+    });
+  }
+}
+
+function passedThrough(io: VolumeIo) {
+  return {
+    read: io.read.bind(io),
+    flush: io.flush.bind(io),
+    writeMeta: io.writeMeta.bind(io),
+    room: io.room.bind(io),
+    dial: io.dial.bind(io),
+    sendData: io.sendData.bind(io),
+    sendControl: io.sendControl.bind(io),
+    sums: io.sums.bind(io),
+    digest: io.digest.bind(io),
+    gather: io.gather.bind(io),
+    acquire: io.acquire.bind(io),
+    release: io.release.bind(io),
+    began: (request: number) => io.began?.(request),
+    copy: io.copy.bind(io),
+    renew: io.renew.bind(io),
+    answer: io.answer.bind(io),
+    note: io.note.bind(io),
+  };
+}

@@ -1,0 +1,69 @@
+/** Reads the chunks of snapshots while the volume is being written. */
+import type { Steps } from "./medium.ts";
+import type { Store } from "./store.ts";
+import { BATCH_CHUNKS, READ_CHUNKS } from "./types.ts";
+
+/** Receives a chunk, which is valid only during the call, or null if it cannot be read. */
+export type ChunkReceiver = (data: Uint8Array | null) => void;
+
+interface Read {
+  readonly id: string;
+  readonly chunk: number;
+  readonly done: ChunkReceiver;
+}
+
+/** The reads from one store. */
+export class SnapshotReader {
+  readonly #store: Store;
+  readonly #buffers = Array.from({ length: READ_CHUNKS }, (_, i) => BATCH_CHUNKS + i);
+  readonly #queue: Read[] = [];
+  readonly #unanswered = new Set<Read>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** Reads a chunk within the snapshot with this id. `done` may be called before this returns. */
+  read(id: string, chunk: number, done: ChunkReceiver): void {
+    if (this.#store.failure !== null) return done(null);
+    const read = { id, chunk, done };
+    this.#unanswered.add(read);
+    this.#queue.push(read);
+    const buffer = this.#buffers.pop();
+    if (buffer !== undefined) this.#store.medium.run(this.#serving(buffer));
+  }
+
+  /** Fails all reads, after the store has failed. */
+  abandon(): void {
+    for (const { done } of this.#unanswered) done(null);
+    this.#unanswered.clear();
+  }
+
+  *#serving(buffer: number): Steps {
+    for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
+      const isGood = yield* this.#reading(read, buffer);
+      this.#unanswered.delete(read);
+      read.done(isGood ? this.#store.medium.buffer(buffer) : null);
+    }
+    this.#buffers.push(buffer);
+  }
+
+  *#reading({ id, chunk }: Read, buffer: number): Steps<boolean> {
+    const { medium, table, ready } = this.#store;
+    const snapshot = ready.find(({ label }) => label.id === id);
+    if (snapshot === undefined) return false;
+    let slot = table.find(chunk, snapshot.serial);
+    let isReadable = true;
+    if (slot < 0) {
+      yield medium.readChunk(chunk, snapshot.label.size, buffer, () => isReadable = false);
+      // The chunk may have been preserved and overwritten during the read.
+      slot = table.find(chunk, snapshot.serial);
+    }
+    if (slot >= 0) yield medium.readSlot(table, slot, buffer);
+    if (snapshot.state !== "ready") return false;
+    if (slot < 0) return isReadable;
+    if (table.matches(slot, medium.buffer(buffer))) return true;
+    this.#store.dropReaders(chunk, slot, "data in the store is damaged");
+    return false;
+  }
+}

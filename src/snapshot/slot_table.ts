@@ -1,0 +1,153 @@
+/**
+ * Records which chunk each slot of a store holds, and for which snapshots.
+ *
+ * Snapshots have increasing serial numbers. An entry has the highest serial number at the time of
+ * its copy. A snapshot reads a chunk from the entry with the lowest serial number that is not below
+ * its own, and from the volume's disk if there is none. One copy thus serves all older snapshots.
+ *
+ * On disk, a sector of 512 bytes has 42 entries (chunk, serial number or 0, CRC-32 of the data), its
+ * own number, and a CRC-32. A sector is assumed to be written atomically.
+ */
+import { crc32 } from "node:zlib";
+import { PAGE_BYTES, PAGE_SLOTS, tablePages } from "./format.ts";
+
+const SECTOR_BYTES = 512;
+const PAGE_SECTORS = PAGE_BYTES / SECTOR_BYTES;
+const SECTOR_SLOTS = PAGE_SLOTS / PAGE_SECTORS;
+const ENTRY_BYTES = 12;
+const NUMBER_AT = 504;
+const SUM_AT = 508;
+
+/** A hash table in typed arrays, with 20 bytes for each slot. */
+export class SlotTable {
+  readonly slots: number;
+  /** The number of slots that have an entry. */
+  used = 0;
+  /** The highest serial number of any entry so far. */
+  highestSerial = 0;
+  readonly #chunks: Uint32Array;
+  readonly #serials: Uint32Array;
+  readonly #sums: Uint32Array;
+  /** The chains hold slot numbers plus one, so that memory that was never touched is empty. */
+  readonly #heads: Uint32Array;
+  readonly #next: Uint32Array;
+  /** No slot below this one is free. */
+  #firstFree = 0;
+
+  constructor(slots: number) {
+    this.slots = slots;
+    const entries = tablePages(slots) * PAGE_SLOTS;
+    this.#chunks = new Uint32Array(entries);
+    this.#serials = new Uint32Array(entries);
+    this.#sums = new Uint32Array(entries);
+    this.#next = new Uint32Array(entries);
+    this.#heads = new Uint32Array(slots | 1);
+  }
+
+  /** The slot from which the snapshot with this serial number reads a chunk, or -1. */
+  find(chunk: number, serial: number): number {
+    let best = -1;
+    for (let slot = this.#first(chunk); slot >= 0; slot = this.#next[slot]! - 1) {
+      if (this.#chunks[slot] !== chunk || this.#serials[slot]! < serial) continue;
+      if (best < 0 || this.#serials[slot]! < this.#serials[best]!) best = slot;
+    }
+    return best;
+  }
+
+  /** Whether this is the data that was written to the slot. */
+  matches(slot: number, data: Uint8Array): boolean {
+    return crc32(data) === this.#sums[slot];
+  }
+
+  /** Takes a free slot, which must exist. Its entry is not found until it is published. */
+  reserve(chunk: number, serial: number, data: Uint8Array): number {
+    const slot = this.#serials.indexOf(0, this.#firstFree);
+    this.#firstFree = slot + 1;
+    this.#set(slot, chunk, serial, crc32(data));
+    return slot;
+  }
+
+  /** Makes an entry visible. The entry and its data must be durable. */
+  publish(slot: number): void {
+    const bucket = this.#bucket(this.#chunks[slot]!);
+    this.#next[slot] = this.#heads[bucket]!;
+    this.#heads[bucket] = slot + 1;
+  }
+
+  /**
+   * Frees the slots in a range that none of the snapshots reads. `serials` must be ascending. The
+   * entries may remain on disk, because no later snapshot can read them either.
+   */
+  sweep(from: number, to: number, serials: readonly number[]): void {
+    for (let slot = from; slot < Math.min(to, this.slots); slot++) {
+      const own = this.#serials[slot]!;
+      if (own === 0) continue;
+      const reader = serials.findLast((serial) => serial <= own);
+      if (reader === undefined || this.find(this.#chunks[slot]!, reader) !== slot) this.#free(slot);
+    }
+  }
+
+  /** Fills `bytes` with the table from this page on. */
+  encode(page: number, bytes: Uint8Array): void {
+    const view = new DataView(bytes.buffer, bytes.byteOffset);
+    for (let start = 0; start < bytes.length; start += SECTOR_BYTES) {
+      const sector = page * PAGE_SECTORS + start / SECTOR_BYTES;
+      for (let i = 0, at = start; i < SECTOR_SLOTS; i++, at += ENTRY_BYTES) {
+        const slot = sector * SECTOR_SLOTS + i;
+        view.setUint32(at, this.#chunks[slot]!);
+        view.setUint32(at + 4, this.#serials[slot]!);
+        view.setUint32(at + 8, this.#sums[slot]!);
+      }
+      view.setUint32(start + NUMBER_AT, sector);
+      view.setUint32(start + SUM_AT, crc32(bytes.subarray(start, start + SUM_AT)));
+    }
+  }
+
+  /** Adds the entries in `bytes`, which begin with this page. Returns false if they are damaged. */
+  decode(page: number, bytes: Uint8Array): boolean {
+    const view = new DataView(bytes.buffer, bytes.byteOffset);
+    for (let start = 0; start < bytes.length; start += SECTOR_BYTES) {
+      const sector = page * PAGE_SECTORS + start / SECTOR_BYTES;
+      const sum = crc32(bytes.subarray(start, start + SUM_AT));
+      if (view.getUint32(start + SUM_AT) !== sum) return false;
+      if (view.getUint32(start + NUMBER_AT) !== sector) return false;
+      for (let i = 0, at = start; i < SECTOR_SLOTS; i++, at += ENTRY_BYTES) {
+        const serial = view.getUint32(at + 4);
+        if (serial === 0) continue;
+        const slot = sector * SECTOR_SLOTS + i;
+        this.#set(slot, view.getUint32(at), serial, view.getUint32(at + 8));
+        this.publish(slot);
+      }
+    }
+    return true;
+  }
+
+  #set(slot: number, chunk: number, serial: number, sum: number): void {
+    this.#chunks[slot] = chunk;
+    this.#serials[slot] = serial;
+    this.#sums[slot] = sum;
+    this.highestSerial = Math.max(this.highestSerial, serial);
+    this.used++;
+  }
+
+  #free(slot: number): void {
+    const bucket = this.#bucket(this.#chunks[slot]!);
+    let before = this.#heads[bucket]! - 1;
+    if (before === slot) this.#heads[bucket] = this.#next[slot]!;
+    else {
+      while (this.#next[before] !== slot + 1) before = this.#next[before]! - 1;
+      this.#next[before] = this.#next[slot]!;
+    }
+    this.#serials[slot] = 0;
+    this.#firstFree = Math.min(this.#firstFree, slot);
+    this.used--;
+  }
+
+  #first(chunk: number): number {
+    return this.#heads[this.#bucket(chunk)]! - 1;
+  }
+
+  #bucket(chunk: number): number {
+    return chunk % this.#heads.length;
+  }
+}

@@ -1,0 +1,338 @@
+/**
+ * The snapshots of one replica. A snapshot is either exact or gone:
+ *
+ * - A chunk is overwritten only after its copy, and then the entry for the copy, are durable.
+ * - A snapshot enters the header only after the volume's disk has been flushed.
+ * - A deleted snapshot is maintained until a header without it is durable.
+ * - The header counts only while it shares a random *token* with the replica's superblock. The token
+ *   is removed from the superblock before any write bypasses the store.
+ */
+import type { LayerPort } from "../volume/layer_types.ts";
+import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
+import { Medium, type Step, type Steps } from "./medium.ts";
+import { SlotTable } from "./slot_table.ts";
+import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
+
+/** The slots that are examined without returning to the event loop. */
+const SWEEP_SLOTS = 32_768;
+
+/** A snapshot for which chunks are being preserved. */
+export interface Snapshot {
+  readonly serial: number;
+  readonly label: SnapshotLabel;
+  state: "cut" | "flushed" | "ready" | "deleted";
+  /** Waits for the creation or the deletion. */
+  waiter: Outcome | null;
+}
+
+/** What a store needs from the rest of the layer. */
+export interface StoreHost {
+  readonly volume: string;
+  readonly io: StoreIo;
+  readonly port: LayerPort;
+  /** Up to `most` different chunks that writes are waiting for. */
+  wanted(most: number): number[];
+  /** Waiting writes may be able to proceed. */
+  progressed(): void;
+  /** The list of snapshots or the state of the store has changed. */
+  changed(): void;
+  /** These snapshots were lost. */
+  dropped(labels: readonly SnapshotLabel[], why: string): void;
+  /** The store has failed. */
+  failed(why: string): void;
+}
+
+/** One store, from its opening until it fails. */
+export class Store {
+  readonly medium: Medium;
+  table = new SlotTable(0);
+  failure: string | null = null;
+  readonly #host: StoreHost;
+  /** In the order of their serial numbers. */
+  #snapshots: Snapshot[] = [];
+  #serial = 0;
+  /** No snapshot includes a byte from this offset on. */
+  #extent = 0;
+  #tokens: readonly string[] = [];
+  #isOpen = false;
+  /** The disks may hold valid snapshots that are not being maintained, so all writes must wait. */
+  #blocksAll = false;
+  #isWorking = false;
+  #saveWaiters: (() => void)[] = [];
+  #rotationWaiters: (() => void)[] = [];
+  #sweepAt = Infinity;
+
+  constructor(host: StoreHost) {
+    this.#host = host;
+    this.medium = new Medium(host.io, (why) => this.fail(why));
+  }
+
+  /** The snapshots that can be read. */
+  get ready(): Snapshot[] {
+    return this.#snapshots.filter(({ state }) => state === "ready");
+  }
+
+  /** Whether no write has to wait for the store. */
+  get isEmpty(): boolean {
+    return this.#extent === 0 && !this.#blocksAll;
+  }
+
+  /** Whether the store is still being read or initialized. */
+  get isOpening(): boolean {
+    return !this.#isOpen && this.failure === null;
+  }
+
+  /** The state for the status and for the peer. */
+  get report(): StoreReport {
+    return {
+      snapshots: this.ready.map(({ label }) => label),
+      usedBytes: this.table.used * CHUNK_BYTES,
+      sizeBytes: this.#isOpen ? this.table.slots * CHUNK_BYTES : 0,
+      ...(this.failure !== null && { failure: this.failure }),
+    };
+  }
+
+  /** Begins to read the store. The volume must be open. */
+  open(): void {
+    const { io, port } = this.#host;
+    this.#blocksAll = port.token() !== undefined;
+    if (io.unusable !== null) this.fail(io.unusable);
+    else this.medium.run(this.#opening());
+  }
+
+  /** The first chunk in a range of bytes that must not be overwritten yet, or -1. */
+  firstUnsaved(offset: number, end: number): number {
+    let chunk = Math.floor(offset / CHUNK_BYTES);
+    if (this.#blocksAll) return chunk;
+    const limit = Math.min(end, this.#extent);
+    if (offset >= limit) return -1;
+    const { serial } = this.#snapshots.at(-1)!;
+    for (; chunk * CHUNK_BYTES < limit; chunk++) {
+      if (this.table.find(chunk, serial) < 0) return chunk;
+    }
+    return -1;
+  }
+
+  /** Why no snapshot with this name can be added now, or null. */
+  refusal(name: string): string | null {
+    if (!this.#isOpen) return this.failure ?? "the store is still being opened";
+    const kept = this.#snapshots.filter(({ state }) => state !== "deleted");
+    if (kept.some(({ label }) => label.name === name)) return `snapshot ${name} already exists`;
+    return kept.length < MAX_SNAPSHOTS
+      ? null
+      : `the limit of ${MAX_SNAPSHOTS} snapshots is reached`;
+  }
+
+  /** Adds a snapshot of the disk as it is now. No write may be in progress. */
+  add(label: SnapshotLabel, done: Outcome): void {
+    const refusal = this.refusal(label.name);
+    if (refusal !== null) return done(refusal);
+    const snapshot: Snapshot = { serial: ++this.#serial, label, state: "cut", waiter: done };
+    this.#keep([...this.#snapshots, snapshot]);
+    this.medium.run(this.#committing(snapshot));
+  }
+
+  /** Deletes a snapshot that is ready. */
+  delete(snapshot: Snapshot, done: Outcome): void {
+    snapshot.state = "deleted";
+    snapshot.waiter = done;
+    this.#host.changed();
+    this.work();
+  }
+
+  /** Drops the snapshots that read a chunk from this slot, or from the disk if the slot is -1. */
+  dropReaders(chunk: number, slot: number, why: string): void {
+    this.#drop(
+      this.#snapshots.filter(({ serial }) => this.table.find(chunk, serial) === slot),
+      why,
+    );
+  }
+
+  /** Drops all snapshots without using the store again. Writes proceed once the token is gone. */
+  fail(why: string): void {
+    if (this.failure !== null) return;
+    const { port } = this.#host;
+    const [all, ready] = [this.#snapshots, this.ready];
+    this.#blocksAll = !this.isEmpty;
+    this.failure = why;
+    this.#isOpen = false;
+    this.medium.stop();
+    this.#keep([]);
+    this.table = new SlotTable(0);
+    for (const snapshot of all) snapshot.state = "deleted";
+    this.#host.failed(why);
+    this.#host.dropped(ready.map(({ label }) => label), why);
+    this.#host.changed();
+    for (const snapshot of all) settle(snapshot, why);
+    if (this.#blocksAll && !port.hasFailed()) port.setToken(undefined, () => this.#unblock());
+  }
+
+  /** Starts any I/O that has become necessary. */
+  work(): void {
+    if (this.#isWorking || !this.#isOpen) return;
+    this.#isWorking = true;
+    this.medium.run(this.#working());
+  }
+
+  *#opening(): Steps {
+    const { io, port, volume } = this.#host;
+    const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
+    // Anything else may be somebody's data, and is never overwritten.
+    if (header === null) return this.fail("the store is not initialized, or its header is damaged");
+    if (header.volume !== volume) return this.fail(`the store belongs to volume ${header.volume}`);
+    const problem = header.snapshots.length > 0 ? yield* this.#loading(header) : null;
+    if (problem !== null) this.#host.dropped(header.snapshots.map(({ label }) => label), problem);
+    if (this.#snapshots.length === 0) {
+      if (this.#blocksAll) yield (next) => port.setToken(undefined, next);
+      this.#unblock();
+      this.table = new SlotTable(slotsIn(io.bytes));
+      yield* this.medium.writeTable(this.table);
+    }
+    yield* this.#saving();
+    this.#isOpen = true;
+    this.#unblock();
+    this.#host.changed();
+    if (this.#snapshots.length > 0) yield this.#rotate;
+  }
+
+  /** Returns the reason if the snapshots in the header are not valid. */
+  *#loading({ tokens, slots, serial, snapshots }: StoreHeader): Steps<string | null> {
+    const token = this.#host.port.token() ?? "";
+    if (!tokens.includes(token)) return "the replica may have been changed without the store";
+    if (slotOffset(slots, slots) > this.#host.io.bytes) return "the store has been truncated";
+    const table = new SlotTable(slots);
+    if (!(yield* this.medium.readTable(table))) return "the index of the store is damaged";
+    this.table = table;
+    this.#tokens = [token];
+    // Entries may have been written for a snapshot that never reached the header.
+    this.#serial = Math.max(serial, table.highestSerial);
+    this.#keep(snapshots.map((each) => ({ ...each, state: "ready", waiter: null })));
+    this.#sweepAt = 0;
+    return null;
+  }
+
+  *#committing(snapshot: Snapshot): Steps {
+    yield [(next) => this.#host.port.flush(next), this.#rotate];
+    if (snapshot.state === "cut") snapshot.state = "flushed";
+    yield this.#save;
+    if (snapshot.state === "deleted") return;
+    snapshot.state = "ready";
+    this.#host.changed();
+    settle(snapshot, null);
+  }
+
+  /** Saves the header with a new token, so that an older copy of the disk or store is detected. */
+  readonly #rotate: Step = (next) => {
+    if (this.#rotationWaiters.push(next) === 1) this.medium.run(this.#rotating());
+  };
+
+  *#rotating(): Steps {
+    const token = this.#host.io.randomId();
+    this.#tokens = [...this.#tokens, token];
+    yield this.#save;
+    yield (next) => this.#host.port.setToken(token, next);
+    this.#tokens = [token];
+    yield this.#save;
+    const waiter = this.#rotationWaiters.shift()!;
+    if (this.#rotationWaiters.length > 0) this.medium.run(this.#rotating());
+    waiter();
+  }
+
+  readonly #save: Step = (next) => {
+    this.#saveWaiters.push(next);
+    this.work();
+  };
+
+  /** The only sequence that writes to an open store or changes its table. */
+  *#working(): Steps {
+    for (;;) {
+      if (this.#mustSave) yield* this.#saving();
+      if (this.#sweepAt < this.table.slots) yield* this.#sweeping();
+      const chunks = this.#host.wanted(BATCH_CHUNKS);
+      const free = this.table.slots - this.table.used;
+      if (chunks.length > 0 && free > 0) yield* this.#preserving(chunks.slice(0, free));
+      else if (this.#mustSave || this.#sweepAt < this.table.slots) continue;
+      else if (chunks.length > 0) this.#drop([this.#leastValuable], "the store is full");
+      else break;
+    }
+    this.#isWorking = false;
+  }
+
+  get #mustSave(): boolean {
+    return this.#saveWaiters.length > 0 || this.#snapshots.some(({ state }) => state === "deleted");
+  }
+
+  get #leastValuable(): Snapshot {
+    return this.#snapshots[0]!;
+  }
+
+  *#saving(): Steps {
+    const waiters = this.#saveWaiters.splice(0);
+    const deleted = this.#snapshots.filter(({ state }) => state === "deleted");
+    yield* this.medium.writeHeader({
+      volume: this.#host.volume,
+      slots: this.table.slots,
+      tokens: this.#tokens,
+      serial: this.#serial,
+      snapshots: this.#snapshots.filter(({ state }) => state === "flushed" || state === "ready")
+        .map(({ serial, label }) => ({ serial, label })),
+    });
+    this.#keep(this.#snapshots.filter((each) => !deleted.includes(each)));
+    if (deleted.length > 0) this.#sweepAt = 0;
+    this.#host.progressed();
+    for (const snapshot of deleted) settle(snapshot, null);
+    for (const waiter of waiters) waiter();
+  }
+
+  *#sweeping(): Steps {
+    const from = this.#sweepAt;
+    this.#sweepAt += SWEEP_SLOTS;
+    this.table.sweep(from, this.#sweepAt, this.#snapshots.map(({ serial }) => serial));
+    if (this.#sweepAt < this.table.slots) yield this.medium.pause();
+    else this.#host.changed();
+  }
+
+  *#preserving(chunks: readonly number[]): Steps {
+    const { medium, table } = this;
+    const serial = this.#serial;
+    const unreadable: number[] = [];
+    yield chunks.map((chunk, i) =>
+      medium.readChunk(chunk, this.#extent, i, () => unreadable.push(chunk))
+    );
+    for (const chunk of unreadable) {
+      this.dropReaders(chunk, -1, `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`);
+    }
+    if (unreadable.length > 0) return;
+    const slots = chunks.map((chunk, i) => table.reserve(chunk, serial, medium.buffer(i)));
+    yield medium.writeSlots(table, slots);
+    yield medium.writeEntries(table, slots);
+    for (const slot of slots) table.publish(slot);
+    this.#host.progressed();
+  }
+
+  #drop(snapshots: readonly Snapshot[], why: string): void {
+    const lost = snapshots.filter(({ state }) => state !== "deleted");
+    for (const snapshot of lost) snapshot.state = "deleted";
+    this.#host.dropped(lost.map(({ label }) => label), why);
+    this.#host.changed();
+    for (const snapshot of lost) settle(snapshot, why);
+    this.work();
+  }
+
+  #keep(snapshots: Snapshot[]): void {
+    this.#snapshots = snapshots;
+    this.#extent = Math.max(0, ...snapshots.map(({ label }) => label.size));
+  }
+
+  #unblock(): void {
+    this.#blocksAll = false;
+    this.#host.progressed();
+  }
+}
+
+function settle(snapshot: Snapshot, problem: string | null): void {
+  const { waiter } = snapshot;
+  snapshot.waiter = null;
+  waiter?.(problem);
+}

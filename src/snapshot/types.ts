@@ -1,0 +1,41 @@
+/** The interface through which the snapshot layer acts. */
+import type { BufferHandle } from "../volume/types.ts";
+import type { SnapshotMessage } from "../wire/snapshot_frames.ts";
+import { CHUNK_BYTES } from "./format.ts";
+
+/** The most chunks that are copied together. They use the start of {@linkcode StoreIo.memory}. */
+export const BATCH_CHUNKS = 128;
+/** The most chunks that are read from snapshots at once. They use the rest of the memory. */
+export const READ_CHUNKS = 16;
+/** The size of {@linkcode StoreIo.memory}. */
+export const MEMORY_BYTES = (BATCH_CHUNKS + READ_CHUNKS) * CHUNK_BYTES;
+
+/** Receives the errno of an operation, or 0. It is never called before the operation has returned. */
+export type Done = (errno: number) => void;
+
+/** Receives null after success, and otherwise the reason for the failure. */
+export type Outcome = (problem: string | null) => void;
+
+/** Offsets and lengths are multiples of 4096 bytes, and `at` is an index into `memory`. */
+export interface StoreIo {
+  /** The size of the store. */
+  readonly bytes: number;
+  /** Why the store could not be opened. No I/O is requested then. */
+  readonly unusable: string | null;
+  /** The layer has its own memory, because waiting writes may hold all buffers of the clients. */
+  readonly memory: Uint8Array;
+  /** Reads from the volume's disk. */
+  readData(offset: number, length: number, at: number, done: Done): void;
+  /** Reads from the store. */
+  read(offset: number, length: number, at: number, done: Done): void;
+  /** Writes to the store. The data is durable when the write is done. */
+  write(offset: number, length: number, at: number, done: Done): void;
+  /** Makes everything durable that can be read from the store. */
+  flush(done: Done): void;
+  /** Keeps the content of a buffer until the returned handle is passed to `VolumeIo.release`. */
+  retain(buffer: BufferHandle): BufferHandle;
+  /** Sends a message in order with the volume's frames, unless the peer's version is too old. */
+  send(message: SnapshotMessage): void;
+  /** Returns 16 random hexadecimal digits. */
+  randomId(): string;
+}

@@ -1,0 +1,31 @@
+/** Gives the snapshot layer its narrow view of a volume. */
+import type { VolumeContext } from "./context.ts";
+import type { LayerPort } from "./layer_types.ts";
+import type { ReportedParts } from "./report.ts";
+
+/** Returns the view of the volume that consists of these parts. */
+export function layerPort(
+  context: VolumeContext,
+  { source, target, writes }: ReportedParts,
+): LayerPort {
+  const { superblock } = context;
+  return {
+    isOpen: () => context.opened,
+    willReport: () => context.changed,
+    hasFailed: () => context.failure !== null,
+    isServing: () => context.serving && !context.draining,
+    size: () => context.layout.size,
+    obstacle() {
+      if (writes.full) return "the disk is full";
+      const { growing, vacated } = superblock.durable;
+      const grows = context.lock.isMoving || growing !== undefined || vacated !== undefined;
+      return grows ? "the volume is being resized" : null;
+    },
+    mirroredSession: () => source.holdsAll ? source.session : 0,
+    follows: (session) => target.follows(session),
+    token: () => superblock.value.store,
+    setToken: (store, done) => superblock.update({ store }, done),
+    flush: (done) => context.flushDisk(done),
+    note: (level, rule, text) => context.note(level, rule, text),
+  };
+}

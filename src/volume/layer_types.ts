@@ -1,0 +1,59 @@
+/** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
+import type { Note } from "../cluster/protocol/messages.ts";
+import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+
+/** What the volume calls in the layer. */
+export interface LayerHooks {
+  /** Called once, before any I/O. */
+  bind(port: LayerPort): void;
+}
+
+/** What the layer calls in the volume. A callback is never called if the disk fails. */
+export interface LayerPort {
+  /** Whether the recovery after the start has finished. */
+  isOpen(): boolean;
+  /** Whether the last report is out of date, so that another one is about to follow. */
+  willReport(): boolean;
+  /** Whether the disk is no longer used. */
+  hasFailed(): boolean;
+  /** Whether the replica is Primary and acknowledges writes. */
+  isServing(): boolean;
+  /** The size of the volume in bytes. */
+  size(): number;
+  /** Why no snapshot can be taken now, or null. */
+  obstacle(): string | null;
+  /** The session, if the peer has received or will receive every write so far. Otherwise 0. */
+  mirroredSession(): number;
+  /** Whether this replica applies the writes of that session. */
+  follows(session: number): boolean;
+  /** See `Superblock.store`. */
+  token(): string | undefined;
+  /** Changes the token durably. */
+  setToken(token: string | undefined, done: () => void): void;
+  /** Flushes the disk. */
+  flush(done: () => void): void;
+  /** Logs an event of the volume. */
+  note(level: Note["level"], rule: Note["rule"], text: string): void;
+}
+
+/** The snapshots of a volume as one node sees them. */
+export interface SnapshotsReport extends StoreReport {
+  /** The number of snapshots that were lost since the replica was opened. */
+  readonly droppedTotal: number;
+  /** Describes the latest loss, until an administrator creates another snapshot. */
+  readonly lastDrop?: string;
+  /** The store of the other replica, while it is connected. */
+  readonly peer?: StoreReport;
+}
+
+/** An order of the agent to the layer. */
+export type SnapshotOrder =
+  /** Takes a snapshot on the Primary, and on the Secondary if it is in sync. */
+  | { readonly what: "cut"; readonly label: Omit<SnapshotLabel, "size"> }
+  /** Does nothing. Its reply shows that an earlier cut has its place among the writes. */
+  | { readonly what: "ping" }
+  | { readonly what: "delete"; readonly name: string }
+  /** Asks the agent of the Primary to create a snapshot. */
+  | { readonly what: "forward"; readonly name: string }
+  /** The result of a `snapshotWanted`. */
+  | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

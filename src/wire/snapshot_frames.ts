@@ -1,0 +1,79 @@
+/** The messages about snapshots on a replication link, and the values that they carry. */
+import { count, flag, list, object, oneOf, optional, orNull, text, TEXT_MAX } from "./shape.ts";
+
+/** Identifies and describes a snapshot. It is the same on every replica. */
+export interface SnapshotLabel {
+  readonly id: string;
+  readonly name: string;
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  /** Why it was taken, such as `manual`. A newer version may add kinds. */
+  readonly kind: string;
+  /** Whether the file system was frozen. Otherwise the snapshot is crash-consistent. */
+  readonly frozen: boolean;
+  /** The size of the volume at that time, in bytes. */
+  readonly size: number;
+}
+
+/** The state of one replica's snapshot store. */
+export interface StoreReport {
+  /** The oldest snapshot comes first. */
+  readonly snapshots: readonly SnapshotLabel[];
+  readonly usedBytes: number;
+  /** Zero while the store is not open. */
+  readonly sizeBytes: number;
+  /** Why the store cannot be used. */
+  readonly failure?: string;
+}
+
+/** What one replica can ask the other to do with a snapshot. */
+export type SnapshotAction = "create" | "delete";
+
+/** These messages are sent only by a replica for which a store is configured. */
+export type SnapshotMessage =
+  /** Sent in both directions, after connecting and after each change. */
+  | { readonly type: "STORE"; readonly store: StoreReport }
+  /** From the Primary: the snapshot contains exactly the writes that precede this message. */
+  | {
+    readonly type: "CUT";
+    readonly id: string;
+    readonly session: number;
+    readonly label: SnapshotLabel;
+  }
+  /** Forwards an administrator's command. */
+  | {
+    readonly type: "SNAPSHOT";
+    readonly id: string;
+    readonly what: SnapshotAction;
+    readonly name: string;
+  }
+  /** The reply to the CUT or SNAPSHOT with this id. */
+  | { readonly type: "SNAPSHOTTED"; readonly id: string; readonly problem: string | null };
+
+const id = text(1, 32);
+const name = text(1, 64);
+
+/** Validates a {@linkcode SnapshotLabel}. */
+export const labelShape = object(
+  { id, name, at: count, kind: text(1, 32), frozen: flag, size: count },
+  "drop",
+);
+
+/** Validates each {@linkcode SnapshotMessage}. */
+export const SNAPSHOT_SHAPES = {
+  STORE: object({
+    type: oneOf("STORE"),
+    store: object({
+      snapshots: list(labelShape),
+      usedBytes: count,
+      sizeBytes: count,
+      failure: optional(text(0, TEXT_MAX)),
+    }, "drop"),
+  }, "drop"),
+  CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),
+  SNAPSHOT: object({ type: oneOf("SNAPSHOT"), id, what: oneOf("create", "delete"), name }, "drop"),
+  SNAPSHOTTED: object(
+    { type: oneOf("SNAPSHOTTED"), id, problem: orNull(text(0, TEXT_MAX)) },
+    "drop",
+  ),
+};

@@ -1,0 +1,73 @@
+/**
+ * Takes, reads and deletes snapshots during the random lives of a volume. All promises of the volume
+ * itself are checked as usual, including that every request is answered although a store hangs.
+ */
+import assert from "node:assert/strict";
+import { EXTENT_BLOCKS, EXTENT_BYTES } from "../../src/volume/disk/layout.ts";
+import { chaos, type ChaosOptions } from "../volume/chaos.ts";
+import { Stores } from "./stores.ts";
+
+const SEEDS = Number(Deno.env.get("BASCULE_SNAPSHOT_SEEDS") ?? 20);
+
+function act(stores: Stores, step: number): void {
+  const { random, nodes } = stores.world;
+  const index = random.below(2);
+  const { layer } = stores.sites[index]!;
+  if (layer === null || nodes[index]!.volume === null) return;
+  if (random.is(0.03)) stores.create(index, `s${step}`);
+  if (layer.snapshots.length === 0) return;
+  const { id, name, size } = random.pick(layer.snapshots);
+  if (random.is(0.002 * layer.snapshots.length)) stores.order(index, { what: "delete", name });
+  if (random.is(0.3)) stores.verify(index, id, random.below(size / EXTENT_BYTES) * EXTENT_BLOCKS);
+}
+
+function disturb({ sites, world: { random } }: Stores): void {
+  if (!random.is(0.004)) return;
+  const site = random.pick(sites);
+  const { store } = site;
+  site.isExcused = true;
+  random.pick([
+    () => store.repair(),
+    () => store.repair(),
+    () => store.errno = 5,
+    () => store.hangs = true,
+    () => site.isConfigured = !site.isConfigured,
+    () => store.bytes[4096 * random.below(store.bytes.length / 4096) + 3]! ^= 1,
+  ])();
+}
+
+function lives(first: number, slots: number, faults: boolean, more: Partial<ChaosOptions> = {}) {
+  let verified = 0;
+  for (let seed = first; seed < first + SEEDS; seed++) {
+    const stores = new Stores(slots);
+    const onStep: ChaosOptions["onStep"] = (world, step) => {
+      stores.world = world;
+      act(stores, step);
+      if (faults) disturb(stores);
+      // The store needs several operations for each one of the volume.
+      if (world.pending.length > 0) world.perform(world.random.below(world.pending.length));
+    };
+    const options = { seed, steps: 2500, power: seed % 2 === 0, open: stores.open, onStep };
+    try {
+      assert.equal(chaos({ ...options, ...more }), null);
+    } catch (error) {
+      throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
+    }
+    verified += stores.verified;
+  }
+  assert.ok(verified > 10 * SEEDS, `only ${verified} chunks were verified`);
+}
+
+Deno.test("snapshots stay exact through crashes, power failures and failovers", () =>
+  lives(0, 64, false, { strict: true }));
+
+Deno.test("a store that is too small loses snapshots but no write", () => lives(10_000, 12, false));
+
+Deno.test("a store that fails, hangs, decays or is bypassed loses snapshots but no write", () =>
+  lives(20_000, 40, true));
+
+Deno.test("snapshots are exact or gone when disks fail or hang", () =>
+  lives(30_000, 40, false, { disks: true, hangs: true, onIoError: "detach" }));
+
+Deno.test("snapshots stay exact while the volume grows", () =>
+  lives(40_000, 64, false, { grows: true, internalMetadata: true }));

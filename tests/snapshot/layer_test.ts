@@ -1,0 +1,228 @@
+import assert from "node:assert/strict";
+import {
+  CHUNK_BYTES,
+  emptyStore,
+  HEADER_BYTES,
+  slotOffset,
+  slotsIn,
+  TABLE_OFFSET,
+} from "../../src/snapshot/format.ts";
+import { RequestKind } from "../../src/volume/types.ts";
+import { Story } from "./story.ts";
+
+for (const protocol of ["A", "C"] as const) {
+  Deno.test(`protocol ${protocol}: both replicas cut between the same two writes`, () => {
+    const story = new Story(16, { protocol });
+    story.write(0, 1);
+    const before = story.begin(0);
+    const result = story.create(0, "one");
+    story.write(0, 1);
+    assert.equal(result(), null);
+    assert.equal(story.sites[1].images.get("one")!.get(0), before.value);
+    for (const index of [0, 1]) story.check(index, "one", 0, 1, 2);
+  });
+}
+
+Deno.test("snapshots share copies, and a deletion frees only those that no other one reads", () => {
+  const story = new Story();
+  const used = () => story.sites[1].layer!.report().store!.usedBytes / CHUNK_BYTES;
+  story.snapshot("one");
+  story.write(0);
+  story.snapshot("two");
+  story.write(0, 1, 1);
+  assert.equal(used(), 3);
+  story.order(1, { what: "delete", name: "two" });
+  story.check(1, "one", 0, 1);
+  assert.deepEqual([used(), story.names], [2, [["one"], ["one"]]]);
+});
+
+Deno.test("a full store drops its oldest snapshot without delaying the write", () => {
+  const story = new Story(4);
+  story.snapshot("one");
+  story.write(0, 1, 2);
+  story.snapshot("two");
+  story.write(0, 1, 2);
+  assert.deepEqual(story.names, [["two"], ["two"]]);
+  story.check(0, "two", 0, 1, 2);
+  assert.match(story.world.nodes[0].report!.store!.lastDrop!, /one on alpha .* store is full/);
+});
+
+for (const index of [0, 1]) {
+  Deno.test(`a store that hangs on node ${index} costs neither a write nor the session`, () => {
+    const story = new Story();
+    story.snapshot("one");
+    story.sites[index]!.store.hangs = true;
+    const write = story.begin(0);
+    story.pair.settle(1100);
+    assert.equal(write.answered, 0);
+    story.write(1);
+    assert.deepEqual(story.names[index], []);
+    story.check(1 - index, "one", 0, 1);
+    story.sites[index]!.store.repair();
+    story.pair.settle(31_000);
+    assert.equal(story.snapshot("two"), null);
+    assert.deepEqual(story.names[index], ["two"]);
+    assert.ok(!story.world.nodes[0].notes.some(({ rule }) => rule === "session-lost"));
+  });
+}
+
+Deno.test("a write bypasses a failed store only after the token is gone", () => {
+  const story = new Story();
+  story.write(1);
+  story.snapshot("one");
+  story.sites[1].store.errno = 5;
+  story.world.diskMay = (node, what) => node === 0 || what !== "disk meta";
+  story.begin(0);
+  story.pair.settle(20);
+  story.begin(1);
+  const before = new Map(story.world.nodes[1].disk.cache);
+  story.pair.settle(20);
+  assert.deepEqual(story.world.nodes[1].disk.cache, before);
+});
+
+Deno.test("a read notices that its chunk was overwritten meanwhile", () => {
+  const story = new Story();
+  story.snapshot("one");
+  story.verify(0, "one", 0);
+  const slowRead = story.world.pending.pop()!;
+  story.write(0);
+  slowRead.run();
+  story.pair.settle(20);
+  assert.equal(story.verified, 1);
+});
+
+const INTERRUPTED: Record<string, (story: Story) => void> = {
+  "a write": () => {},
+  "a deletion": (story) => story.order(0, { what: "delete", name: "one" }),
+  "a second snapshot": (story) => {
+    story.world.diskMay = (_, what) => what !== "disk flush";
+    story.create(0, "two");
+  },
+};
+for (const [what, begin] of Object.entries(INTERRUPTED)) {
+  Deno.test(`the Secondary may crash after any operation of ${what}`, () => {
+    for (let run = 0; run < 48; run++) {
+      const story = new Story(16, { seed: run, volatileCache: true });
+      const { world, sites: [, site] } = story;
+      story.write(0, 1, 2);
+      story.snapshot("one");
+      begin(story);
+      story.begin(0);
+      for (let step = 0; step < run / 4; step++) {
+        while (world.deliver(1));
+        const places = world.pending.flatMap(({ node }, place) => node === 1 ? [place] : []);
+        if (places.length > 0) world.perform(world.random.pick(places));
+      }
+      world.diskMay = () => true;
+      story.restartSecondary(() => {}, run % 2 === 0);
+      if (what !== "a deletion") assert.equal(site.names[0], "one");
+      story.write(0);
+      story.snapshot("three");
+      story.write(0, 1);
+      for (const name of site.names) story.check(1, name, 0, 1, 2);
+    }
+  });
+}
+
+Deno.test("the serial number of a snapshot that never reached the header is not reused", () => {
+  const story = new Story();
+  story.write(0);
+  story.snapshot("one");
+  story.world.diskMay = (node, what) => node === 0 || what !== "disk meta";
+  story.snapshot("two");
+  story.snapshot("three");
+  story.write(0);
+  story.restartSecondary(() => story.world.diskMay = () => true);
+  story.snapshot("four");
+  for (const name of ["one", "four"]) story.check(1, name, 0);
+});
+
+Deno.test("a replica that is being resynchronized takes no part in a snapshot", () => {
+  const story = new Story();
+  story.world.setLink(false);
+  story.pair.settle(3000);
+  story.write(0);
+  story.world.diskMay = (_, what) => what !== "disk read";
+  story.world.setLink(true);
+  while (story.world.nodes[1].report!.peers[0]!.connection !== "SyncTarget") story.pair.settle(10);
+  assert.equal(story.snapshot("one"), null);
+  assert.deepEqual(story.names.map((names) => names.includes("one")), [true, false]);
+});
+
+Deno.test("an agent that runs without the store voids its snapshots", () => {
+  const story = new Story();
+  story.snapshot("one");
+  story.restartSecondary(() => story.sites[1].isConfigured = false);
+  story.write(0);
+  assert.equal(story.snapshot("two"), null);
+  story.restartSecondary(() => story.sites[1].isConfigured = true);
+  assert.deepEqual(story.names, [["one", "two"], []]);
+});
+
+const DAMAGE: Record<string, [(bytes: Uint8Array, old: Uint8Array) => void, string[]]> = {
+  "one damaged header": [(bytes) => bytes.fill(7, 0, HEADER_BYTES), ["one", "two"]],
+  "a zeroed sector in its table": [(bytes) => bytes.fill(0, TABLE_OFFSET, TABLE_OFFSET + 512), []],
+  "the content of an older copy": [(bytes, old) => bytes.set(old), []],
+  "a damaged slot": [(bytes) => bytes[slotOffset(16, 0)]! ^= 1, ["two"]],
+};
+for (const [what, [damage, left]] of Object.entries(DAMAGE)) {
+  Deno.test(`a store with ${what} keeps only the snapshots that are exact`, () => {
+    const story = new Story();
+    const [, site] = story.sites;
+    story.snapshot("one");
+    const old = site.store.bytes.slice();
+    story.write(0);
+    story.snapshot("two");
+    site.isExcused = true;
+    story.restartSecondary(() => damage(site.store.bytes, old));
+    story.verify(1, "one", 0);
+    story.snapshot("new");
+    assert.deepEqual(site.names, [...left, "new"]);
+  });
+}
+
+Deno.test("foreign data and the store of another volume are never overwritten", () => {
+  for (const start of [new Uint8Array(TABLE_OFFSET).fill(7), emptyStore("other")]) {
+    const story = new Story();
+    const { bytes } = story.sites[1].store;
+    bytes.set(start);
+    const before = bytes.slice();
+    story.restartSecondary();
+    story.snapshot("one");
+    story.write(0);
+    assert.deepEqual([story.names, bytes], [[["one"], []], before]);
+  }
+});
+
+Deno.test("TRIM is ignored while a snapshot exists, and zeroing is preserved", () => {
+  const story = new Story();
+  story.write(0, 1);
+  story.snapshot("one");
+  const requests = [story.begin(0, RequestKind.Trim), story.begin(1, RequestKind.Zero)];
+  story.pair.settle(20);
+  assert.deepEqual(requests.map(({ answered }) => answered), [0, 0]);
+  const { disk } = story.world.nodes[1];
+  assert.deepEqual(requests.map(({ blocks }) => disk.get(blocks[0]!) === 0), [false, true]);
+  story.check(1, "one", 0, 1);
+});
+
+Deno.test("names are unique, and 64 snapshots with the longest names fit into the header", () => {
+  const story = new Story();
+  const label = { id: "0".repeat(16), at: 2e12, kind: "manual", frozen: false };
+  for (let i = 0; i < 64; i++) {
+    story.sites[0].images.set(label.id, new Map());
+    story.order(0, { what: "cut", label: { ...label, name: `${i}`.padEnd(64, "x") } });
+    story.pair.settle(10);
+  }
+  assert.match(story.snapshot("0".padEnd(64, "x"))!, /already exists/);
+  assert.match(story.snapshot("more")!, /limit of 64/);
+  story.restartSecondary();
+  assert.equal(story.names[1]!.length, 64);
+});
+
+Deno.test("the slots fit into a store of any size", () => {
+  for (const bytes of [1 << 20, 352_387_072, 20e9, 2 ** 40, 2 ** 44]) {
+    const slots = slotsIn(bytes);
+    assert.ok(slots > 0 && slotOffset(slots, slots) <= Math.min(bytes, 2 ** 40));
+  }
+});
