@@ -52,7 +52,7 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "source",
     "roles",
   ],
-  "src/agent": ["disk", "dataplane", "tls", "links", "volumes"],
+  "src/agent": ["disk", "dataplane", "tls", "links", "snapshots", "volumes"],
   "src/agent/dataplane": ["memory", "control", "peers", "clients"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

@@ -64,6 +64,7 @@ export class Requests {
   async command(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
+    if (command.type === "snapshot") return volumes.snapshots.command(command);
     if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;

@@ -287,6 +287,7 @@ function volumeStatus(
     ...(report.split !== undefined && { split: report.split }),
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
+    ...(report.store !== undefined && { store: report.store }),
   };
 }
 

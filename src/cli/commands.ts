@@ -61,6 +61,10 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./volume/volume_operate.ts")).volumeAcceptCommand,
       (await import("./operate/by_hand.ts")).volumePromoteCommand,
     ]),
+  "snapshot": async () =>
+    commandFamily("snapshot", message`Take and use snapshots of volumes.`, [
+      ...(await import("./snapshot/snapshot.ts")).snapshotCommands,
+    ]),
   "import": async () => (await import("./import/import.ts")).importCommand,
   "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
   "demo": async () => (await import("./demo.ts")).demoCommand,

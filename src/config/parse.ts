@@ -22,6 +22,7 @@ import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table, type TableReader } from "./syntax/schema.ts";
 import { readPower } from "./sections/power.ts";
+import { checkStores } from "./sections/snapshots.ts";
 import { readStatus } from "./sections/status.ts";
 import { readToml, type TomlTable } from "./syntax/toml.ts";
 import { type Config, type PathsConfig, QUORUM_MODES, type QuorumMode } from "./types.ts";
@@ -87,6 +88,7 @@ export function parseConfig(
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {
       problems.warning(groupsTable!.at, hidden);
     }
+    checkStores(groups, volumes.volumes, groupsTable?.at, problems);
     const listed = { nodes: nodes.nodes, volumes: volumes.volumes, groups };
     const tooLarge = whyTooLarge(listed);
     if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);

@@ -226,6 +226,8 @@ export interface VolumeConfig {
   readonly afterSplitBrain: SplitBrainPolicy;
   /** One or two, in file order. */
   readonly replicas: readonly ReplicaConfig[];
+  /** Present if the replicas have stores. */
+  readonly snapshots?: SnapshotSettings;
 }
 
 /** What is done when both replicas were written apart, as DRBD names it. */
@@ -307,6 +309,15 @@ export interface PreSharedKeyFile {
   readonly psk: string;
 }
 
+/** `[volumes.NAME.snapshots]`. */
+export interface SnapshotSettings {
+  /** The bytes that are allocated for a store that is a file. */
+  readonly size?: number;
+  readonly freeze: boolean;
+  readonly before?: BoundedCommand;
+  readonly after?: BoundedCommand;
+}
+
 /** `[volumes.NAME.replicas]`. */
 export interface ReplicaConfig {
   readonly node: string;
@@ -314,6 +325,8 @@ export interface ReplicaConfig {
   readonly disk: string;
   /** `internal`: after the data on the same disk; otherwise the path of a file or device. */
   readonly metaDisk: string;
+  /** The file or block device for snapshots. */
+  readonly store?: string;
   /** Replication address, the most wanted one. */
   readonly host: string;
   readonly port: number;

@@ -14,6 +14,14 @@ export const SNAPSHOT_RULES = {
     "Check with `bascule snapshot list` whether the other node still has it. Use a larger or " +
       "faster store, or keep fewer snapshots.",
   ),
+  "snapshot-hook": soon(
+    "A command that runs before or after a snapshot has failed.",
+    "Check that the application has resumed its work, and correct the command.",
+  ),
+  "snapshot-export": soon(
+    "The socket for reading snapshots is not available. The snapshots are still maintained.",
+    "Remove the cause that the message reports, and run `bascule restart`.",
+  ),
   "store-failed": soon(
     "The snapshot store cannot be used, so this node has no snapshots. The volume is not affected.",
     "Run `bascule health`, which shows how to repair the store.",

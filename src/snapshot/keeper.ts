@@ -35,8 +35,9 @@ export class Keeper implements StoreHost {
   readonly #patience: number;
   #now: number;
   #hasStarted = false;
+  #isClosed = false;
   #progress = { at: 0, finished: 0 };
-  #reported = { at: 0, used: 0 };
+  #reported = { at: 0, used: 0, hung: false };
   /** It remains during further attempts, until one of them succeeds. */
   #failure: { readonly at: number; readonly why: string } | null = null;
   #droppedTotal = 0;
@@ -58,6 +59,7 @@ export class Keeper implements StoreHost {
     return {
       ...this.store.report,
       ...(this.#failure !== null && { failure: this.#failure.why }),
+      ...(this.#isHung && { hung: true }),
       droppedTotal: this.#droppedTotal,
       ...(this.#lastDrop !== null && { lastDrop: this.#lastDrop }),
     };
@@ -90,6 +92,7 @@ export class Keeper implements StoreHost {
 
   /** Follows the state of the volume. It must not be called from within the volume. */
   review(): void {
+    if (this.#isClosed) return;
     if (this.port.hasFailed()) {
       this.store.fail("the disk of the replica has failed");
       if (Math.min(this.gate.heldSince, this.gate.cutSince) < Infinity) this.gate.refuseAll();
@@ -102,6 +105,7 @@ export class Keeper implements StoreHost {
 
   /** Enforces the time limits. */
   tick(now: number): void {
+    if (this.#isClosed) return;
     const { gate, store } = this;
     const patience = this.#patience;
     const clock = this.clock += Math.max(0, Math.min(now - this.#now, patience / 2));
@@ -118,9 +122,16 @@ export class Keeper implements StoreHost {
     } else if (clock - this.#progress.at >= LONGEST_SILENCE) {
       store.fail(`the store has not responded for ${LONGEST_SILENCE / 1000} s`);
     }
-    const { at, used } = this.#reported;
+    const { at, used, hung } = this.#reported;
+    if (hung !== this.#isHung) this.changed();
     if (store.table.used !== used && clock - at >= USAGE_INTERVAL) this.changed();
     if (store.failure !== null && clock - this.#failure!.at >= RETRY_AFTER) this.#retry();
+  }
+
+  /** Leaves the store as a crash would, which loses nothing. */
+  close(): void {
+    this.#isClosed = true;
+    this.store.medium.stop();
   }
 
   wanted(most: number): number[] {
@@ -137,7 +148,7 @@ export class Keeper implements StoreHost {
       this.#failure = null;
       this.port.note("info", "store-available", `the snapshot store on ${this.node} works again`);
     }
-    this.#reported = { at: this.clock, used: store.table.used };
+    this.#reported = { at: this.clock, used: store.table.used, hung: this.#isHung };
     this.#onChange();
   }
 
@@ -158,6 +169,10 @@ export class Keeper implements StoreHost {
     }
     this.#failure = { at: this.clock, why };
     this.reader.abandon();
+  }
+
+  get #isHung(): boolean {
+    return this.store.failure !== null && this.store.medium.pending > 0;
   }
 
   #retry(): void {

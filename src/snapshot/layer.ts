@@ -50,6 +50,12 @@ export class SnapshotLayer implements Volume {
     this.#volume = open({ ...passedThrough(io), ...this.#intercepted(io) });
   }
 
+  /** Whether writes are being held back. Their time limits then need frequent ticks. */
+  get isWaiting(): boolean {
+    const { heldSince, cutSince } = this.#keeper.gate;
+    return Math.min(heldSince, cutSince) < Infinity;
+  }
+
   /** The snapshots that this replica has. */
   get snapshots(): readonly SnapshotLabel[] {
     return this.#keeper.store.report.snapshots;
@@ -58,6 +64,11 @@ export class SnapshotLayer implements Volume {
   /** See `SnapshotReader.read`. */
   readChunk(id: string, chunk: number, done: ChunkReceiver): void {
     this.#keeper.reader.read(id, chunk, done);
+  }
+
+  /** Starts no further I/O on the store. */
+  close(): void {
+    this.#keeper.close();
   }
 
   request(
@@ -186,9 +197,10 @@ export class SnapshotLayer implements Volume {
         this.#publish();
       },
       ask: (ask) => {
-        // The superblock must not change after the clean mark.
-        if (ask.type === "closed") keeper.store.medium.stop();
-        io.ask(ask);
+        if (ask.type === "closed") keeper.close();
+        if (ask.type !== "closed" || keeper.port.hasFailed()) return io.ask(ask);
+        // This waits for any change of the token, which must not be in progress at the end.
+        keeper.port.setToken(keeper.port.token(), () => io.ask(ask));
       },
     };
   }

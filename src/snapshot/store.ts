@@ -179,8 +179,13 @@ export class Store {
     const { io, port, volume } = this.#host;
     const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
     // Anything else may be somebody's data, and is never overwritten.
-    if (header === null) return this.fail("the store is not initialized, or its header is damaged");
-    if (header.volume !== volume) return this.fail(`the store belongs to volume ${header.volume}`);
+    if (header?.volume !== volume) {
+      const why = header === null
+        ? "the store is not initialized, or its header is damaged"
+        : `the store belongs to volume ${header.volume}`;
+      io.reject(why);
+      return this.fail(why);
+    }
     const problem = header.snapshots.length > 0 ? yield* this.#loading(header) : null;
     if (problem !== null) this.#host.dropped(header.snapshots.map(({ label }) => label), problem);
     if (this.#snapshots.length === 0) {

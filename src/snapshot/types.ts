@@ -32,6 +32,8 @@ export interface StoreIo {
   write(offset: number, length: number, at: number, done: Done): void;
   /** Makes everything durable that can be read from the store. */
   flush(done: Done): void;
+  /** Closes a file that is not the store of this volume, so that it can be initialized. */
+  reject(why: string): void;
   /** Keeps the content of a buffer until the returned handle is passed to `VolumeIo.release`. */
   retain(buffer: BufferHandle): BufferHandle;
   /** Sends a message in order with the volume's frames, unless the peer's version is too old. */

@@ -18,6 +18,7 @@ import { SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
 import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
 import { COMMAND_TIMEOUT, SOCKET } from "./client.ts";
+import { type SnapshotCommand, snapshotCommand } from "./snapshot_command.ts";
 import type { Journal } from "./journal.ts";
 import { METRICS_TYPE, metricsText } from "./metrics/text.ts";
 import type { ScriptArguments } from "./script_arguments.ts";
@@ -57,7 +58,12 @@ export interface FenceCommand {
 }
 
 /** All that an agent can be told. */
-export type AgentCommand = OperatorCommand | VolumeCommand | RestartCommand | FenceCommand;
+export type AgentCommand =
+  | OperatorCommand
+  | VolumeCommand
+  | RestartCommand
+  | FenceCommand
+  | SnapshotCommand;
 
 /** What the agent gives. */
 export interface StatusProvider {
@@ -312,6 +318,7 @@ export function checkCommand(value: unknown): AgentCommand {
     "forceQuorum",
     "promote",
     "volume",
+    "snapshot",
     "restart",
   );
   const { type } = object({ type: types }, "drop")(value, "command");
@@ -336,6 +343,8 @@ export function checkCommand(value: unknown): AgentCommand {
         volume: name,
         what: oneOf(...VOLUME_OPERATIONS),
       }, "refuse")(value, "command");
+    case "snapshot":
+      return snapshotCommand(value, "command");
     case "restart":
       return object({
         type: oneOf("restart"),
@@ -344,12 +353,10 @@ export function checkCommand(value: unknown): AgentCommand {
         disconnect: optional(flag),
       }, "refuse")(value, "command");
     case "unmove":
-      return object({ type: oneOf("unmove"), group: name }, "refuse")(value, "command");
     case "stop":
     case "start":
-      return object({ type: oneOf("stop", "start"), group: name }, "refuse")(value, "command");
     case "cleanup":
-      return object({ type: oneOf("cleanup"), group: name }, "refuse")(value, "command");
+      return object({ type: oneOf(type), group: name }, "refuse")(value, "command");
     case "shutdown":
       return object(
         { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },

@@ -23,6 +23,7 @@ import type {
   Verified,
   WalkProgress,
 } from "../volume/types.ts";
+import type { SnapshotsReport } from "../volume/layer_types.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 
@@ -313,6 +314,8 @@ export interface VolumeStatus {
   readonly discard?: boolean;
   /** The last finished verify that was led from here. */
   readonly verified?: Verified;
+  /** The snapshots, if the replica has a store. */
+  readonly store?: SnapshotsReport;
   /** `/dev/nbdN`, where this node's kernel has the volume. */
   readonly device?: string;
   /** What carries the I/O of the data plane here. */

@@ -42,6 +42,8 @@ export interface SnapshotsReport extends StoreReport {
   readonly droppedTotal: number;
   /** Describes the latest loss, until an administrator creates another snapshot. */
   readonly lastDrop?: string;
+  /** The store has failed, and the kernel has not yet finished its operations. */
+  readonly hung?: true;
   /** The store of the other replica, while it is connected. */
   readonly peer?: StoreReport;
 }

@@ -41,7 +41,11 @@ function merge(value: Value | undefined, [key, ...path]: readonly string[], chan
 }
 
 const node = (last: number) => ({ links: `["udp://192.0.2.${last}:6940"]` });
-const replica = (last: number) => ({ disk: '"/dev/sdb"', address: `"198.51.100.${last}:6941"` });
+const replica = (last: number) => ({
+  disk: '"/dev/sdb"',
+  store: '"/dev/sdc"',
+  address: `"198.51.100.${last}:6941"`,
+});
 
 /** The keys that are needed beside those of the manual's examples. */
 const BASE: Value = {
@@ -103,6 +107,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["Fence agents", "nodes node2 fence", { agent: '"ipmilan"' }],
   ["[volumes.NAME]", "volumes data", {}],
   ["replicas", "volumes data replicas node1", {}],
+  ["snapshots", "volumes data snapshots", {}],
   ["export", "volumes data export", EXPORT],
   ["tls", "volumes data export", { ...EXPORT, tls: TLS }],
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],

@@ -22,6 +22,7 @@ import { kindsOn } from "./trials/kinds.ts";
 import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { POWER } from "./trials/power.ts";
+import { SNAPSHOTS } from "./trials/snapshots.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
 import { WATCHDOG } from "./trials/watchdog.ts";
@@ -31,6 +32,7 @@ const trialsOn = (debian: Debian) => [
   ...DATABASE,
   ...RESTARTS,
   ...FILE_SYSTEMS,
+  ...SNAPSHOTS,
   ...STALE_DATA,
   ...STOPS,
   POWER,

@@ -27,6 +27,8 @@ export interface Plan {
   readonly deadtime: number;
   /** What the group has between its volume and its address, in TOML. */
   readonly resources: readonly string[];
+  /** The path of the snapshot store on each server. */
+  readonly store?: string;
   /** More tables of the configuration, in TOML. */
   readonly tables?: string;
   /** What every guest has, by path. */
@@ -70,8 +72,9 @@ export const PLAIN: Plan = {
 
 /** The one file of all nodes. */
 export function configuration(
-  { sizeMiB, deadtime, resources, device, ownAddress, installed, tables = "" }: Plan,
+  { sizeMiB, deadtime, resources, device, ownAddress, installed, store, tables = "" }: Plan,
 ): string {
+  const more = store === undefined ? "" : `, store = "${store}"`;
   return `
 [cluster]
 name = "lab"
@@ -92,8 +95,8 @@ timeout = "30s"
 ${device === undefined ? "" : `device = "${device}"`}
 resync = { stall = "1m" }
 [volumes.data.replicas]
-node1 = { disk = "/dev/vdc", address = "10.89.1.1:6941" }
-node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941" }
+node1 = { disk = "/dev/vdc", address = "10.89.1.1:6941"${more} }
+node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941"${more} }
 ${tables}
 [groups.web]
 prefer = ["node1"]

@@ -81,6 +81,7 @@ export class FakeStore {
         });
       },
       flush: (done) => submit(done, () => this.#unflushed = []),
+      reject: () => {},
       retain: (buffer) => {
         const handle = 1e9 + ++this.#counter;
         node.buffers.set(handle, [...node.buffers.get(buffer)!]);

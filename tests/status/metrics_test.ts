@@ -223,7 +223,8 @@ Deno.test("a witness reports no replica and no resources, but a node with a lost
 });
 
 testWith("promtool")("promtool accepts the format and the name of every metric", async () => {
-  const text = metricsText(full);
+  const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
+  const text = metricsText({ ...full, volumes: full.volumes.map((each) => ({ ...each, store })) });
   assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);
   const file = await Deno.makeTempFile();
   try {

@@ -31,6 +31,7 @@ import { IoStats } from "./memory/io_stats.ts";
 import { Operations } from "./memory/operations.ts";
 import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
+import { SnapshotService } from "./snapshots/service.ts";
 import { TurnTimer } from "./turn_timer.ts";
 import {
   diskPlaces,
@@ -65,6 +66,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #links: Replication;
   readonly #orders: OrderInlet;
   readonly #timer: TurnTimer;
+  readonly #snapshots: SnapshotService | null;
   #volume!: Volume;
   readonly #engineReason: string;
   #now = boottimeMs();
@@ -100,19 +102,13 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#engineReason = reason;
     this.operations = new Operations();
     this.pool = payloadPool(init.export.connections);
-    this.pool.onFree = () => {
-      this.#buffersFreed = true;
-    };
+    this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#links = new Replication(this, linkSettings(init, listeners), this.#now);
-    this.#disk = new DiskIo(
-      engine,
-      this.operations,
-      this.pool,
-      diskPlaces(this.#replica, init.io),
-      this.stats,
-      (tag, errno) => this.#volume.done(tag, errno),
-    );
+    const places = diskPlaces(replica, init.io);
+    const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
+    this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
+    this.#snapshots = SnapshotService.of(init, this, this.#links, replica.disk.fd);
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
     this.#orders = new OrderInlet(engine, this.operations, init.orders, {
       order: (order) => this.#ordered(order),
@@ -123,6 +119,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   /** Opens the volume. The thread then calls `turn` until `isOver`, and finally `stop` and `end`. */
   start(open: OpenVolume): void {
     const init = volumeInit(this.#init, this.#replica, this.#now);
+    open = this.#snapshots?.around(open) ?? open;
     this.#volume = opened(init.name, () => open(this, init, this.#replica.metadata));
     this.#links.listen();
     this.#orders.receive();
@@ -134,7 +131,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   /** The time of the next turn, unless the engine reports something earlier. */
   get dueAt(): number {
     if (this.#buffersFreed) return this.#now;
-    return this.#timer.dueAt(this.#now, this.#until, this.#exports.network.isWaiting);
+    const isWaiting = this.#exports.network.isWaiting || this.#snapshots?.isWaiting === true;
+    return this.#timer.dueAt(this.#now, this.#until, isWaiting);
   }
 
   /** Handles what has happened. With `waits`, it first waits for an event or for `dueAt`. */
@@ -222,6 +220,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   /** Closes all sockets. Operations that end later must be reported to `operations.discard`. */
   stop(): void {
+    this.#snapshots?.close();
     this.#exports.close();
     this.#links.close();
     this.#orders.close();

@@ -141,7 +141,7 @@ function planReplica(volume: VolumeConfig, node: string, options: CreateOptions)
 }
 
 /** A new, empty file, unless something is there. Devices are never made. */
-function makeIfMissing(path: string, made: string[]): void {
+export function makeIfMissing(path: string, made: string[]): void {
   if (path.startsWith("/dev/")) return;
   try {
     Deno.openSync(path, { write: true, createNew: true, mode: 0o600 }).close();

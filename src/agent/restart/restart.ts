@@ -49,7 +49,11 @@ export async function restartInPlace(
 ): Promise<string | null> {
   const wrong = againstFile(parts) ?? await againstProgram(parts);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
+  if (parts.volumes.snapshots.isBusy) {
+    return "the agent was not restarted, because a snapshot is being taken. Try again";
+  }
   const refusal = (disconnect ? null : againstClients(parts)) ?? againstGroups(parts) ??
+    againstStores(parts) ??
     await parts.hold();
   if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
   parts.groups.close();
@@ -84,6 +88,12 @@ function againstClients({ state, volumes }: RestartParts): string | null {
   if (used === undefined) return null;
   return `the NBD clients of ${used.name} would lose their connections. If they reconnect ` +
     'automatically, run "bascule restart --disconnect"';
+}
+
+/** The kernel would not execute the new program before the store has responded. */
+function againstStores({ state, volumes }: RestartParts): string | null {
+  const hung = state.config.volumes.find(({ name }) => volumes.report(name)?.store?.hung);
+  return hung === undefined ? null : `the snapshot store of volume ${hung.name} is not responding`;
 }
 
 function againstGroups({ groups, file, state }: RestartParts): string | null {

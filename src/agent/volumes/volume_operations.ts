@@ -1,5 +1,9 @@
 /** Tracks operator commands for local volumes until the data plane replies. */
+import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeOperation, VolumeOrder } from "../../volume/types.ts";
+
+/** A `SnapshotOrder` may be given only to a volume that has a snapshot store. */
+export type Operation = VolumeOperation | SnapshotOrder;
 
 type Operated = Extract<VolumeAsk, { type: "operated" }>;
 
@@ -16,13 +20,14 @@ export class VolumeOperations {
   /** Asks through `order`; resolves to null when it is done or has begun, else to why not. */
   ask(
     volume: string,
-    what: VolumeOperation,
+    what: Operation,
     order: (order: VolumeOrder) => void,
   ): Promise<string | null> {
     const id = this.#next++;
     return new Promise((resolve) => {
       this.#waiting.set(id, { volume, resolve });
-      order({ type: "operate", id, what });
+      if (typeof what === "string") order({ type: "operate", id, what });
+      else order({ type: "snapshot", id, ...what });
     });
   }
 

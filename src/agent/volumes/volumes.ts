@@ -10,6 +10,7 @@ import { VolumeWorker } from "../dataplane/control/handle.ts";
 import type { WorkerReady } from "../dataplane/control/messages.ts";
 import { type SharedThreads, threadsFor } from "../dataplane/control/shared_threads.ts";
 import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
+import { Snapshots } from "../snapshots/snapshots.ts";
 import { TlsRelay } from "../tls/tls_relay.ts";
 import type { GroupRecord, Note, VolumeRecord } from "../../cluster/protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
@@ -18,7 +19,7 @@ import { formatIp, parseIp } from "../../os/net/address.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
 import { Strangers } from "../../status/strangers.ts";
-import type { VolumeAsk, VolumeOperation, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
@@ -27,7 +28,7 @@ import { KernelDevice } from "./kernel_device.ts";
 import type { Managed } from "./managed.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
-import { VolumeOperations } from "./volume_operations.ts";
+import { type Operation, VolumeOperations } from "./volume_operations.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 
 /** How often a volume that could not be opened is tried again, in milliseconds. */
@@ -38,6 +39,7 @@ const REATTACH_LAST = 300_000;
 
 /** All volumes with a replica on this node. */
 export class Volumes {
+  readonly snapshots: Snapshots;
   readonly #init: VolumesInit;
   readonly #events: VolumeEvents;
   readonly #managed = new Map<string, Managed>();
@@ -53,6 +55,7 @@ export class Volumes {
   constructor(init: VolumesInit, events: VolumeEvents) {
     this.#init = init;
     this.#events = events;
+    this.snapshots = new Snapshots(init, this, (note) => events.note(note));
     const own = init.config.volumes.filter(({ replicas }) =>
       replicas.some((replica) => replica.node === init.node)
     );
@@ -144,7 +147,7 @@ export class Volumes {
   }
 
   /** What an operator wants; resolves to null when it is done or has begun, else to why not. */
-  operate(volume: string, what: VolumeOperation): Promise<string | null> {
+  operate(volume: string, what: Operation): Promise<string | null> {
     const managed = this.#managed.get(volume);
     if (!managed?.worker) {
       return Promise.resolve(`volume ${volume}: ${this.#whyClosed(managed)}`);
@@ -357,6 +360,7 @@ export class Volumes {
 
   #asked(managed: Managed, ask: VolumeAsk): void {
     if (ask.type === "operated") return this.#operations.answered(ask);
+    if (ask.type === "snapshotWanted") return void this.snapshots.wanted(managed.config.name, ask);
     if (ask.type === "promoted") {
       managed.promotion?.resolve();
       managed.promotion = null;
@@ -398,12 +402,7 @@ export class Volumes {
   }
 
   #note(managed: Managed, level: Note["level"], rule: Note["rule"], text: string): void {
-    this.#events.note({
-      level,
-      rule,
-      node: this.#init.node,
-      text: `volume ${managed.config.name}: ${text}`,
-      known: { volume: managed.config.name },
-    });
+    const [{ node }, volume] = [this.#init, managed.config.name];
+    this.#events.note({ level, rule, node, text: `volume ${volume}: ${text}`, known: { volume } });
   }
 }

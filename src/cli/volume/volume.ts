@@ -8,6 +8,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { DiskError } from "../../agent/disk/disk.ts";
+import { createStore } from "../../agent/disk/store_file.ts";
 import { type CreatedReplica, createReplica } from "../../agent/disk/volume_create.ts";
 import { readReplica, type ReplicaOnDisk } from "../../agent/disk/volume_inspect.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
@@ -40,6 +41,9 @@ export const volumeCreateCommand = defineCommand(
       description:
         message`Keep the data on the disk as the initial content of the volume. Use this on one node only.`,
     })),
+    store: optional(option("--store", {
+      description: message`Create only the snapshot store, and leave the replica unchanged.`,
+    })),
     force: optional(option("--force", {
       description:
         message`Use the disk even if it holds data. Without --keep-data, that data is lost.`,
@@ -70,6 +74,7 @@ export async function runVolumeCreate(
   options: GlobalOptions & {
     readonly volume: string;
     readonly keepData: boolean | undefined;
+    readonly store?: boolean | undefined;
     readonly force: boolean | undefined;
     readonly yes: boolean | undefined;
   },
@@ -77,6 +82,22 @@ export async function runVolumeCreate(
   const config = openConfig(options);
   const node = localNode(config, options).name;
   const volume = findVolume(config, options.volume);
+  const { store } = volume.replicas.find((replica) => replica.node === node) ?? {};
+  if (options.store === true) {
+    if (store === undefined) {
+      throw new CommandError(
+        `volume ${volume.name} has no store on ${node} in ${config.file}`,
+        EXIT.usage,
+      );
+    }
+    if (options.keepData === true) {
+      throw new CommandError("--store and --keep-data cannot be used together", EXIT.usage);
+    }
+    makeStateDirectory(config.paths.state, volume, node);
+    makeStore(volume, store, options.force === true);
+    printLine(`The agent on ${node} opens the store when it is started or restarted.`);
+    return EXIT.done;
+  }
   if (options.force === true && options.keepData !== true && isOnlyGoodCopy(volume, node)) {
     const question =
       `According to its metadata, ${node} holds the only up-to-date replica of volume ` +
@@ -85,6 +106,8 @@ export async function runVolumeCreate(
   }
   for (const text of await exposureOf(volume, node)) printError(`warning: ${text}`);
   makeStateDirectory(config.paths.state, volume, node);
+  // A running agent opens both as soon as the replica exists.
+  if (store !== undefined) makeStore(volume, store, false);
   const created = attempt(volume, () =>
     createReplica(volume, node, {
       force: options.force === true,
@@ -94,10 +117,16 @@ export async function runVolumeCreate(
   return EXIT.done;
 }
 
+function makeStore(volume: VolumeConfig, path: string, force: boolean): void {
+  const bytes = attempt(volume, () => createStore(volume, path, force));
+  const result = bytes === null ? "already exists" : `was created with ${formatBytes(bytes)}`;
+  printLine(`volume ${volume.name}: the snapshot store ${path} ${result}`);
+}
+
 /** Before its first start no agent has made it, and imported configurations have their metadata there. */
 function makeStateDirectory(state: string, { replicas }: VolumeConfig, node: string): void {
   const own = replicas.find((replica) => replica.node === node);
-  if (![own?.disk, own?.metaDisk].some((path) => path?.startsWith(`${state}/`))) return;
+  if (![own?.disk, own?.metaDisk, own?.store].some((path) => path?.startsWith(`${state}/`))) return;
   try {
     Deno.mkdirSync(state, { recursive: true, mode: 0o700 });
   } catch {

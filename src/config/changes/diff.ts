@@ -332,12 +332,17 @@ function asWritten(key: string, value: unknown): unknown {
   if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {
-    const { node, disk, metaDisk, more = [] } = replica;
+    const { node, disk, metaDisk, store, more = [] } = replica;
     const all = [replica, ...more].map(({ host, port }) =>
       host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`
     );
     const address = more.length === 0 ? all[0] : all;
-    return [node, { disk, address, ...(metaDisk !== "internal" && { meta_disk: metaDisk }) }];
+    return [node, {
+      disk,
+      address,
+      store,
+      ...(metaDisk !== "internal" && { meta_disk: metaDisk }),
+    }];
   }));
 }
 

@@ -27,6 +27,7 @@ import {
   text,
 } from "../syntax/schema.ts";
 import { readResync, SPLIT_BRAIN_POLICIES, verifyInterval } from "./resync.ts";
+import { readSnapshots } from "./snapshots.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
 import { DEFAULT_DISK_TIMEOUT, type ReplicaConfig, type VolumeConfig } from "../types.ts";
@@ -116,13 +117,12 @@ function readVolume(
     const alExtents = reader.optional("al_extents", activityLogExtents);
     const device = reader.optional("device", kernelDevice);
     if (device && device.value !== "auto") context.claims.claim(device.value, device.at, problems);
-    const verify = reader.optional("verify", verifyInterval);
-    const verifyRepair = reader.optional("verify_repair", boolean);
+    const verify = readVerify(reader);
     const afterSplitBrain = reader.optional("after_split_brain", choice(SPLIT_BRAIN_POLICIES));
     const resync = readResync(reader.optional("resync", table)?.value, problems);
     const section = reader.section("replicas");
     const replicas = section === undefined ? undefined : readReplicas(section, context);
-
+    const snapshots = reader.optional("snapshots", table);
     const declaration = {
       at: entry.at,
       replicaNodes: replicas?.nodes ?? [],
@@ -149,9 +149,10 @@ function readVolume(
       ...(timeoutOfDisk === DEFAULT_DISK_TIMEOUT ? {} : { diskTimeout: timeoutOfDisk }),
       alExtents: alExtents?.value ?? "auto",
       resync,
-      verify: { every: verify?.value ?? null, repair: verifyRepair?.value ?? false },
+      verify,
       afterSplitBrain: afterSplitBrain?.value ?? "disconnect",
       replicas: replicas.replicas,
+      ...readSnapshots(snapshots, replicas.replicas, entry.at, problems),
     };
     return { declaration, volume };
   });
@@ -160,6 +161,11 @@ function readVolume(
 function readIo(reader: TableReader): Pick<VolumeConfig, "io" | "ownThread"> {
   const io = reader.optional("io", choice(["buffered", "direct"]))?.value ?? "buffered";
   return { io, ...(reader.optional("own_thread", boolean)?.value && { ownThread: true }) };
+}
+
+function readVerify(reader: TableReader): VolumeConfig["verify"] {
+  const every = reader.optional("verify", verifyInterval)?.value ?? null;
+  return { every, repair: reader.optional("verify_repair", boolean)?.value ?? false };
 }
 
 /** Clients are to be answered by the other replica before the limit ends their patience. */
@@ -254,7 +260,8 @@ function readReplica(node: string, reader: TableReader, context: VolumeContext) 
   const { claims, problems } = context;
   const disk = reader.required("disk", absolutePath, `"/dev/sdb"`);
   const metaDisk = reader.optional("meta_disk", metaDiskPath);
-  for (const field of [disk, metaDisk]) {
+  const store = reader.optional("store", absolutePath);
+  for (const field of [disk, metaDisk, store]) {
     if (field === undefined || field.value === "internal") continue;
     claims.claim(`disk ${field.value} of ${node}`, field.at, problems);
   }
@@ -269,6 +276,7 @@ function readReplica(node: string, reader: TableReader, context: VolumeContext) 
     node,
     disk: disk.value,
     metaDisk: metaDisk?.value ?? "internal",
+    ...(store && { store: store.value }),
     host: address.value.ip.text,
     port: address.value.port,
     ...(more.length === 0

@@ -5,6 +5,7 @@ import { isClaimed } from "../../os/disk/claimed.ts";
 import { killProcess, type SIGNAL } from "../../os/process/process.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { type FileUser, holdersOf, nameUsers } from "./file_users.ts";
+import { whenThawed } from "./freeze.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
 import { MountHealth } from "./mount_health.ts";
@@ -135,6 +136,7 @@ export class MountKind implements ResourceKind {
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { clean } = await whileWorking(this.#config.device, signal, async (patience) => {
       if (forced) return await this.#force(patience);
+      await whenThawed(this.#config.path, patience);
       const why = await this.#unmount(patience, BUSY_PATIENCE);
       if (why === null) return { clean: true };
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";

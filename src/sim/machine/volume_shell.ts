@@ -160,6 +160,7 @@ export class VolumeShell implements MainThread {
         this.#closed?.();
         return;
       case "operated":
+      case "snapshotWanted":
         return;
       default:
         this.agent.dispatch({ ...ask, volume: this.config.name });

@@ -33,6 +33,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...linkFindings(document),
     ...configFindings(document),
     ...volumes.flatMap(replicationFindings),
+    ...volumes.flatMap(snapshotFindings),
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
@@ -82,6 +83,16 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     }
   }
   return findings;
+}
+
+function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
+  if (store === undefined || disk === "Diskless") return [];
+  const { failure, usedBytes, sizeBytes, lastDrop } = store;
+  if (failure !== undefined) return [found("snapshot-store-failed", name, failure)];
+  return [
+    ...(usedBytes > 0.8 * sizeBytes ? [found("snapshot-store-filling", name)] : []),
+    ...(lastDrop === undefined ? [] : [found("snapshot-lost", name, lastDrop)]),
+  ];
 }
 
 function groupFindings(group: GroupStatus, node: string): Finding[] {

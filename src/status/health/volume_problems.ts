@@ -2,6 +2,7 @@
 import type { VolumeStatus } from "../types.ts";
 import { DISCARDED } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
+import { snapshotProblems } from "./snapshot_problems.ts";
 import type { Report, Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 
@@ -18,6 +19,7 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...(causes.length > 0 ? [] : replication(survey, volume)),
     ...survey.reports("disk-file-lost", name).map((each) => fileLost(survey, volume, each)),
     ...suspensions(survey, volume),
+    ...snapshotProblems(survey, volume),
     ...survey.reports("replication-mtu", name).slice(0, 1).map(({ node, detail }) =>
       problem("replication-mtu", "volume", name, {
         summary: `MTU mismatch on the replication path of volume ${name}: ${detail}`,

@@ -11,6 +11,7 @@ import { GROUP_METRICS } from "./groups.ts";
 import { HEALTH_METRICS } from "./health.ts";
 import { POWER_METRICS } from "./power.ts";
 import type { Metric, Metrics, Sample } from "./metric.ts";
+import { SNAPSHOT_METRICS } from "./snapshots.ts";
 import { VOLUME_METRICS } from "./volumes.ts";
 
 /** The content type of the text format. */
@@ -23,6 +24,7 @@ export const METRICS: Metrics = {
   ...CLUSTER_METRICS,
   ...GROUP_METRICS,
   ...VOLUME_METRICS,
+  ...SNAPSHOT_METRICS,
 };
 
 /** The response to `GET /metrics`. A metric without samples is omitted. */

@@ -7,7 +7,7 @@ import type { Figures, Trial } from "../trial.ts";
 export const BIN = "/usr/lib/postgresql/*/bin";
 export const PSQL = `${BIN}/psql -qAt 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
   "connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1'";
-const AS_NOBODY = "setpriv --reuid nobody --regid nogroup --clear-groups";
+export const AS_NOBODY = "setpriv --reuid nobody --regid nogroup --clear-groups";
 const SETTINGS = ["listen_addresses=*", "unix_socket_directories=", "shared_buffers=16MB"]
   .concat(["jit=off", "max_wal_size=32MB", "recovery_init_sync_method=syncfs"]);
 const SERVER = `set -e

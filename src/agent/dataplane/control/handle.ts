@@ -298,6 +298,7 @@ function workerInit(
     io: volume.io,
     disk: own.disk,
     metaDisk: own.metaDisk,
+    store: own.store,
     state: config.paths.state,
     runtime: config.paths.runtime,
     export: {

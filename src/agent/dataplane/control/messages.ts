@@ -54,6 +54,8 @@ export interface WorkerInit {
   readonly disk: string;
   /** `internal` or a path. */
   readonly metaDisk: string;
+  /** The snapshot store, if the replica has one. */
+  readonly store?: string | undefined;
   /** The agent's state directory. */
   readonly state: string;
   /** The agent's runtime directory. */

@@ -1,0 +1,170 @@
+/**
+ * The main thread's part in snapshots. It runs the hooks and freezes the file system around a cut.
+ *
+ * @module
+ */
+import { randomBytes } from "node:crypto";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config, SnapshotSettings } from "../../config/types.ts";
+import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
+import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
+import { runCommand } from "../../resource/process/child.ts";
+import { nameProblem } from "../../snapshot/names.ts";
+import type { SnapshotCommand } from "../../status/snapshot_command.ts";
+import type { SnapshotOrder } from "../../volume/layer_types.ts";
+import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+
+/** What snapshots need from the volumes of this node. */
+export interface SnapshotVolumes {
+  /** The newest report of a volume. */
+  report(volume: string): VolumeReport | null;
+  /** The block device of a volume. */
+  device(volume: string): { readonly path: string | null } | null;
+  /** Resolves to null, or to an error that begins with the name of the volume. */
+  operate(volume: string, order: SnapshotOrder): Promise<string | null>;
+}
+
+/** The snapshots of all volumes that have a store on this node. */
+export class Snapshots {
+  readonly #config: Config;
+  readonly #node: string;
+  readonly #volumes: SnapshotVolumes;
+  readonly #note: (note: Note) => void;
+  readonly #settings = new Map<string, SnapshotSettings>();
+  readonly #busy = new Set<string>();
+
+  constructor(
+    { config, node }: { readonly config: Config; readonly node: string },
+    volumes: SnapshotVolumes,
+    note: (note: Note) => void,
+  ) {
+    this.#config = config;
+    this.#node = node;
+    this.#volumes = volumes;
+    this.#note = note;
+    for (const { name, replicas, snapshots } of config.volumes) {
+      if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
+      this.#settings.set(name, snapshots);
+      void thawLeftover(this.#marker(name));
+    }
+  }
+
+  /** Whether hooks or a freeze are in progress, which a restart would interrupt. */
+  get isBusy(): boolean {
+    return this.#busy.size > 0;
+  }
+
+  /** Carries out an administrator's command. Resolves to an error or null. */
+  async command({ volume, what, name }: SnapshotCommand): Promise<string | null> {
+    if (!this.#settings.has(volume)) {
+      return `the agent on ${this.#node} has no snapshot store for volume ${volume}`;
+    }
+    const problem = nameProblem(name);
+    if (problem !== null) return problem;
+    if (what === "delete") return await this.#volumes.operate(volume, { what, name });
+    const report = this.#volumes.report(volume);
+    if (report?.role !== "Primary" && report?.store?.peer !== undefined) {
+      return await this.#volumes.operate(volume, { what: "forward", name });
+    }
+    const failure = await this.#create(volume, name);
+    return failure && `volume ${volume}: ${failure}`;
+  }
+
+  /** Creates a snapshot for an administrator on the other node. */
+  async wanted(
+    volume: string,
+    { id, name }: VolumeAsk & { type: "snapshotWanted" },
+  ): Promise<void> {
+    const problem = nameProblem(name) ?? await this.#create(volume, name);
+    await this.#volumes.operate(volume, { what: "reply", to: id, problem });
+  }
+
+  async #create(volume: string, name: string): Promise<string | null> {
+    const refusal = this.#refusal(volume, name);
+    if (refusal !== null) return refusal;
+    this.#busy.add(volume);
+    try {
+      await this.#hook("before", volume, name);
+      return await this.#freezeAndCut(volume, name);
+    } catch (error) {
+      const text = `snapshot ${name} was not created: ${(error as Error).message}`;
+      this.#warn("snapshot-failed", volume, text);
+      return text;
+    } finally {
+      await this.#hook("after", volume, name)
+        .catch((error) => this.#warn("snapshot-hook", volume, error.message));
+      this.#busy.delete(volume);
+    }
+  }
+
+  /** Finds the obvious obstacles before an application is disturbed. */
+  #refusal(volume: string, name: string): string | null {
+    const { role, frozen, store } = this.#volumes.report(volume) ?? {};
+    if (role !== "Primary" || frozen || store === undefined) {
+      return `${this.#node} is neither serving the volume nor connected to a node that serves it`;
+    }
+    if (this.#busy.has(volume)) return "another snapshot is being taken. Try again";
+    const stores = [store, ...store.peer ? [store.peer] : []];
+    if (stores.every(({ failure }) => failure !== undefined)) {
+      return `the snapshot store on ${this.#node} cannot be used: ${store.failure}`;
+    }
+    const exists = stores.some(({ snapshots }) => snapshots.some((each) => each.name === name));
+    return exists ? `snapshot ${name} already exists` : null;
+  }
+
+  async #freezeAndCut(volume: string, name: string): Promise<string | null> {
+    const path = this.#settings.get(volume)!.freeze ? await this.#mountPoint(volume) : undefined;
+    if (path === undefined) return await this.#cut(volume, name, false);
+    let result!: Promise<string | null>;
+    const stayedFrozen = await whileFrozen(path, this.#marker(volume), () => {
+      result = this.#cut(volume, name, true);
+      // The file system does not wait for the stores.
+      return this.#volumes.operate(volume, { what: "ping" });
+    });
+    if (stayedFrozen || await result !== null) return await result;
+    await this.#volumes.operate(volume, { what: "delete", name });
+    throw new Error(`${path} was thawed too early`);
+  }
+
+  async #cut(volume: string, name: string, frozen: boolean): Promise<string | null> {
+    const label = {
+      id: randomBytes(8).toString("hex"),
+      name,
+      at: Date.now(),
+      kind: "manual",
+      frozen,
+    };
+    const error = await this.#volumes.operate(volume, { what: "cut", label });
+    return error && error.replace(`volume ${volume}: `, "");
+  }
+
+  async #mountPoint(volume: string): Promise<string | undefined> {
+    const device = this.#volumes.device(volume)?.path;
+    if (!device) return undefined;
+    const [number, table] = [await blockDeviceNumber(device), await mountTable()];
+    return table.find((mount) =>
+      deviceOf(mount) === number && table.findLast(({ path }) => path === mount.path) === mount
+    )?.path;
+  }
+
+  async #hook(when: "before" | "after", volume: string, name: string): Promise<void> {
+    const hook = this.#settings.get(volume)![when];
+    if (hook === undefined) return;
+    const { code, text } = await runCommand({
+      command: hook.command,
+      title: `the "${when}" command on ${this.#node}`,
+      environment: { BASCULE_NODE: this.#node, BASCULE_VOLUME: volume, BASCULE_SNAPSHOT: name },
+      onLine: () => {},
+    }, AbortSignal.timeout(hook.timeout));
+    if (code !== 0) throw new Error(text);
+  }
+
+  #marker(volume: string): string {
+    return `${this.#config.paths.runtime}/${volume}.frozen`;
+  }
+
+  #warn(rule: Note["rule"], volume: string, what: string): void {
+    const text = `volume ${volume}: ${what}`;
+    this.#note({ level: "warning", rule, node: this.#node, text, known: { volume } });
+  }
+}

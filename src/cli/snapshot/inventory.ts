@@ -1,0 +1,90 @@
+/** Finds out which snapshots of a volume exist, and on which nodes. */
+import type { Config, VolumeConfig } from "../../config/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import type { SnapshotLabel, StoreReport } from "../../wire/snapshot_frames.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
+import { findVolume } from "../volume/volume.ts";
+
+/** A volume that has a snapshot store on the local node. */
+export interface Subject {
+  readonly config: Config;
+  readonly node: string;
+  readonly volume: VolumeConfig;
+}
+
+/** The snapshots on all connected replicas. */
+export interface Inventory {
+  /** The oldest snapshot comes first. */
+  readonly snapshots: readonly (SnapshotLabel & { readonly nodes: readonly string[] })[];
+  readonly stores: readonly (Omit<StoreReport, "snapshots"> & { readonly node: string })[];
+  /** The nodes whose snapshots are unknown. */
+  readonly unreachable: readonly string[];
+}
+
+/** Throws a {@linkcode CommandError} unless the volume has a store on the local node. */
+export function subjectOf(options: GlobalOptions & { readonly volume: string }): Subject {
+  const config = openConfig(options);
+  const node = localNode(config, options).name;
+  const volume = findVolume(config, options.volume);
+  const nodes = volume.replicas.map((replica) => replica.node);
+  if (volume.snapshots !== undefined && nodes.includes(node)) return { config, node, volume };
+  throw new CommandError(
+    volume.snapshots === undefined
+      ? `volume ${volume.name} has no snapshot store. Add store = "PATH" to each of its replicas ` +
+        `in ${config.file}`
+      : `${node} has no replica of volume ${volume.name}. Run this command on ${
+        nodes.join(" or ")
+      }`,
+    EXIT.usage,
+  );
+}
+
+/** Asks the local agent. */
+export async function inventoryOf({ config, node, volume }: Subject): Promise<Inventory> {
+  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const { store, failure } = status.volumes.find(({ name }) => name === volume.name) ?? {};
+  if (store === undefined) {
+    throw new CommandError(
+      `the agent on ${node} has not opened the snapshot store of volume ${volume.name}` +
+        (failure ? `: ${failure}` : '. Run "bascule config push" and then "bascule restart"'),
+    );
+  }
+  const nodes = volume.replicas.map((replica) => replica.node);
+  const known = nodes.flatMap((each) => {
+    const report = each === node ? store : store.peer;
+    return report === undefined ? [] : [{ ...report, node: each }];
+  });
+  const copies = known.flatMap(({ node, snapshots }) =>
+    snapshots.map((label) => ({ node, label }))
+  );
+  return {
+    snapshots: [...Map.groupBy(copies, ({ label }) => label.id).values()]
+      .map((same) => ({ ...same[0]!.label, nodes: same.map((copy) => copy.node) }))
+      .sort((one, other) => one.at - other.at),
+    stores: known.map(({ node, usedBytes, sizeBytes, failure }) => (
+      { node, usedBytes, sizeBytes, ...(failure !== undefined && { failure }) }
+    )),
+    unreachable: nodes.filter((each) => !known.some(({ node }) => node === each)),
+  };
+}
+
+/** Returns a snapshot that the local node has, or throws a {@linkcode CommandError}. */
+export async function localSnapshot(subject: Subject, name: string): Promise<SnapshotLabel> {
+  const { node, volume } = subject;
+  const named = (await inventoryOf(subject)).snapshots.filter((each) => each.name === name);
+  const local = named.find(({ nodes }) => nodes.includes(node));
+  if (local !== undefined) return local;
+  throw new CommandError(
+    `volume ${volume.name} has no snapshot ${name} on ${node}. ` +
+      (named[0]
+        ? `Only ${named[0].nodes[0]} has it`
+        : `See "bascule snapshot list ${volume.name}"`),
+  );
+}
+
+/** The time of a snapshot, for people. */
+export function timeOf({ at }: SnapshotLabel): string {
+  return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+}

@@ -1,0 +1,170 @@
+/**
+ * The commands `bascule snapshot create`, `list`, `delete`, `attach` and `detach`.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { string } from "@optique/core/valueparser";
+import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
+import { nameProblem } from "../../snapshot/names.ts";
+import { formatBytes } from "../../status/amounts.ts";
+import type { SnapshotAction, SnapshotLabel } from "../../wire/snapshot_frames.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { type Command, defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { volumeName } from "../base/names.ts";
+import { formatTable, printError, printLine } from "../base/output.ts";
+import { inventoryOf, localSnapshot, type Subject, subjectOf, timeOf } from "./inventory.ts";
+
+const volume = argument(volumeName, {
+  description: message`The name of a volume in the configuration file.`,
+});
+const name = argument(string({ metavar: "NAME" }), {
+  description: message`The name of the snapshot.`,
+});
+const json = option("--json", { description: message`Print the result as JSON.` });
+
+/** The members of the command `snapshot`. */
+export const snapshotCommands: readonly Command[] = [
+  defineCommand(
+    "create",
+    message`Take a snapshot on all replicas that are in sync. Its default name is the time in UTC.`,
+    object({ volume, name: optional(name) }),
+    (options) => create(subjectOf(options), options.name),
+  ),
+  defineCommand(
+    "list",
+    message`List the snapshots of a volume and the usage of its stores.`,
+    object({ volume, json }),
+    (options) => list(subjectOf(options), options.json),
+  ),
+  defineCommand(
+    "delete",
+    message`Delete a snapshot on all connected replicas.`,
+    object({ volume, name }),
+    (options) => remove(subjectOf(options), options.name),
+  ),
+  defineCommand(
+    "attach",
+    message`Provide a snapshot as a read-only block device on this node, and print its path.`,
+    object({ volume, name }),
+    (options) => attach(subjectOf(options), options.name),
+  ),
+  defineCommand(
+    "detach",
+    message`Remove the block device of a snapshot from this node.`,
+    object({ volume, name }),
+    (options) => detach(subjectOf(options), options.name),
+  ),
+];
+
+async function create(
+  subject: Subject,
+  name = new Date().toISOString().replace(/[-:]|\.\d+/g, ""),
+): Promise<number> {
+  await tell(subject, "create", name);
+  const { snapshots, stores, unreachable } = await inventoryOf(subject);
+  const made = snapshots.find((each) => each.name === name);
+  const prefix = `volume ${subject.volume.name}:`;
+  if (made === undefined) {
+    throw new CommandError(`${prefix} snapshot ${name} was dropped. "bascule health" shows why`);
+  }
+  printLine(
+    `${prefix} created snapshot ${name} (${consistency(made)}) on ${made.nodes.join(" and ")}`,
+  );
+  for (const { node, failure } of stores.filter(({ node }) => !made.nodes.includes(node))) {
+    const why = failure ?? 'its replica is not in sync, or "bascule events" shows another cause';
+    printError(`warning: ${node} does not have the snapshot: ${why}`);
+  }
+  for (const node of unreachable) {
+    printError(`warning: ${node} does not have the snapshot: its store is not connected`);
+  }
+  return EXIT.done;
+}
+
+async function list(subject: Subject, json: boolean): Promise<number> {
+  const inventory = await inventoryOf(subject);
+  const { snapshots, stores, unreachable } = inventory;
+  const rows = snapshots.map((
+    each,
+  ) => [each.name, timeOf(each), each.kind, consistency(each), each.nodes.join(", ")]);
+  const lines = [
+    ...rows.length === 0
+      ? [`volume ${subject.volume.name} has no snapshots`]
+      : formatTable(["NAME", "CREATED", "KIND", "CONSISTENCY", "NODES"], rows),
+    "",
+    ...stores.map(({ node, usedBytes, sizeBytes, failure }) =>
+      `store on ${node}: ${
+        failure ?? `${formatBytes(usedBytes)} of ${formatBytes(sizeBytes)} used`
+      }`
+    ),
+    ...unreachable.map((node) =>
+      `store on ${node}: not connected, so its snapshots are not listed`
+    ),
+  ];
+  for (const line of json ? [JSON.stringify(inventory, null, 2)] : lines) printLine(line);
+  return EXIT.done;
+}
+
+async function remove(subject: Subject, name: string): Promise<number> {
+  refuseAttached(subject, name);
+  await tell(subject, "delete", name);
+  printLine(`volume ${subject.volume.name}: deleted snapshot ${name}`);
+  for (const node of (await inventoryOf(subject)).unreachable) {
+    printError(`warning: ${node} is not connected, and may still have the snapshot`);
+  }
+  return EXIT.done;
+}
+
+async function attach(subject: Subject, name: string): Promise<number> {
+  await localSnapshot(subject, name);
+  refuseAttached(subject, name);
+  printLine(await deviceOf(subject, name).attach().catch(failed(`cannot attach snapshot ${name}`)));
+  return EXIT.done;
+}
+
+async function detach(subject: Subject, name: string): Promise<number> {
+  const device = deviceOf(subject, name);
+  const { path } = device;
+  if (path === null) throw new CommandError(`snapshot ${name} is not attached on ${subject.node}`);
+  await device.detach(printError).catch(failed(`cannot detach snapshot ${name}`));
+  printLine(`volume ${subject.volume.name}: detached snapshot ${name} from ${path}`);
+  return EXIT.done;
+}
+
+function refuseAttached(subject: Subject, name: string): void {
+  const { path } = deviceOf(subject, name);
+  if (path === null) return;
+  throw new CommandError(
+    `snapshot ${name} is attached as ${path}. Run "bascule snapshot detach ` +
+      `${subject.volume.name} ${name}" first`,
+  );
+}
+
+function deviceOf({ config, node, volume }: Subject, name: string): SnapshotDevice {
+  return new SnapshotDevice(config, node, volume.name, name);
+}
+
+async function tell(
+  { config, volume }: Subject,
+  what: SnapshotAction,
+  name: string,
+): Promise<void> {
+  const problem = nameProblem(name);
+  if (problem !== null) throw new CommandError(problem, EXIT.usage);
+  const command = { type: "snapshot", volume: volume.name, what, name };
+  await askAgent(config.paths.runtime, "POST", "/v1/command", command);
+}
+
+function consistency({ frozen }: SnapshotLabel): string {
+  return frozen ? "frozen" : "crash-consistent";
+}
+
+function failed(what: string): (error: Error) => never {
+  return (error) => {
+    throw new CommandError(`${what}: ${error.message}`);
+  };
+}

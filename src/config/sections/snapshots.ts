@@ -1,0 +1,73 @@
+/** Reads `[volumes.NAME.snapshots]`. */
+import type { Place, Problems } from "../syntax/problem.ts";
+import { boolean, fail, type Field, type Reader, readTable, size } from "../syntax/schema.ts";
+import type { TomlTable } from "../syntax/toml.ts";
+import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
+import { boundedCommand } from "../values/bounded_command.ts";
+
+/** The smallest store, in bytes. */
+export const MIN_STORE = 2 ** 20;
+const MAX_STORE = 2 ** 40;
+const HOOK_TIMEOUT = 20_000;
+
+/** The settings of a volume that has stores but no `snapshots` table. */
+const DEFAULT_SNAPSHOTS: SnapshotSettings = { freeze: true };
+
+/** The unix socket on which a node exports its snapshots of a volume. */
+export function snapshotSocket(runtime: string, volume: string): string {
+  return `${runtime}/${volume}@snapshots.sock`;
+}
+
+const storeSize: Reader<number> = (value, problems) => {
+  const bytes = size(value, problems);
+  if (bytes === undefined || bytes >= MIN_STORE && bytes <= MAX_STORE) return bytes;
+  return fail(value, "the size of a snapshot store must be between 1MiB and 1TiB", problems);
+};
+
+/** Returns no key for a volume without stores, so that its configuration hash is unchanged. */
+export function readSnapshots(
+  section: Field<TomlTable> | undefined,
+  replicas: readonly ReplicaConfig[],
+  at: Place,
+  problems: Problems,
+): Pick<VolumeConfig, "snapshots"> {
+  const lacking = replicas.filter(({ store }) => store === undefined).map(({ node }) => node);
+  if (section === undefined && lacking.length === replicas.length) return {};
+  if (lacking.length > 0) {
+    const fix = `add store = "/var/lib/bascule/NAME.store" for ${lacking.join(" and ")}`;
+    problems.error(at, `snapshots need a store on every replica; ${fix}`);
+  }
+  if (section === undefined) return { snapshots: DEFAULT_SNAPSHOTS };
+  return readTable(section.value, problems, (reader) => {
+    const hook = boundedCommand(HOOK_TIMEOUT, '["/usr/local/bin/quiesce"]');
+    const bytes = reader.optional("size", storeSize);
+    const before = reader.optional("before", hook);
+    const after = reader.optional("after", hook);
+    const snapshots: SnapshotSettings = {
+      ...(bytes && { size: bytes.value }),
+      freeze: reader.optional("freeze", boolean)?.value ?? DEFAULT_SNAPSHOTS.freeze,
+      ...(before && { before: before.value }),
+      ...(after && { after: after.value }),
+    };
+    return { snapshots };
+  });
+}
+
+/** Refuses a store that is on a file system of a group, where writes would wait for themselves. */
+export function checkStores(
+  groups: readonly GroupConfig[],
+  volumes: readonly VolumeConfig[],
+  groupsAt: Place | undefined,
+  problems: Problems,
+): void {
+  const stores = new Set(
+    volumes.flatMap(({ replicas }) => replicas.flatMap((it) => it.store ?? [])),
+  );
+  const mounts = groups.flatMap(({ resources }) => resources.filter((it) => it.kind === "mount"));
+  for (const { id, path } of mounts) {
+    for (const store of [...stores].filter((store) => store.startsWith(`${path}/`))) {
+      const fix = "move it to a local file system or device";
+      problems.error(groupsAt!, `the snapshot store ${store} is on ${id}; ${fix}`);
+    }
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Freezes a file system for the moment of a snapshot. It must never remain frozen, so the freeze is
+ * held by a child process, which thaws when the agent closes its pipe or dies, when it is told to
+ * terminate, or after ten seconds. A marker file covers the case that the child is killed.
+ */
+import { runCommand } from "../process/child.ts";
+import { pause } from "../process/process_group.ts";
+
+/** Milliseconds for writing the cached data back and freezing. */
+const PATIENCE = 30_000;
+
+/** The working directory keeps the file system from being unmounted while it is frozen. */
+const HOLDER = `
+cd "$1" && mountpoint -q . || { echo "$1 is not mounted" >&2; exit 1; }
+sync -f . || exit 1
+trap '' HUP INT PIPE TERM
+printf %s "$1" >"$2" || exit 1
+fsfreeze -f . || { rm -f "$2"; exit 1; }
+trap : TERM
+echo frozen
+timeout 10 cat; held=$?
+trap '' TERM
+fsfreeze -u . && rm -f "$2" && exit $held`;
+
+/** The mount points that a child is using. */
+const held = new Set<string>();
+
+/**
+ * Runs `work` while the file system is frozen. Resolves to whether it stayed frozen throughout, and
+ * rejects without running `work` if it cannot be frozen.
+ */
+export async function whileFrozen(
+  path: string,
+  marker: string,
+  work: () => Promise<unknown>,
+): Promise<boolean> {
+  if (held.has(path)) throw new Error(`an earlier attempt to freeze ${path} has not finished`);
+  const child = new Deno.Command("/bin/sh", {
+    args: ["-c", HOLDER, "bascule-freeze", path, marker],
+    env: { PATH: searchPath() },
+    stdin: "piped",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
+  held.add(path);
+  const errors = new Response(child.stderr).text();
+  const ended = child.status.finally(() => thawLeftover(marker)).finally(() => held.delete(path));
+  const output = child.stdout.getReader();
+  const timer = new AbortController();
+  try {
+    const first = await Promise.race([
+      output.read(),
+      pause(PATIENCE, timer.signal).then(() => null),
+    ]);
+    if (first === null) {
+      child.kill("SIGTERM");
+      throw new Error(`${path} could not be frozen within ${PATIENCE / 1000} s`);
+    }
+    if (first.done) {
+      await ended;
+      throw new Error(`${path} could not be frozen: ${(await errors).trim()}`);
+    }
+    await work();
+  } finally {
+    timer.abort();
+    await Promise.allSettled([child.stdin.close(), output.cancel()]);
+  }
+  return (await ended).success;
+}
+
+/** Waits until no snapshot keeps the file system busy, or until the signal is aborted. */
+export async function whenThawed(path: string, signal: AbortSignal): Promise<void> {
+  while (held.has(path) && !signal.aborted) await pause(20, signal);
+}
+
+/** Thaws the file system that a killed child has left frozen, if there is one. Never rejects. */
+export async function thawLeftover(marker: string): Promise<void> {
+  const path = await Deno.readTextFile(marker).catch(() => null);
+  if (path === null) return;
+  const thaw = { command: ["fsfreeze", "-u", path], environment: { PATH: searchPath() } };
+  // The command fails if the file system is not frozen.
+  await runCommand({ ...thaw, onLine: () => {} }, new AbortController().signal).catch(() => {});
+  await Deno.remove(marker).catch(() => {});
+}
+
+function searchPath(): string {
+  return `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`;
+}

@@ -1,0 +1,34 @@
+/** The metrics of the snapshot stores on the scraped node. */
+import type { SnapshotsReport } from "../../volume/layer_types.ts";
+import { counter, gauge, type Metrics, type Scope } from "./metric.ts";
+
+const STORES: Scope<SnapshotsReport> = {
+  labels: ["volume"],
+  items: ({ volumes }) =>
+    volumes.flatMap(({ name, store }) => store ? [[[name], store] as const] : []),
+};
+
+/** The metrics of snapshots. A volume without a store has none. */
+export const SNAPSHOT_METRICS: Metrics = {
+  snapshots: gauge(STORES, "Number of snapshots.", ({ snapshots }) => snapshots.length),
+  snapshots_dropped_total: counter(
+    STORES,
+    "Number of snapshots that were lost because the store was full, slow or damaged.",
+    ({ droppedTotal }) => droppedTotal,
+  ),
+  snapshot_newest_timestamp_seconds: gauge(
+    STORES,
+    "Time of the newest snapshot, or 0 if there is none.",
+    ({ snapshots }) => (snapshots.at(-1)?.at ?? 0) / 1000,
+  ),
+  snapshot_store_size_bytes: gauge(
+    STORES,
+    "Capacity of the snapshot store, or 0 if it cannot be used.",
+    ({ sizeBytes }) => sizeBytes,
+  ),
+  snapshot_store_used_bytes: gauge(
+    STORES,
+    "Bytes of the snapshot store that are in use.",
+    ({ usedBytes }) => usedBytes,
+  ),
+};
