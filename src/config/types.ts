@@ -314,6 +314,7 @@ export interface SnapshotSettings {
   /** The bytes that are allocated for a store that is a file. */
   readonly size?: number;
   readonly freeze: boolean;
+  readonly beforeResync: boolean;
   readonly before?: BoundedCommand;
   readonly after?: BoundedCommand;
 }

@@ -5,6 +5,7 @@
  * - `format.ts` and `slot_table.ts` define the store, and `medium.ts` performs its I/O.
  * - `store.ts` maintains the snapshots, `gate.ts` holds writes back, and `reader.ts` reads.
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
+ * - `safeguard.ts` takes the snapshot before a resync.
  * - This file inserts them between the data plane and the volume, in both directions.
  *
  * @module
@@ -26,6 +27,7 @@ import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { Coordinator } from "./coordinator.ts";
 import { Keeper } from "./keeper.ts";
 import type { ChunkReceiver } from "./reader.ts";
+import { Safeguard } from "./safeguard.ts";
 import type { StoreIo } from "./types.ts";
 
 /** Added to the tag of an operation that changes data, so that its completion is recognized. */
@@ -36,6 +38,7 @@ export class SnapshotLayer implements Volume {
   readonly #io: VolumeIo;
   readonly #keeper: Keeper;
   readonly #coordinator: Coordinator;
+  readonly #safeguard: Safeguard;
   readonly #volume: Volume;
   #lastReport: VolumeReport | null = null;
 
@@ -47,6 +50,7 @@ export class SnapshotLayer implements Volume {
       this.#publish();
     });
     this.#coordinator = new Coordinator(this.#keeper, io, () => this.#publish());
+    this.#safeguard = new Safeguard(this.#keeper);
     this.#volume = open({ ...passedThrough(io), ...this.#intercepted(io) });
   }
 
@@ -137,6 +141,7 @@ export class SnapshotLayer implements Volume {
 
   tick(now: number): void {
     this.#keeper.tick(now);
+    this.#safeguard.review();
     this.#volume.tick(now);
   }
 
@@ -178,6 +183,7 @@ export class SnapshotLayer implements Volume {
     return {
       layer: {
         bind: (port) => keeper.port = port,
+        beforeResync: (discards, proceed) => this.#safeguard.request(discards, proceed),
       },
       write: (tag, offset, length, buffer, at, durable) => {
         if (!keeper.gate.admits(offset, length)) {

@@ -54,6 +54,12 @@ export class SlotTable {
     return best;
   }
 
+  /** The chunk that the snapshot with this serial number reads from a slot, or -1. */
+  chunkFor(serial: number, slot: number): number {
+    const chunk = this.#chunks[slot]!;
+    return this.#serials[slot]! >= serial && this.find(chunk, serial) === slot ? chunk : -1;
+  }
+
   /** Whether this is the data that was written to the slot. */
   matches(slot: number, data: Uint8Array): boolean {
     return crc32(data) === this.#sums[slot];

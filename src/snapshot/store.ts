@@ -11,6 +11,7 @@ import type { LayerPort } from "../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
+import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
 
@@ -91,6 +92,14 @@ export class Store {
       sizeBytes: this.#isOpen ? this.table.slots * CHUNK_BYTES : 0,
       ...(this.failure !== null && { failure: this.failure }),
     };
+  }
+
+  /** Whether a snapshot with this name can be read. */
+  has(name: string): boolean {
+    for (const { state, label } of this.#snapshots) {
+      if (state === "ready" && label.name === name) return true;
+    }
+    return false;
   }
 
   /** Begins to read the store. The volume must be open. */
@@ -269,7 +278,9 @@ export class Store {
   }
 
   get #leastValuable(): Snapshot {
-    return this.#snapshots[0]!;
+    const onlyCopies = [BEFORE_RESYNC, BEFORE_DISCARD];
+    return this.#snapshots.find(({ label }) => !onlyCopies.includes(label.kind)) ??
+      this.#snapshots[0]!;
   }
 
   *#saving(): Steps {

@@ -18,6 +18,8 @@ export type Outcome = (problem: string | null) => void;
 
 /** Offsets and lengths are multiples of 4096 bytes, and `at` is an index into `memory`. */
 export interface StoreIo {
+  /** Whether a snapshot is taken before each resync, and not only before a discard. */
+  readonly beforeResync: boolean;
   /** The size of the store. */
   readonly bytes: number;
   /** Why the store could not be opened. No I/O is requested then. */

@@ -14,6 +14,8 @@ export function layerPort(
     willReport: () => context.changed,
     hasFailed: () => context.failure !== null,
     isServing: () => context.serving && !context.draining,
+    isInconsistent: () => superblock.value.inconsistent || superblock.durable.inconsistent,
+    wall: () => context.wall,
     size: () => context.layout.size,
     obstacle() {
       if (writes.full) return "the disk is full";

@@ -6,6 +6,8 @@ import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 export interface LayerHooks {
   /** Called once, before any I/O. */
   bind(port: LayerPort): void;
+  /** A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain. */
+  beforeResync(discards: boolean, proceed: () => void): void;
 }
 
 /** What the layer calls in the volume. A callback is never called if the disk fails. */
@@ -18,6 +20,10 @@ export interface LayerPort {
   hasFailed(): boolean;
   /** Whether the replica is Primary and acknowledges writes. */
   isServing(): boolean;
+  /** Whether the replica is Inconsistent, or would be after a crash. */
+  isInconsistent(): boolean;
+  /** Milliseconds since 1970. */
+  wall(): number;
   /** The size of the volume in bytes. */
   size(): number;
   /** Why no snapshot can be taken now, or null. */

@@ -57,6 +57,7 @@ export class FakeStore {
     };
     return {
       bytes: this.bytes.length,
+      beforeResync: true,
       unusable: null,
       memory,
       readData(offset, length, at, done) {

@@ -74,6 +74,13 @@ export class Stores {
     if (!site.isConfigured || init.cacheLost) site.isExcused = true;
     if (!site.isConfigured) return openVolume(io, init, metadata);
     const store = site.store.open(this.world, node, io);
+    const { randomId } = store;
+    // Any of these ids may become the id of an automatic snapshot.
+    store.randomId = () => {
+      const id = randomId();
+      site.images.set(id, site.imageOf(node));
+      return id;
+    };
     const layer = new SnapshotLayer(this.#checked(site, io), store, init, (inner) => {
       const volume = openVolume(recorded(site, node, inner), init, metadata);
       const done = volume.done.bind(volume);

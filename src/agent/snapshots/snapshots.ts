@@ -9,7 +9,7 @@ import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { nameProblem } from "../../snapshot/names.ts";
+import { BEFORE_RESYNC, nameProblem } from "../../snapshot/names.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
@@ -99,6 +99,7 @@ export class Snapshots {
 
   /** Finds the obvious obstacles before an application is disturbed. */
   #refusal(volume: string, name: string): string | null {
+    if (name === BEFORE_RESYNC) return `the name ${name} is reserved`;
     const { role, frozen, store } = this.#volumes.report(volume) ?? {};
     if (role !== "Primary" || frozen || store === undefined) {
       return `${this.#node} is neither serving the volume nor connected to a node that serves it`;

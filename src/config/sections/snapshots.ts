@@ -11,7 +11,7 @@ const MAX_STORE = 2 ** 40;
 const HOOK_TIMEOUT = 20_000;
 
 /** The settings of a volume that has stores but no `snapshots` table. */
-const DEFAULT_SNAPSHOTS: SnapshotSettings = { freeze: true };
+const DEFAULT_SNAPSHOTS: SnapshotSettings = { freeze: true, beforeResync: true };
 
 /** The unix socket on which a node exports its snapshots of a volume. */
 export function snapshotSocket(runtime: string, volume: string): string {
@@ -46,6 +46,8 @@ export function readSnapshots(
     const snapshots: SnapshotSettings = {
       ...(bytes && { size: bytes.value }),
       freeze: reader.optional("freeze", boolean)?.value ?? DEFAULT_SNAPSHOTS.freeze,
+      beforeResync: reader.optional("before_resync", boolean)?.value ??
+        DEFAULT_SNAPSHOTS.beforeResync,
       ...(before && { before: before.value }),
       ...(after && { after: after.value }),
     };

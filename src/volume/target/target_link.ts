@@ -173,7 +173,7 @@ export class TargetLink {
       case "SYNC":
         this.#context.parting.settle();
         this.#declined = "";
-        this.#sync(message.inconsistent, message.blocks);
+        this.#prepareSync(message.inconsistent, message.blocks);
         break;
       case "JOIN":
         this.#join(message);
@@ -369,6 +369,15 @@ export class TargetLink {
     sendDirty(context, session);
   }
 
+  /** Consistent data may first be kept as a snapshot. */
+  #prepareSync(inconsistent: boolean, blocks: number): void {
+    const { io: { layer }, superblock: { value: own } } = this.#context;
+    const link = this.#link;
+    const sync = () => link === this.#link && this.#sync(inconsistent, blocks);
+    if (layer === undefined || !inconsistent || own.inconsistent || own.blank !== "no") sync();
+    else layer.beforeResync(own.discard === true, sync);
+  }
+
   /** The source holds the union of both bitmaps durably: ours has done its duty. */
   #sync(inconsistent: boolean, blocks: number): void {
     const context = this.#context;
@@ -388,10 +397,7 @@ export class TargetLink {
       context.changed = true;
       this.#say({ type: "SYNCREADY", session });
     };
-    if (!change && !blank) {
-      context.bitmapWriter.flush(go);
-      return;
-    }
+    if (!change && !blank) return context.bitmapWriter.flush(go);
     superblock.update(
       { inconsistent: superblock.value.inconsistent || inconsistent, blank: "no" },
       () => context.bitmapWriter.flush(go),

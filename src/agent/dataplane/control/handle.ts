@@ -299,6 +299,7 @@ function workerInit(
     disk: own.disk,
     metaDisk: own.metaDisk,
     store: own.store,
+    snapshotBeforeResync: volume.snapshots?.beforeResync,
     state: config.paths.state,
     runtime: config.paths.runtime,
     export: {

@@ -56,6 +56,7 @@ export interface WorkerInit {
   readonly metaDisk: string;
   /** The snapshot store, if the replica has one. */
   readonly store?: string | undefined;
+  readonly snapshotBeforeResync?: boolean | undefined;
   /** The agent's state directory. */
   readonly state: string;
   /** The agent's runtime directory. */

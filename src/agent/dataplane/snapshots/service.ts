@@ -47,7 +47,7 @@ export class SnapshotService implements ExportTable {
     dataFd: number,
   ): SnapshotService | null {
     if (init.store === undefined) return null;
-    return new SnapshotService(init, plane, new StoreFile(init.store, plane, links, dataFd));
+    return new SnapshotService(init, plane, new StoreFile(init, plane, links, dataFd));
   }
 
   private constructor(init: WorkerInit, plane: PlaneParts & VolumeIo, store: StoreFile) {

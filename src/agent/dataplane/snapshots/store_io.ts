@@ -7,6 +7,7 @@ import { type Done, MEMORY_BYTES, type StoreIo } from "../../../snapshot/types.t
 import { SNAPSHOTS_SINCE } from "../../../wire/link_versions.ts";
 import type { SnapshotMessage } from "../../../wire/snapshot_frames.ts";
 import { openStore } from "../../disk/store_file.ts";
+import type { WorkerInit } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Operations } from "../memory/operations.ts";
 import type { Replication } from "../peers/replication.ts";
@@ -26,6 +27,7 @@ export interface PlaneParts {
 
 /** The open store of one replica. */
 export class StoreFile implements StoreIo {
+  readonly beforeResync: boolean;
   readonly bytes: number = 0;
   unusable: string | null = null;
   readonly #slab = Slab.allocate(MEMORY_BYTES);
@@ -40,14 +42,15 @@ export class StoreFile implements StoreIo {
   #isClosed = false;
 
   /** A store that cannot be opened is reported as `unusable`. */
-  constructor(path: string, plane: PlaneParts, links: Replication, dataFd: number) {
+  constructor(init: WorkerInit, plane: PlaneParts, links: Replication, dataFd: number) {
+    this.beforeResync = init.snapshotBeforeResync === true;
     this.#plane = plane;
     this.#links = links;
     this.#dataFd = dataFd;
     try {
       // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
       if (plane.engine.name !== "io_uring") throw new Error("snapshots require io_uring");
-      ({ fd: this.#fd, bytes: this.bytes } = openStore(path));
+      ({ fd: this.#fd, bytes: this.bytes } = openStore(init.store!));
     } catch (error) {
       this.unusable = (error as Error).message;
     }

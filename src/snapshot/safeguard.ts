@@ -1,0 +1,64 @@
+/**
+ * Takes a snapshot before a resync makes a replica Inconsistent. If the Primary is lost during that
+ * resync, the snapshot is the only consistent state that remains.
+ */
+import type { Keeper } from "./keeper.ts";
+import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
+
+/** The resync waits for the snapshot for at most so many milliseconds. */
+const PATIENCE = 10_000;
+
+interface Waiting {
+  readonly kind: string;
+  readonly since: number;
+  readonly proceed: () => void;
+  hasBegun: boolean;
+}
+
+/** The automatic snapshots of one replica. */
+export class Safeguard {
+  readonly #keeper: Keeper;
+  #waiting: Waiting | null = null;
+  #isTaking = false;
+
+  constructor(keeper: Keeper) {
+    this.#keeper = keeper;
+  }
+
+  /** See `LayerHooks.beforeResync`. A new session replaces the request of an earlier one. */
+  request(discards: boolean, proceed: () => void): void {
+    if (!discards && !this.#keeper.io.beforeResync) return proceed();
+    const kind = discards ? BEFORE_DISCARD : BEFORE_RESYNC;
+    this.#waiting = { kind, since: this.#keeper.clock, proceed, hasBegun: false };
+    this.review();
+  }
+
+  /** Takes a requested snapshot once that is possible, and deletes one that is no longer needed. */
+  review(): void {
+    const { store, port, clock } = this.#keeper;
+    const waiting = this.#waiting;
+    // A cut that is still waiting keeps its place ahead of the resync's writes.
+    if (waiting !== null && clock - waiting.since >= PATIENCE) return this.#proceed(waiting);
+    if (store.isOpening || this.#isTaking) return;
+    if (store.has(BEFORE_RESYNC) && !port.isInconsistent()) {
+      this.#keeper.delete(BEFORE_RESYNC, () => {});
+    }
+    if (waiting !== null && !waiting.hasBegun) this.#take(waiting);
+  }
+
+  #take(waiting: Waiting): void {
+    const { io, port } = this.#keeper;
+    const [{ kind }, id] = [waiting, io.randomId()];
+    const name = kind === BEFORE_RESYNC ? kind : `${kind}-${id.slice(-6)}`;
+    waiting.hasBegun = this.#isTaking = true;
+    this.#keeper.take({ id, name, kind, at: port.wall(), frozen: false, size: port.size() }, () => {
+      this.#isTaking = false;
+      if (this.#waiting === waiting) this.#proceed(waiting);
+    });
+  }
+
+  #proceed({ proceed }: Waiting): void {
+    this.#waiting = null;
+    proceed();
+  }
+}

@@ -1,0 +1,71 @@
+/** The automatic snapshots before a resync and before a discard, with real agents. */
+import assert from "node:assert/strict";
+import { readAt } from "../../src/agent/disk/disk_content.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+import { addStores, digest, fill, listed, refused, snapshot, SNAPSHOT_TOOLS } from "./snapshots.ts";
+
+const SLOW = 'resync = { rate_max = "1MiB" }';
+
+/** Loses alpha in the middle of a resync, reverts beta, and returns the digests of their data. */
+async function loseAndRevert(cluster: Cluster): Promise<{ older: string; newer: string }> {
+  const { alpha, beta } = cluster;
+  addStores(cluster, 'size = "20MiB"');
+  cluster.reconfigure(["[volumes.data]", `[volumes.data]\n${SLOW}`]);
+  await cluster.start();
+  await fill(alpha, 1, "0 8M");
+  const older = await digest(alpha);
+  await beta.stop();
+  await refused(beta, "snapshot revert data --yes", /has no unfinished resync/);
+  await fill(alpha, 2, "0 8M");
+  const newer = await digest(alpha);
+  beta.start();
+  await cluster.until("the resync has begun", () => readAt(beta.disk, 1 << 20, 1)[0] === 2);
+  await alpha.powerCut();
+  assert.equal((await beta.volume())!.disk, "Inconsistent");
+  await refused(beta, "snapshot revert data --yes", /agent on beta is running/);
+  await beta.stop();
+  await refused(beta, "snapshot revert data", /nothing was changed/);
+  assert.match(await snapshot(beta, "revert", "--yes"), /before-resync[^]*consistent again/);
+  return { older, newer };
+}
+
+e2eTest(
+  "the survivor of an unfinished resync serves its earlier state, and discarded data can be read",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      const { older, newer } = await loseAndRevert(cluster);
+      beta.start();
+      const promote = () => beta.bascule("volume", "promote", "data", "--force", "--yes");
+      await cluster.until("beta is promoted", async () => (await promote()).code === 0);
+      await cluster.waitForOwner(beta);
+      assert.equal(await digest(beta), older);
+
+      // Equal blocks shorten the slow resync.
+      await fill(beta, 2, "1M 7M");
+      await alpha.powerOn();
+      await cluster.until("the split brain is found", async () => !!(await alpha.volume())?.split);
+      await must(alpha.command("volume", "discard", "data", "--yes"));
+      await cluster.waitInSync(beta);
+      assert.ok(await cluster.sameData());
+      const [, name] = /^(before-discard-\w+) alpha$/.exec((await listed(beta)).join())!;
+      assert.equal(await digest(alpha, name), newer);
+    }),
+);
+
+e2eTest(
+  "a Primary that returns after a revert repeats the part of the resync that was undone",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, beta } = cluster;
+      const { newer } = await loseAndRevert(cluster);
+      beta.start();
+      await alpha.powerOn();
+      await cluster.waitInSync(alpha);
+      assert.equal(await digest(alpha), newer);
+      assert.ok(await cluster.sameData());
+    }),
+);
