@@ -16,6 +16,7 @@ import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
+import { againstRollback, againstStart } from "./volumes/rollback_guard.ts";
 import { firstChanged } from "../config/changes/resource_changes.ts";
 import { lackOf } from "../resource/host/prerequisites.ts";
 import { askForInstances } from "./groups/instance_commands.ts";
@@ -64,7 +65,14 @@ export class Requests {
   async command(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
-    if (command.type === "snapshot") return volumes.snapshots.command(command);
+    if (command.type === "snapshot") {
+      const { what, volume } = command;
+      const refusal = what === "rollback" ? await againstRollback(state, volumes, volume) : null;
+      return refusal ?? volumes.snapshots.command(command);
+    }
+    if (command.type === "start") {
+      return againstStart(state, volumes, command.group) ?? this.#askCore(command);
+    }
     if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;

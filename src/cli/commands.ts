@@ -64,6 +64,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "snapshot": async () =>
     commandFamily("snapshot", message`Take and use snapshots of volumes.`, [
       ...(await import("./snapshot/snapshot.ts")).snapshotCommands,
+      (await import("./snapshot/rollback.ts")).rollbackCommand,
       (await import("./snapshot/revert.ts")).revertCommand,
     ]),
   "import": async () => (await import("./import/import.ts")).importCommand,

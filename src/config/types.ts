@@ -315,6 +315,9 @@ export interface SnapshotSettings {
   readonly size?: number;
   readonly freeze: boolean;
   readonly beforeResync: boolean;
+  /** Milliseconds between scheduled snapshots. Absent: there is no schedule. */
+  readonly every?: number;
+  readonly keep: number;
   readonly before?: BoundedCommand;
   readonly after?: BoundedCommand;
 }

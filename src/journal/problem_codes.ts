@@ -113,6 +113,9 @@ const TABLE = {
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
   "resync-running": planned("A replica is being resynchronized, and cannot take over until then."),
+  "rollback-unfinished": warning(
+    "A rollback is running or was interrupted, so its group cannot be started.",
+  ),
   "snapshot-store-failed": warning("A snapshot store is missing, damaged or too slow."),
   "snapshot-store-filling": warning("A snapshot store is more than 80 % full."),
   "snapshot-lost": warning("A snapshot was dropped, usually because its store was full."),

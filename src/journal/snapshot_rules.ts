@@ -1,5 +1,5 @@
 /** Event rules about snapshots. */
-import { news, soon } from "./explanation.ts";
+import { news, now, soon } from "./explanation.ts";
 
 /** Snapshots and their stores. */
 export const SNAPSHOT_RULES = {
@@ -15,7 +15,7 @@ export const SNAPSHOT_RULES = {
       "faster store, or keep fewer snapshots.",
   ),
   "snapshot-hook": soon(
-    "A command that runs before or after a snapshot has failed.",
+    "A command that runs before or after a snapshot has failed, or the freeze has.",
     "Check that the application has resumed its work, and correct the command.",
   ),
   "snapshot-export": soon(
@@ -27,4 +27,9 @@ export const SNAPSHOT_RULES = {
     "Run `bascule health`, which shows how to repair the store.",
   ),
   "store-available": news("A snapshot store that had failed is in use again. It is empty."),
+  "rollback": news("A rollback to a snapshot has begun or finished."),
+  "rollback-failed": now(
+    "A rollback stopped before its end. The volume is a mixture of two states.",
+    "Repeat the rollback, if necessary after moving the group to the other node.",
+  ),
 } as const;

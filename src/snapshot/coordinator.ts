@@ -23,7 +23,7 @@ export class Coordinator {
   }
 
   /** Carries out an order of the agent. */
-  order(order: SnapshotOrder, done: Outcome): void {
+  order(order: Exclude<SnapshotOrder, { what: "rollback" | "abandon" }>, done: Outcome): void {
     switch (order.what) {
       case "cut":
         return this.#cut({ ...order.label, size: this.#keeper.port.size() }, done);
@@ -51,13 +51,17 @@ export class Coordinator {
         this.#onPeerChange();
         return true;
       case "CUT":
-        if (keeper.port.follows(message.session)) {
+        if (keeper.port.followedSession() === message.session) {
           keeper.take(message.label, this.#reply(message.id));
         } else this.#reply(message.id)("the replica is not in sync");
         return true;
       case "SNAPSHOT":
         if (message.what === "delete") keeper.delete(message.name, this.#reply(message.id));
         else this.#io.ask({ type: "snapshotWanted", id: message.id, name: message.name });
+        return true;
+      case "ROLLBACK":
+        this.review();
+        keeper.port.setRollback(keeper.port.rollback(), () => this.#reply(message.id)(null));
         return true;
       case "SNAPSHOTTED":
         this.#questions.get(message.id)?.(message.problem);
@@ -66,6 +70,24 @@ export class Coordinator {
       default:
         return false;
     }
+  }
+
+  /** Sets or removes the mark of a rollback durably, here and on a peer that is in sync. */
+  mark(name: string | undefined, done: () => void): void {
+    const { port } = this.#keeper;
+    port.setRollback(name, () => {
+      this.#keeper.changed();
+      if (port.mirroredSession() === 0) done();
+      else this.#ask({ type: "ROLLBACK", id: this.#id() }, done);
+    });
+  }
+
+  /** A replica that receives the Primary's data also takes over its mark of a rollback. */
+  review(): void {
+    const { port } = this.#keeper;
+    if (this.peer === null || port.followedSession() === 0) return;
+    const { rollback } = this.peer;
+    if (rollback !== port.rollback()) port.setRollback(rollback, () => this.#keeper.changed());
   }
 
   /** Sends the state of the local store to the peer. */

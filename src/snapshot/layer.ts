@@ -5,7 +5,7 @@
  * - `format.ts` and `slot_table.ts` define the store, and `medium.ts` performs its I/O.
  * - `store.ts` maintains the snapshots, `gate.ts` holds writes back, and `reader.ts` reads.
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
- * - `safeguard.ts` takes the snapshot before a resync.
+ * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
  * - This file inserts them between the data plane and the volume, in both directions.
  *
  * @module
@@ -27,11 +27,13 @@ import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { Coordinator } from "./coordinator.ts";
 import { Keeper } from "./keeper.ts";
 import type { ChunkReceiver } from "./reader.ts";
+import { FIRST_REQUEST, Rollback } from "./rollback.ts";
 import { Safeguard } from "./safeguard.ts";
 import type { StoreIo } from "./types.ts";
 
 /** Added to the tag of an operation that changes data, so that its completion is recognized. */
 const CHANGES = TAG_LIMIT;
+const EPERM = 1;
 
 /** A volume with snapshots. */
 export class SnapshotLayer implements Volume {
@@ -39,6 +41,7 @@ export class SnapshotLayer implements Volume {
   readonly #keeper: Keeper;
   readonly #coordinator: Coordinator;
   readonly #safeguard: Safeguard;
+  readonly #rollback: Rollback;
   readonly #volume: Volume;
   #lastReport: VolumeReport | null = null;
 
@@ -51,6 +54,8 @@ export class SnapshotLayer implements Volume {
     });
     this.#coordinator = new Coordinator(this.#keeper, io, () => this.#publish());
     this.#safeguard = new Safeguard(this.#keeper);
+    const request: Volume["request"] = (...all) => this.#volume.request(...all);
+    this.#rollback = new Rollback(this.#keeper, this.#coordinator, io, request);
     this.#volume = open({ ...passedThrough(io), ...this.#intercepted(io) });
   }
 
@@ -84,6 +89,9 @@ export class SnapshotLayer implements Volume {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void {
+    if (this.#rollback.isRunning && kind !== RequestKind.Read && kind !== RequestKind.Flush) {
+      return this.#io.answer(id, EPERM);
+    }
     // TRIM is only a hint. One run of fstrim would otherwise copy all free space to the stores.
     if (kind === RequestKind.Trim && this.#hasSnapshots) length = 0;
     this.#volume.request(id, kind, offset, length, fua, buffer, bufferOffset);
@@ -93,6 +101,7 @@ export class SnapshotLayer implements Volume {
     if (tag >= CHANGES) this.#keeper.gate.finished(errno);
     this.#volume.done(tag % CHANGES, errno);
     this.#keeper.review();
+    this.#rollback.review();
   }
 
   silent(milliseconds: number): void {
@@ -123,6 +132,7 @@ export class SnapshotLayer implements Volume {
 
   frame(peer: number, header: DataHeader, buffer: BufferHandle, head?: Uint8Array): void {
     this.#volume.frame(peer, header, buffer, head);
+    this.#rollback.review();
   }
 
   control(peer: number, message: ControlMessage): void {
@@ -132,7 +142,11 @@ export class SnapshotLayer implements Volume {
   order(order: VolumeOrder): void {
     if (order.type !== "snapshot") return this.#volume.order(order);
     const { id } = order;
-    this.#coordinator.order(order, (error) => this.#io.ask({ type: "operated", id, error }));
+    const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });
+    if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done);
+    else if (order.what === "abandon") this.#rollback.abandon(done);
+    else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
+    else this.#coordinator.order(order, done);
   }
 
   lease(epoch: number, until: number): void {
@@ -143,6 +157,8 @@ export class SnapshotLayer implements Volume {
     this.#keeper.tick(now);
     this.#safeguard.review();
     this.#volume.tick(now);
+    this.#coordinator.review();
+    this.#rollback.review();
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
@@ -159,7 +175,8 @@ export class SnapshotLayer implements Volume {
 
   #extended(report: VolumeReport): VolumeReport {
     const { peer } = this.#coordinator;
-    return { ...report, store: { ...this.#keeper.report, ...(peer !== null && { peer }) } };
+    const store = { ...this.#keeper.report, ...this.#rollback.report, ...(peer && { peer }) };
+    return { ...report, store };
   }
 
   #publish(): void {
@@ -194,6 +211,9 @@ export class SnapshotLayer implements Volume {
         clear(tag, offset, length, () => io.discard(tag + CHANGES, offset, length)),
       zero: (tag, offset, length, keepAllocated) =>
         clear(tag, offset, length, () => io.zero(tag + CHANGES, offset, length, keepAllocated)),
+      began: (request) => request < FIRST_REQUEST && io.began?.(request),
+      answer: (request, errno) =>
+        (request < FIRST_REQUEST ? io : this.#rollback).answer(request, errno),
       hangUp: (peer) => {
         io.hangUp(peer);
         this.#coordinator.disconnected();
@@ -240,10 +260,8 @@ function passedThrough(io: VolumeIo) {
     gather: io.gather.bind(io),
     acquire: io.acquire.bind(io),
     release: io.release.bind(io),
-    began: (request: number) => io.began?.(request),
     copy: io.copy.bind(io),
     renew: io.renew.bind(io),
-    answer: io.answer.bind(io),
     note: io.note.bind(io),
   };
 }

@@ -16,7 +16,7 @@ import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
 
 /** The slots that are examined without returning to the event loop. */
-const SWEEP_SLOTS = 32_768;
+export const SWEEP_SLOTS = 32_768;
 
 /** A snapshot for which chunks are being preserved. */
 export interface Snapshot {
@@ -86,7 +86,9 @@ export class Store {
 
   /** The state for the status and for the peer. */
   get report(): StoreReport {
+    const rollback = this.#host.port.rollback();
     return {
+      ...(rollback !== undefined && { rollback }),
       snapshots: this.ready.map(({ label }) => label),
       usedBytes: this.table.used * CHUNK_BYTES,
       sizeBytes: this.#isOpen ? this.table.slots * CHUNK_BYTES : 0,

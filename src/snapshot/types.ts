@@ -38,6 +38,8 @@ export interface StoreIo {
   reject(why: string): void;
   /** Keeps the content of a buffer until the returned handle is passed to `VolumeIo.release`. */
   retain(buffer: BufferHandle): BufferHandle;
+  /** Copies bytes to the start of a buffer. */
+  fill(buffer: BufferHandle, bytes: Uint8Array): void;
   /** Sends a message in order with the volume's frames, unless the peer's version is too old. */
   send(message: SnapshotMessage): void;
   /** Returns 16 random hexadecimal digits. */

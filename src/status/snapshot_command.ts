@@ -1,9 +1,15 @@
 /** The command about snapshots in the agent's API. */
-import { name, object, oneOf } from "../wire/shape.ts";
+import { flag, name, object, oneOf, optional } from "../wire/shape.ts";
 
 /** Validates the command. */
 export const snapshotCommand = object(
-  { type: oneOf("snapshot"), volume: name, what: oneOf("create", "delete"), name },
+  {
+    type: oneOf("snapshot"),
+    volume: name,
+    what: oneOf("create", "delete", "rollback", "abandon"),
+    name,
+    undo: optional(flag),
+  },
   "refuse",
 );
 

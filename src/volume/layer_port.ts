@@ -24,9 +24,11 @@ export function layerPort(
       return grows ? "the volume is being resized" : null;
     },
     mirroredSession: () => source.holdsAll ? source.session : 0,
-    follows: (session) => target.follows(session),
+    followedSession: () => target.followedSession,
     token: () => superblock.value.store,
     setToken: (store, done) => superblock.update({ store }, done),
+    rollback: () => superblock.value.rollback,
+    setRollback: (rollback, done) => superblock.update({ rollback }, done),
     flush: (done) => context.flushDisk(done),
     note: (level, rule, text) => context.note(level, rule, text),
   };

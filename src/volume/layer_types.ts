@@ -30,20 +30,32 @@ export interface LayerPort {
   obstacle(): string | null;
   /** The session, if the peer has received or will receive every write so far. Otherwise 0. */
   mirroredSession(): number;
-  /** Whether this replica applies the writes of that session. */
-  follows(session: number): boolean;
+  /** The session whose writes this replica applies, or 0. */
+  followedSession(): number;
   /** See `Superblock.store`. */
   token(): string | undefined;
   /** Changes the token durably. */
   setToken(token: string | undefined, done: () => void): void;
+  /** See `Superblock.rollback`. */
+  rollback(): string | undefined;
+  /** Changes that mark durably. */
+  setRollback(name: string | undefined, done: () => void): void;
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */
   note(level: Note["level"], rule: Note["rule"], text: string): void;
 }
 
+/** The latest rollback that this node has led. */
+export interface RollbackProgress {
+  /** Present while it runs. */
+  readonly rollingBack?: { readonly doneBytes: number; readonly totalBytes: number };
+  /** Why it stopped before its end. */
+  readonly rollbackFailure?: string;
+}
+
 /** The snapshots of a volume as one node sees them. */
-export interface SnapshotsReport extends StoreReport {
+export interface SnapshotsReport extends StoreReport, RollbackProgress {
   /** The number of snapshots that were lost since the replica was opened. */
   readonly droppedTotal: number;
   /** Describes the latest loss, until an administrator creates another snapshot. */
@@ -61,6 +73,10 @@ export type SnapshotOrder =
   /** Does nothing. Its reply shows that an earlier cut has its place among the writes. */
   | { readonly what: "ping" }
   | { readonly what: "delete"; readonly name: string }
+  /** Begins a rollback. With `undo`, the present state is first kept as a snapshot. */
+  | { readonly what: "rollback"; readonly name: string; readonly undo: boolean }
+  /** Removes the mark of an unfinished rollback. */
+  | { readonly what: "abandon" }
   /** Asks the agent of the Primary to create a snapshot. */
   | { readonly what: "forward"; readonly name: string }
   /** The result of a `snapshotWanted`. */

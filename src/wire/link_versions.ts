@@ -8,7 +8,7 @@
  * - 4: CLIENTS: the replica's node knows who is connected to the Primary.
  * - 5: NO_HOLES, and keys of an encrypted link are renewed.
  * - 6: frames may have proofs.
- * - 7: STORE, CUT, SNAPSHOT and SNAPSHOTTED, which only a replica with a snapshot store sends.
+ * - 7: the messages about snapshots, which only a replica with a snapshot store sends.
  */
 
 /** Oldest and newest version of the replication link that this code speaks. */

@@ -24,6 +24,8 @@ export interface StoreReport {
   readonly sizeBytes: number;
   /** Why the store cannot be used. */
   readonly failure?: string;
+  /** The snapshot to which a rollback has begun but not finished. */
+  readonly rollback?: string;
 }
 
 /** What one replica can ask the other to do with a snapshot. */
@@ -47,7 +49,9 @@ export type SnapshotMessage =
     readonly what: SnapshotAction;
     readonly name: string;
   }
-  /** The reply to the CUT or SNAPSHOT with this id. */
+  /** From the Primary: asks for a reply once `rollback` of its last STORE is in the superblock. */
+  | { readonly type: "ROLLBACK"; readonly id: string }
+  /** The reply to the message with this id. */
   | { readonly type: "SNAPSHOTTED"; readonly id: string; readonly problem: string | null };
 
 const id = text(1, 32);
@@ -68,10 +72,12 @@ export const SNAPSHOT_SHAPES = {
       usedBytes: count,
       sizeBytes: count,
       failure: optional(text(0, TEXT_MAX)),
+      rollback: optional(name),
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),
   SNAPSHOT: object({ type: oneOf("SNAPSHOT"), id, what: oneOf("create", "delete"), name }, "drop"),
+  ROLLBACK: object({ type: oneOf("ROLLBACK"), id }, "drop"),
   SNAPSHOTTED: object(
     { type: oneOf("SNAPSHOTTED"), id, problem: orNull(text(0, TEXT_MAX)) },
     "drop",

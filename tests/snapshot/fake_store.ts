@@ -88,6 +88,7 @@ export class FakeStore {
         node.buffers.set(handle, [...node.buffers.get(buffer)!]);
         return handle;
       },
+      fill: (buffer, bytes) => node.buffers.set(buffer, valuesOf(bytes)),
       send: (message) => io.sendControl(0, message),
       randomId: () => `${node.name}-${++this.#counter}`,
     };

@@ -104,6 +104,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/situations_2_test.ts": 130,
   "tests/e2e/situations_3_test.ts": 130,
   "tests/e2e/snapshot_resync_test.ts": 30,
+  "tests/e2e/snapshot_rollback_test.ts": 8,
   "tests/e2e/snapshot_test.ts": 18,
   "tests/e2e/stall_test.ts": 8,
   "tests/e2e/start_test.ts": 15,

@@ -1,5 +1,6 @@
 /**
- * The main thread's part in snapshots. It runs the hooks and freezes the file system around a cut.
+ * The main thread's part in snapshots. It follows the schedules, and it runs the hooks and freezes
+ * the file system around a cut.
  *
  * @module
  */
@@ -10,9 +11,19 @@ import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { BEFORE_RESYNC, nameProblem } from "../../snapshot/names.ts";
+import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+
+/** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
+const SCHEDULE_INTERVAL = 10_000;
+const RETRY = 300_000;
+
+/** The present time in UTC, as a part of a snapshot's name. */
+export function timeName(): string {
+  return new Date().toISOString().replace(/[-:]|\.\d+/g, "");
+}
 
 /** What snapshots need from the volumes of this node. */
 export interface SnapshotVolumes {
@@ -31,7 +42,9 @@ export class Snapshots {
   readonly #volumes: SnapshotVolumes;
   readonly #note: (note: Note) => void;
   readonly #settings = new Map<string, SnapshotSettings>();
-  readonly #busy = new Set<string>();
+  readonly #busy = new Map<string, Promise<unknown>>();
+  readonly #attempts = new Map<string, number>();
+  readonly #timers: ReturnType<typeof setInterval>[] = [];
 
   constructor(
     { config, node }: { readonly config: Config; readonly node: string },
@@ -46,6 +59,10 @@ export class Snapshots {
       if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
       this.#settings.set(name, snapshots);
       void thawLeftover(this.#marker(name));
+      const { every, keep } = snapshots;
+      if (every === undefined) continue;
+      const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
+      this.#timers.push(setInterval(() => this.#followSchedule(name, every, keep), interval));
     }
   }
 
@@ -55,13 +72,15 @@ export class Snapshots {
   }
 
   /** Carries out an administrator's command. Resolves to an error or null. */
-  async command({ volume, what, name }: SnapshotCommand): Promise<string | null> {
+  async command({ volume, what, name, undo = true }: SnapshotCommand): Promise<string | null> {
     if (!this.#settings.has(volume)) {
       return `the agent on ${this.#node} has no snapshot store for volume ${volume}`;
     }
     const problem = nameProblem(name);
     if (problem !== null) return problem;
     if (what === "delete") return await this.#volumes.operate(volume, { what, name });
+    if (what === "abandon") return await this.#volumes.operate(volume, { what });
+    if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
     const report = this.#volumes.report(volume);
     if (report?.role !== "Primary" && report?.store?.peer !== undefined) {
       return await this.#volumes.operate(volume, { what: "forward", name });
@@ -79,21 +98,52 @@ export class Snapshots {
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
-  async #create(volume: string, name: string): Promise<string | null> {
+  /** Ends the schedules. */
+  close(): void {
+    for (const timer of this.#timers) clearInterval(timer);
+  }
+
+  async #followSchedule(volume: string, every: number, keep: number): Promise<void> {
+    const { role, frozen, store } = this.#volumes.report(volume) ?? {};
+    if (role !== "Primary" || frozen || store === undefined || this.#busy.has(volume)) return;
+    const isOpening = store.sizeBytes === 0 && store.failure === undefined;
+    if (isOpening || store.rollback !== undefined || store.rollingBack !== undefined) return;
+    const sinceAttempt = performance.now() - (this.#attempts.get(volume) ?? -Infinity);
+    if (isDue(store, every, Date.now()) && sinceAttempt >= Math.min(every, RETRY)) {
+      this.#attempts.set(volume, performance.now());
+      await this.#create(volume, `${SCHEDULED}-${timeName()}`, SCHEDULED);
+    }
+    for (const name of expired(this.#volumes.report(volume)?.store ?? store, keep, Date.now())) {
+      await this.#volumes.operate(volume, { what: "delete", name });
+    }
+  }
+
+  /** The snapshots of one volume are taken one after the other. */
+  async #create(volume: string, name: string, kind = "manual"): Promise<string | null> {
+    while (this.#busy.has(volume)) await this.#busy.get(volume);
     const refusal = this.#refusal(volume, name);
     if (refusal !== null) return refusal;
-    this.#busy.add(volume);
+    const work = this.#take(volume, name, kind).finally(() => this.#busy.delete(volume));
+    this.#busy.set(volume, work);
+    return await work;
+  }
+
+  async #take(volume: string, name: string, kind: string): Promise<string | null> {
     try {
       await this.#hook("before", volume, name);
-      return await this.#freezeAndCut(volume, name);
+      return await this.#freezeAndCut(volume, name, kind);
     } catch (error) {
-      const text = `snapshot ${name} was not created: ${(error as Error).message}`;
+      const why = (error as Error).message;
+      if (kind === SCHEDULED) {
+        this.#warn("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
+        return await this.#cut(volume, name, kind, false);
+      }
+      const text = `snapshot ${name} was not created: ${why}`;
       this.#warn("snapshot-failed", volume, text);
       return text;
     } finally {
       await this.#hook("after", volume, name)
         .catch((error) => this.#warn("snapshot-hook", volume, error.message));
-      this.#busy.delete(volume);
     }
   }
 
@@ -104,7 +154,7 @@ export class Snapshots {
     if (role !== "Primary" || frozen || store === undefined) {
       return `${this.#node} is neither serving the volume nor connected to a node that serves it`;
     }
-    if (this.#busy.has(volume)) return "another snapshot is being taken. Try again";
+    if (store.rollback !== undefined) return "a rollback has not finished";
     const stores = [store, ...store.peer ? [store.peer] : []];
     if (stores.every(({ failure }) => failure !== undefined)) {
       return `the snapshot store on ${this.#node} cannot be used: ${store.failure}`;
@@ -113,12 +163,12 @@ export class Snapshots {
     return exists ? `snapshot ${name} already exists` : null;
   }
 
-  async #freezeAndCut(volume: string, name: string): Promise<string | null> {
+  async #freezeAndCut(volume: string, name: string, kind: string): Promise<string | null> {
     const path = this.#settings.get(volume)!.freeze ? await this.#mountPoint(volume) : undefined;
-    if (path === undefined) return await this.#cut(volume, name, false);
+    if (path === undefined) return await this.#cut(volume, name, kind, false);
     let result!: Promise<string | null>;
     const stayedFrozen = await whileFrozen(path, this.#marker(volume), () => {
-      result = this.#cut(volume, name, true);
+      result = this.#cut(volume, name, kind, true);
       // The file system does not wait for the stores.
       return this.#volumes.operate(volume, { what: "ping" });
     });
@@ -127,12 +177,12 @@ export class Snapshots {
     throw new Error(`${path} was thawed too early`);
   }
 
-  async #cut(volume: string, name: string, frozen: boolean): Promise<string | null> {
+  async #cut(volume: string, name: string, kind: string, frozen: boolean): Promise<string | null> {
     const label = {
       id: randomBytes(8).toString("hex"),
       name,
       at: Date.now(),
-      kind: "manual",
+      kind,
       frozen,
     };
     const error = await this.#volumes.operate(volume, { what: "cut", label });

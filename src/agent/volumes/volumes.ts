@@ -252,6 +252,7 @@ export class Volumes {
   /** Before a restart in place: devices wait for the next run; what was begun is answered, and flushed everywhere. */
   async park(): Promise<void> {
     this.#closing = true;
+    this.snapshots.close();
     await Promise.all([...this.#managed].map(async ([name, managed]) => {
       await managed.device?.park();
       // Left as by a crash: a Secondary has no `sole` mark to go on under, should the majority be gone.
@@ -266,6 +267,7 @@ export class Volumes {
   /** Writes the clean marks and ends every Worker. Only after every group was stopped. */
   async close(): Promise<void> {
     this.#closing = true;
+    this.snapshots.close();
     await Promise.all([...this.#managed.values()].map(async (managed) => {
       if (managed.timer !== null) clearTimeout(managed.timer);
       await managed.device?.close();

@@ -8,6 +8,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { timeName } from "../../agent/snapshots/snapshots.ts";
 import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
 import { nameProblem } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";
@@ -63,7 +64,7 @@ export const snapshotCommands: readonly Command[] = [
 
 async function create(
   subject: Subject,
-  name = new Date().toISOString().replace(/[-:]|\.\d+/g, ""),
+  name = timeName(),
 ): Promise<number> {
   await tell(subject, "create", name);
   const { snapshots, stores, unreachable } = await inventoryOf(subject);

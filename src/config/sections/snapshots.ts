@@ -1,6 +1,15 @@
 /** Reads `[volumes.NAME.snapshots]`. */
 import type { Place, Problems } from "../syntax/problem.ts";
-import { boolean, fail, type Field, type Reader, readTable, size } from "../syntax/schema.ts";
+import {
+  boolean,
+  duration,
+  fail,
+  type Field,
+  integer,
+  type Reader,
+  readTable,
+  size,
+} from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
@@ -8,10 +17,12 @@ import { boundedCommand } from "../values/bounded_command.ts";
 /** The smallest store, in bytes. */
 export const MIN_STORE = 2 ** 20;
 const MAX_STORE = 2 ** 40;
+/** This leaves room in a store for other snapshots. */
+const MAX_KEPT = 56;
 const HOOK_TIMEOUT = 20_000;
 
 /** The settings of a volume that has stores but no `snapshots` table. */
-const DEFAULT_SNAPSHOTS: SnapshotSettings = { freeze: true, beforeResync: true };
+const DEFAULT_SNAPSHOTS: SnapshotSettings = { freeze: true, beforeResync: true, keep: 24 };
 
 /** The unix socket on which a node exports its snapshots of a volume. */
 export function snapshotSocket(runtime: string, volume: string): string {
@@ -41,6 +52,7 @@ export function readSnapshots(
   return readTable(section.value, problems, (reader) => {
     const hook = boundedCommand(HOOK_TIMEOUT, '["/usr/local/bin/quiesce"]');
     const bytes = reader.optional("size", storeSize);
+    const every = reader.optional("every", duration(1000));
     const before = reader.optional("before", hook);
     const after = reader.optional("after", hook);
     const snapshots: SnapshotSettings = {
@@ -48,6 +60,8 @@ export function readSnapshots(
       freeze: reader.optional("freeze", boolean)?.value ?? DEFAULT_SNAPSHOTS.freeze,
       beforeResync: reader.optional("before_resync", boolean)?.value ??
         DEFAULT_SNAPSHOTS.beforeResync,
+      keep: reader.optional("keep", integer(1, MAX_KEPT))?.value ?? DEFAULT_SNAPSHOTS.keep,
+      ...(every && { every: every.value }),
       ...(before && { before: before.value }),
       ...(after && { after: after.value }),
     };

@@ -22,6 +22,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
   const { stateDirectory, watchdog, groups, volumes } = document;
   return [
     ...volumes.flatMap(diskFindings),
+    ...volumes.flatMap(({ name, store }) =>
+      store?.rollback === undefined ? [] : [found("rollback-unfinished", name, store.rollback)]
+    ),
     ...groups.flatMap((group) => groupFindings(group, document.node)),
     ...(stateDirectory === undefined ? [] : [found("state-directory", "", stateDirectory)]),
     ...(watchdog?.state === "resetting" ? [found("watchdog-resetting", "")] : []),

@@ -1,13 +1,15 @@
-/** The problems of a volume's snapshot stores. None of them affects the volume itself. */
+/** The problems of a volume's snapshots. */
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
-import { manual, problem, remedy, restart, run } from "./problem.ts";
+import { confirmed, manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns the problems of the stores on all nodes. */
-export function snapshotProblems(survey: Survey, { name }: VolumeStatus): Problem[] {
+export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
   const list = (node: string) => run(node, "List the snapshots", `bascule snapshot list ${name}`);
   return [
+    ...unfinishedRollback(survey, volume),
     ...survey.reports("snapshot-store-failed", name).map(({ node, detail }) =>
       problem("snapshot-store-failed", "volume", name, {
         at: node,
@@ -51,4 +53,27 @@ export function snapshotProblems(survey: Survey, { name }: VolumeStatus): Proble
       })
     ),
   ];
+}
+
+function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  return survey.reports("rollback-unfinished", name).slice(0, 1).map(({ node, detail }) => {
+    const active = survey.groupOf(volume)?.owner ?? node;
+    const command = `bascule snapshot rollback ${name} ${detail}`;
+    return problem("rollback-unfinished", "volume", name, {
+      summary: `The rollback of volume ${name} to snapshot ${detail} has not finished`,
+      consequence: "The volume is a mixture of two states, so its group cannot be started",
+      remedies: [
+        remedy(
+          "If the rollback was interrupted, repeat it",
+          confirmed(active, "Roll back", command),
+        ),
+        remedy(
+          "If neither node has a usable snapshot, use a backup",
+          manual(active, "Restore the volume from a backup"),
+          confirmed(active, "Abandon the rollback", `${command} --abandon`),
+        ),
+      ],
+    });
+  });
 }

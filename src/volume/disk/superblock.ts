@@ -98,6 +98,8 @@ export interface Superblock {
   readonly watch?: string | undefined;
   /** The token of the snapshot store that has seen every write. An older program drops it. */
   readonly store?: string | undefined;
+  /** The snapshot to which a rollback has begun but not finished. */
+  readonly rollback?: string | undefined;
 }
 
 /** Most characters in {@linkcode Superblock.changed}. */
@@ -165,14 +167,15 @@ const additionsShape = object({
   changed: optional(text(0, CHANGE_REASON_MAX)),
   watch: optional(id),
   store: optional(id),
+  rollback: optional(id),
 }, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, unwrittenSince, changed, watch, store, ...first } = superblock;
+  const { node, unwrittenSince, changed, watch, store, rollback, ...first } = superblock;
   const content = new TextEncoder().encode(JSON.stringify(first));
   const additions = new TextEncoder().encode(
-    JSON.stringify({ node, unwrittenSince, changed, watch, store }),
+    JSON.stringify({ node, unwrittenSince, changed, watch, store, rollback }),
   );
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {

@@ -118,9 +118,9 @@ export class TargetLink {
     };
   }
 
-  /** Whether the data frames of this session are being applied. */
-  follows(session: number): boolean {
-    return this.#ready && session === this.#session;
+  /** The session whose data frames are being applied, or 0. */
+  get followedSession(): number {
+    return this.#ready ? this.#session : 0;
   }
 
   /** A connection of the peer came in; HELLO follows. */

@@ -4,7 +4,15 @@ import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import type { Plan } from "../plan.ts";
 import type { Trial } from "../trial.ts";
-import { AS_NOBODY, assertPresent, BIN, committed, PLAN, waitForCommits } from "./database.ts";
+import {
+  AS_NOBODY,
+  assertPresent,
+  BIN,
+  committed,
+  PLAN,
+  PSQL,
+  waitForCommits,
+} from "./database.ts";
 
 const WITH_STORES: Plan = { ...PLAN, memoryMiB: 768, spareDisk: true, store: "/dev/vdd" };
 
@@ -62,6 +70,20 @@ async function killWhileFrozen(lab: Lab, round: number): Promise<void> {
   await assertPresent(lab, await committed(lab));
 }
 
+async function recoverTable(lab: Lab): Promise<void> {
+  await waitForCommits(lab);
+  const owner = await lab.owner();
+  const rows = await committed(lab);
+  await owner.must("bascule snapshot create data intact");
+  await lab.witness.must(`${PSQL} -c 'drop table rows'`);
+  await owner.must("bascule stop web && bascule snapshot rollback data intact --yes");
+  await lab.witness.must(": >/run/rows");
+  await owner.must("bascule start web");
+  await waitForCommits(lab);
+  await assertPresent(lab, rows);
+  await lab.compareReplicas();
+}
+
 /** The trials of snapshots. */
 export const SNAPSHOTS: readonly Trial[] = [{
   name: "snapshot",
@@ -74,4 +96,9 @@ export const SNAPSHOTS: readonly Trial[] = [{
   plan: WITH_STORES,
   rounds: [2, 6],
   play: killWhileFrozen,
+}, {
+  name: "snapshot-rollback",
+  about: "a rollback recovers a dropped table",
+  plan: WITH_STORES,
+  play: recoverTable,
 }];

@@ -93,6 +93,11 @@ export class StoreFile implements StoreIo {
     return buffer;
   }
 
+  fill(buffer: number, bytes: Uint8Array): void {
+    const { pool } = this.#plane;
+    pool.slab.bytes.set(bytes, pool.offset(buffer));
+  }
+
   send(message: SnapshotMessage): void {
     this.#links.sendControl(0, message, SNAPSHOTS_SINCE);
   }

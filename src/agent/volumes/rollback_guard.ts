@@ -1,0 +1,47 @@
+/** Keeps a rollback and the users of a volume apart. */
+import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import { isAlive } from "../../cluster/state/peer_state.ts";
+import type { GroupConfig } from "../../config/types.ts";
+import { whenUnused } from "../disk/device_users.ts";
+import type { Volumes } from "./volumes.ts";
+
+/** Why a volume cannot be rolled back now, or null. */
+export async function againstRollback(
+  state: ClusterState,
+  volumes: Volumes,
+  volume: string,
+): Promise<string | null> {
+  const group = [...state.groups.values()].find(({ config }) => volumesOf(config).includes(volume));
+  if (group === undefined) return `volume ${volume} is not part of any group`;
+  const { name } = group.config;
+  const isStopped = () => knownGroup(state, group)?.stopped && knownGroup(state, group)?.bare;
+  const device = volumes.device(volume)?.path;
+  try {
+    if (device && isStopped()) await whenUnused(device, () => {});
+  } catch (error) {
+    return (error as Error).message;
+  }
+  if (!isStopped()) return `group ${name} is not stopped. Run "bascule stop ${name}" first`;
+  const hasClients = (volumes.stats(volume)?.clients ?? 0) > (device ? 1 : 0);
+  return hasClients ? `volume ${volume} has NBD clients. Disconnect them first` : null;
+}
+
+/** Why a group must not be started, or null. Other nodes know of a rollback from the heartbeats. */
+export function againstStart(state: ClusterState, volumes: Volumes, name: string): string | null {
+  const findings = [...state.membership.peers.values()].filter(isAlive)
+    .flatMap(({ heartbeat }) => heartbeat?.findings ?? []);
+  const group = state.config.groups.find((each) => each.name === name);
+  const unfinished = group && volumesOf(group).find((volume) => {
+    const { role, store } = volumes.report(volume) ?? {};
+    if (store?.rollback !== undefined || store?.rollingBack !== undefined) return true;
+    return role !== "Primary" && store?.peer === undefined &&
+      findings.some(({ code, name }) => code === "rollback-unfinished" && name === volume);
+  });
+  if (unfinished === undefined) return null;
+  return `group ${name} was not started, because the rollback of volume ${unfinished} has not ` +
+    'finished. "bascule health" shows how to finish it';
+}
+
+function volumesOf({ resources }: GroupConfig): string[] {
+  return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
+}

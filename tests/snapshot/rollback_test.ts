@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { expired, isDue } from "../../src/snapshot/schedule.ts";
+import { Story } from "./story.ts";
+
+function changed(slots = 16, seed = 1): Story {
+  const story = new Story(slots, { seed });
+  story.write(0, 1);
+  story.snapshot("one");
+  story.write(1, 2, 3);
+  return story;
+}
+
+function rollBack(story: Story, index: number, name: string, undo = true) {
+  const result = story.order(index, { what: "rollback", name, undo });
+  story.pair.settle(3000);
+  return result();
+}
+
+const imageOf = ({ sites, world }: Story, index: number) =>
+  sites[index]!.imageOf(world.nodes[index]!);
+const marks = ({ pair }: Story) => [0, 1].map((index) => pair.superblock(index).rollback);
+
+Deno.test("a rollback reaches both replicas and can be undone", () => {
+  const story = changed();
+  const before = imageOf(story, 0);
+  assert.match(rollBack(story, 1, "one")!, /beta is not serving/);
+  assert.equal(rollBack(story, 0, "one"), null);
+  for (const index of [0, 1]) {
+    assert.deepEqual(imageOf(story, index), story.sites[0].images.get("one"));
+  }
+  assert.equal(rollBack(story, 0, story.names[1]![1]!), null);
+  for (const index of [0, 1]) assert.deepEqual(imageOf(story, index), before);
+  assert.deepEqual(marks(story), [undefined, undefined]);
+  assert.equal(story.world.nodes[0].buffers.size, 0);
+});
+
+Deno.test("a rollback that would overflow the store is refused, but works without undo", () => {
+  const story = changed(4);
+  const before = imageOf(story, 0);
+  assert.match(rollBack(story, 0, "one")!, /needs 1 MiB more.*--no-undo/);
+  assert.deepEqual(imageOf(story, 0), before);
+  assert.equal(rollBack(story, 0, "one", false), null);
+  assert.deepEqual(imageOf(story, 1), story.sites[0].images.get("one"));
+});
+
+Deno.test("wherever the Primary dies, a mixture is marked and the survivor can finish", () => {
+  let mixtures = 0;
+  for (let steps = 0; steps < 80; steps++) {
+    const story = changed(16, steps);
+    const { world, pair } = story;
+    const states = [imageOf(story, 1), story.sites[0].images.get("one")!];
+    story.order(0, { what: "rollback", name: "one", undo: true });
+    for (let step = 0; step < steps; step++) {
+      for (const index of [0, 1]) world.deliver(index);
+      if (world.pending.length > 0) world.perform(world.random.below(world.pending.length));
+    }
+    const text = (image: Map<number, number>) => [...image].sort().join();
+    if (!states.map(text).includes(text(imageOf(story, 1)))) {
+      mixtures++;
+      assert.deepEqual(marks(story), ["one", "one"]);
+    }
+    pair.fail(0, true);
+    pair.take(1);
+    assert.equal(rollBack(story, 1, "one"), null);
+    pair.restart(0, true);
+    pair.settle(5000);
+    assert.deepEqual([imageOf(story, 0), marks(story)], [states[1], [undefined, undefined]]);
+  }
+  assert.ok(mixtures > 0);
+});
+
+Deno.test("a rollback excludes other writers, and stays marked after its store has failed", () => {
+  const story = changed();
+  story.world.onAsk = () => story.sites[0].store.errno = 5;
+  story.order(0, { what: "rollback", name: "one", undo: true });
+  assert.equal(story.begin(5).answered, 1);
+  story.pair.settle(100);
+  assert.match(story.world.nodes[0].report!.store!.rollbackFailure!, /reading the store failed/);
+  assert.deepEqual(marks(story), ["one", "one"]);
+  story.write(5);
+  story.order(0, { what: "abandon" });
+  story.pair.settle(100);
+  assert.deepEqual(marks(story), [undefined, undefined]);
+});
+
+Deno.test("the schedule counts both replicas, and ignores manual snapshots and wrong clocks", () => {
+  const label = (at: number, kind = "scheduled") => ({
+    id: `${at}`,
+    name: `${at}`,
+    at,
+    kind,
+    frozen: false,
+    size: 0,
+  });
+  const peer = { snapshots: [label(20), label(30)], usedBytes: 0, sizeBytes: 0 };
+  const snapshots = [label(9000), label(10), label(20), label(39, "manual")];
+  const store = { ...peer, snapshots, peer, droppedTotal: 0 };
+  assert.deepEqual([39, 40].map((now) => isDue(store, 10, now)), [false, true]);
+  assert.deepEqual(expired(store, 2, 40), ["10", "9000"]);
+});
