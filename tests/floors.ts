@@ -14,6 +14,7 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "snapshot",
     "resource",
     "status",
+    "backup",
     "import",
     "agent",
     "sim",
@@ -52,7 +53,7 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "source",
     "roles",
   ],
-  "src/agent": ["disk", "dataplane", "tls", "links", "snapshots", "volumes"],
+  "src/agent": ["disk", "dataplane", "tls", "links", "self.ts", "snapshots", "volumes"],
   "src/agent/dataplane": ["memory", "control", "peers", "clients"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

@@ -34,8 +34,9 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   status: [...PURE, "config", "os", "resource"],
   agent: [...PURE, "config", "os", "resource", "status"],
   sim: [...PURE, "config", "resource"],
+  backup: ["wire", "os"],
   import: ["config"],
-  cli: [...PURE, "config", "import", "resource", "status", "agent", "sim", "demo"],
+  cli: [...PURE, "config", "backup", "import", "resource", "status", "agent", "sim", "demo"],
   demo: [...PURE, "config", "resource", "status", "agent", "cli"],
 };
 

@@ -67,7 +67,8 @@ export class Requests {
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
     if (command.type === "snapshot") {
       const { what, volume } = command;
-      const refusal = what === "rollback" ? await againstRollback(state, volumes, volume) : null;
+      const overwrites = what === "rollback" || what === "restore";
+      const refusal = overwrites ? await againstRollback(state, volumes, volume) : null;
       return refusal ?? volumes.snapshots.command(command);
     }
     if (command.type === "start") {

@@ -49,7 +49,7 @@ export function statusDocument(
   now: number,
   volumes:
     & Pick<Volumes, "report" | "failure">
-    & Partial<Pick<Volumes, "stats" | "engine" | "device">>,
+    & Partial<Pick<Volumes, "stats" | "engine" | "device" | "snapshots">>,
   groups: GroupFacts,
   own: Pick<Links, "bound" | "isNarrow">,
   file: FileState = UNCHANGED,
@@ -71,10 +71,12 @@ export function statusDocument(
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const device = volumes.device?.(name)?.path;
+      const backup = volumes.snapshots?.backups.get(name)?.status;
       return {
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
+        ...(backup && { backup }),
         ...storedMembers(state, volume),
         ...ioStatus(volumes.stats?.(name) ?? null),
       };

@@ -67,6 +67,10 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./snapshot/rollback.ts")).rollbackCommand,
       (await import("./snapshot/revert.ts")).revertCommand,
     ]),
+  "backup": async () =>
+    commandFamily("backup", message`Back up and restore volumes.`, [
+      ...(await import("./backup/backup.ts")).backupCommands,
+    ]),
   "import": async () => (await import("./import/import.ts")).importCommand,
   "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
   "demo": async () => (await import("./demo.ts")).demoCommand,

@@ -228,6 +228,7 @@ export interface VolumeConfig {
   readonly replicas: readonly ReplicaConfig[];
   /** Present if the replicas have stores. */
   readonly snapshots?: SnapshotSettings;
+  readonly backup?: BackupSettings;
 }
 
 /** What is done when both replicas were written apart, as DRBD names it. */
@@ -320,6 +321,15 @@ export interface SnapshotSettings {
   readonly keep: number;
   readonly before?: BoundedCommand;
   readonly after?: BoundedCommand;
+}
+
+/** `[volumes.NAME.backup]`. Intervals are milliseconds. */
+export interface BackupSettings {
+  readonly to: string;
+  readonly every?: number;
+  readonly keep: number;
+  readonly verify: number | null;
+  readonly sshConfig?: string;
 }
 
 /** `[volumes.NAME.replicas]`. */

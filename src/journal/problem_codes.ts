@@ -114,11 +114,14 @@ const TABLE = {
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
   "resync-running": planned("A replica is being resynchronized, and cannot take over until then."),
   "rollback-unfinished": warning(
-    "A rollback is running or was interrupted, so its group cannot be started.",
+    "A rollback or restore is running or was interrupted, so its group cannot be started.",
   ),
   "snapshot-store-failed": warning("A snapshot store is missing, damaged or too slow."),
   "snapshot-store-filling": warning("A snapshot store is more than 80 % full."),
   "snapshot-lost": warning("A snapshot was dropped, usually because its store was full."),
+  "backup-failed": warning("The last attempt at a scheduled backup has failed."),
+  "backup-overdue": warning("A volume has not been backed up for twice the configured interval."),
+  "backup-damaged": warning("A verification has found backups that cannot be restored."),
 } as const;
 
 /** The code of a problem that this version reports. */

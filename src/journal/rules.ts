@@ -21,7 +21,7 @@ export const CHAPTERS = {
   "Voters and configuration": VOTER_RULES,
   "Replicas": REPLICA_RULES,
   "Disks": DISK_RULES,
-  "Snapshots": SNAPSHOT_RULES,
+  "Snapshots and backups": SNAPSHOT_RULES,
   "Clients of volumes": CLIENT_RULES,
   "Agents": AGENT_RULES,
   "Guards": GUARD_RULES,

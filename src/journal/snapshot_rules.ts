@@ -32,4 +32,9 @@ export const SNAPSHOT_RULES = {
     "A rollback stopped before its end. The volume is a mixture of two states.",
     "Repeat the rollback, if necessary after moving the group to the other node.",
   ),
+  "backup-done": news("A scheduled backup has finished, or the other node had already made it."),
+  "backup-error": soon(
+    "A scheduled backup has failed. It is retried automatically.",
+    "Remove the cause that the message reports, and run `bascule backup run`.",
+  ),
 } as const;

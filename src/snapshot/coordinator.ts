@@ -23,7 +23,10 @@ export class Coordinator {
   }
 
   /** Carries out an order of the agent. */
-  order(order: Exclude<SnapshotOrder, { what: "rollback" | "abandon" }>, done: Outcome): void {
+  order(
+    order: Exclude<SnapshotOrder, { what: "rollback" | "restore" | "abandon" }>,
+    done: Outcome,
+  ): void {
     switch (order.what) {
       case "cut":
         return this.#cut({ ...order.label, size: this.#keeper.port.size() }, done);
@@ -31,7 +34,7 @@ export class Coordinator {
         return this.#delete(order.name, done);
       case "forward":
         return this.#ask(
-          { type: "SNAPSHOT", id: this.#id(), what: "create", name: order.name },
+          { type: "SNAPSHOT", id: this.#id(), what: order.action, name: order.name },
           done,
         );
       case "reply":
@@ -57,7 +60,7 @@ export class Coordinator {
         return true;
       case "SNAPSHOT":
         if (message.what === "delete") keeper.delete(message.name, this.#reply(message.id));
-        else this.#io.ask({ type: "snapshotWanted", id: message.id, name: message.name });
+        else this.#io.ask({ ...message, type: "snapshotWanted" });
         return true;
       case "ROLLBACK":
         this.review();

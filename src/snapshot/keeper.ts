@@ -6,6 +6,7 @@ import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
+import { BACKUP } from "./names.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
@@ -155,10 +156,12 @@ export class Keeper implements StoreHost {
   dropped(labels: readonly SnapshotLabel[], why: string): void {
     // The header of a failed store still lists the snapshots whose loss was already reported.
     if (this.store.isOpening && this.#droppedTotal > 0) return;
-    for (const { name } of labels) {
+    for (const { name, kind } of labels) {
       this.#droppedTotal++;
-      this.#lastDrop = `snapshot ${name} on ${this.node} was dropped because ${why}`;
-      this.port.note("warning", "snapshot-dropped", this.#lastDrop);
+      const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
+      this.port.note("warning", "snapshot-dropped", text);
+      // The next backup merely has to read more.
+      if (kind !== BACKUP) this.#lastDrop = text;
     }
   }
 

@@ -75,6 +75,11 @@ export class SnapshotLayer implements Volume {
     this.#keeper.reader.read(id, chunk, done);
   }
 
+  /** See `SnapshotReader.changes`. */
+  changes(olderId: string, newerId: string): (chunk: number) => boolean {
+    return this.#keeper.reader.changes(olderId, newerId);
+  }
+
   /** Starts no further I/O on the store. */
   close(): void {
     this.#keeper.close();
@@ -144,6 +149,7 @@ export class SnapshotLayer implements Volume {
     const { id } = order;
     const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });
     if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done);
+    else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
     else if (order.what === "abandon") this.#rollback.abandon(done);
     else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
     else this.#coordinator.order(order, done);

@@ -1,4 +1,5 @@
 /** Reads the chunks of snapshots while the volume is being written. */
+import { CHUNK_BYTES } from "./format.ts";
 import type { Steps } from "./medium.ts";
 import type { Store } from "./store.ts";
 import { BATCH_CHUNKS, READ_CHUNKS } from "./types.ts";
@@ -31,6 +32,21 @@ export class SnapshotReader {
     this.#queue.push(read);
     const buffer = this.#buffers.pop();
     if (buffer !== undefined) this.#store.medium.run(this.#serving(buffer));
+  }
+
+  /**
+   * Returns a test, valid until the next event, for whether a chunk may differ between two snapshots.
+   * Every chunk may differ if one of them is gone.
+   */
+  changes(olderId: string, newerId: string): (chunk: number) => boolean {
+    const { table, ready } = this.#store;
+    const [older, newer] = [olderId, newerId].map((id) =>
+      ready.find(({ label }) => label.id === id)
+    );
+    if (older === undefined || newer === undefined) return () => true;
+    return (chunk) =>
+      Math.min((chunk + 1) * CHUNK_BYTES, newer.label.size) > older.label.size ||
+      table.find(chunk, older.serial) !== table.find(chunk, newer.serial);
   }
 
   /** Fails all reads, after the store has failed. */

@@ -13,6 +13,7 @@ import type { Coordinator } from "./coordinator.ts";
 import { CHUNK_BYTES } from "./format.ts";
 import type { Keeper } from "./keeper.ts";
 import type { Step, Steps } from "./medium.ts";
+import { RESTORE_MARK } from "./names.ts";
 import { type Snapshot, type Store, SWEEP_SLOTS } from "./store.ts";
 import type { Outcome } from "./types.ts";
 
@@ -75,6 +76,14 @@ export class Rollback {
     store.medium.run(this.#running(this.#run, undo));
   }
 
+  /** Marks the volume for a client that restores a backup, even if no store works. */
+  beginRestore(backup: string, done: Outcome): void {
+    if (this.#refusal !== null) return done(this.#refusal);
+    const mark = () => this.#coordinator.mark(RESTORE_MARK + backup, () => done(null));
+    if (this.#keeper.port.rollback() === undefined) this.#keepPresent("before-restore", mark);
+    else mark();
+  }
+
   /** Accepts the volume as an unfinished rollback has left it. */
   abandon(done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
@@ -135,7 +144,7 @@ export class Rollback {
   /** A store that overflowed could drop the very snapshot that is being read. */
   *#preparing(run: Run, undo: boolean): Steps {
     const { store } = run;
-    const { io, port, node } = this.#keeper;
+    const { node } = this.#keeper;
     const isUnsaved = (chunk: number) =>
       undo || store.firstUnsaved(chunk * CHUNK_BYTES, (chunk + 1) * CHUNK_BYTES) >= 0;
     let needed = 0;
@@ -150,14 +159,19 @@ export class Rollback {
         `the store on ${node} needs ${Math.ceil(missing / 2 ** 20)} MiB more for this ` +
         `rollback. Delete other snapshots${undo ? ", or add --no-undo" : ""}`;
     } else if (undo) {
-      const [id, kind] = [io.randomId(), "before-rollback"];
-      const label = { id, name: `${kind}-${id.slice(-6)}`, kind, at: port.wall(), frozen: false };
       yield (next) =>
-        this.#coordinator.order({ what: "cut", label }, (problem) => {
+        this.#keepPresent("before-rollback", (problem) => {
           run.problem = problem;
           next();
         });
     }
+  }
+
+  #keepPresent(kind: string, done: Outcome): void {
+    const { io, port } = this.#keeper;
+    const id = io.randomId();
+    const label = { id, name: `${kind}-${id.slice(-6)}`, kind, at: port.wall(), frozen: false };
+    this.#coordinator.order({ what: "cut", label }, done);
   }
 
   #copy(run: Run, chunk: number): Step {

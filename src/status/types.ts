@@ -24,6 +24,7 @@ import type {
   WalkProgress,
 } from "../volume/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
+import type { BackupStatus } from "./backup_status.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 
@@ -316,6 +317,7 @@ export interface VolumeStatus {
   readonly verified?: Verified;
   /** The snapshots, if the replica has a store. */
   readonly store?: SnapshotsReport;
+  readonly backup?: BackupStatus;
   /** `/dev/nbdN`, where this node's kernel has the volume. */
   readonly device?: string;
   /** What carries the I/O of the data plane here. */

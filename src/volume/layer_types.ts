@@ -75,9 +75,11 @@ export type SnapshotOrder =
   | { readonly what: "delete"; readonly name: string }
   /** Begins a rollback. With `undo`, the present state is first kept as a snapshot. */
   | { readonly what: "rollback"; readonly name: string; readonly undo: boolean }
+  /** Sets the mark of a rollback for the restore of the backup with this id. */
+  | { readonly what: "restore"; readonly name: string }
   /** Removes the mark of an unfinished rollback. */
   | { readonly what: "abandon" }
   /** Asks the agent of the Primary to create a snapshot. */
-  | { readonly what: "forward"; readonly name: string }
+  | { readonly what: "forward"; readonly action: "create" | "backup"; readonly name: string }
   /** The result of a `snapshotWanted`. */
   | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

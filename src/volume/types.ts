@@ -247,7 +247,12 @@ export type VolumeAsk =
   /** An operation of an operator was carried out or begun, or why not. */
   | { readonly type: "operated"; readonly id: number; readonly error: string | null }
   /** From the snapshot layer: an administrator on the other node wants a snapshot. */
-  | { readonly type: "snapshotWanted"; readonly id: string; readonly name: string }
+  | {
+    readonly type: "snapshotWanted";
+    readonly id: string;
+    readonly what: string;
+    readonly name: string;
+  }
   /** Clean mark written; the Worker may end. */
   | { readonly type: "closed" };
 

@@ -28,8 +28,8 @@ export interface StoreReport {
   readonly rollback?: string;
 }
 
-/** What one replica can ask the other to do with a snapshot. */
-export type SnapshotAction = "create" | "delete";
+/** What one replica can ask the other to do with a snapshot. `backup` creates one of that kind. */
+export type SnapshotAction = "create" | "backup" | "delete";
 
 /** These messages are sent only by a replica for which a store is configured. */
 export type SnapshotMessage =
@@ -72,11 +72,14 @@ export const SNAPSHOT_SHAPES = {
       usedBytes: count,
       sizeBytes: count,
       failure: optional(text(0, TEXT_MAX)),
-      rollback: optional(name),
+      rollback: optional(text(1, 128)),
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),
-  SNAPSHOT: object({ type: oneOf("SNAPSHOT"), id, what: oneOf("create", "delete"), name }, "drop"),
+  SNAPSHOT: object(
+    { type: oneOf("SNAPSHOT"), id, what: oneOf("create", "backup", "delete"), name },
+    "drop",
+  ),
   ROLLBACK: object({ type: oneOf("ROLLBACK"), id }, "drop"),
   SNAPSHOTTED: object(
     { type: oneOf("SNAPSHOTTED"), id, problem: orNull(text(0, TEXT_MAX)) },

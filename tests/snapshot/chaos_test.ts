@@ -18,6 +18,7 @@ function act(stores: Stores, step: number): void {
   if (layer.snapshots.length === 0) return;
   const { id, name, size } = random.pick(layer.snapshots);
   if (random.is(0.002 * layer.snapshots.length)) stores.order(index, { what: "delete", name });
+  if (random.is(0.05)) stores.verifyChanges(index, id, layer.snapshots.at(-1)?.id ?? id);
   if (random.is(0.3)) stores.verify(index, id, random.below(size / EXTENT_BYTES) * EXTENT_BLOCKS);
 }
 

@@ -3,6 +3,7 @@
  *
  * - A read returns exactly what the volume had submitted to its disk before the cut.
  * - A snapshot has the same content on both replicas.
+ * - Every chunk in which two snapshots differ is reported as changed.
  * - A snapshot can be read until it is deleted, unless a fault explains its loss.
  */
 import assert from "node:assert/strict";
@@ -126,6 +127,19 @@ export class Stores {
       assert.deepEqual(found, expected, `chunk ${chunk} of ${id} on node ${index} has changed`);
       this.verified++;
     });
+  }
+
+  /** Checks the changes that are reported between two snapshots. */
+  verifyChanges(index: number, older: string, newer: string): void {
+    const { layer, images } = this.sites[index]!;
+    const isChanged = layer!.changes(older, newer);
+    for (const [block, value] of images.get(newer)!) {
+      if (images.get(older)!.get(block) === value) continue;
+      assert.ok(
+        isChanged(Math.floor(block / CHUNK_BLOCKS)),
+        `the change of block ${block} is missing`,
+      );
+    }
   }
 
   #checked(site: Site, io: VolumeIo): VolumeIo {

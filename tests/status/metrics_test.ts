@@ -223,8 +223,12 @@ Deno.test("a witness reports no replica and no resources, but a node with a lost
 });
 
 testWith("promtool")("promtool accepts the format and the name of every metric", async () => {
+  const backup = { newestAt: 1, running: false, overdue: false, damaged: [] };
   const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
-  const text = metricsText({ ...full, volumes: full.volumes.map((each) => ({ ...each, store })) });
+  const text = metricsText({
+    ...full,
+    volumes: full.volumes.map((each) => ({ ...each, store, backup })),
+  });
   assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);
   const file = await Deno.makeTempFile();
   try {

@@ -10,11 +10,12 @@ import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { BEFORE_RESYNC, nameProblem } from "../../snapshot/names.ts";
+import { BACKUP, BEFORE_RESYNC, nameProblem } from "../../snapshot/names.ts";
 import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import { BackupSchedule } from "./backup_schedule.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
 const SCHEDULE_INTERVAL = 10_000;
@@ -37,6 +38,8 @@ export interface SnapshotVolumes {
 
 /** The snapshots of all volumes that have a store on this node. */
 export class Snapshots {
+  /** By the name of the volume. */
+  readonly backups = new Map<string, BackupSchedule>();
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
@@ -55,10 +58,11 @@ export class Snapshots {
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
-    for (const { name, replicas, snapshots } of config.volumes) {
+    for (const { name, replicas, snapshots, backup } of config.volumes) {
       if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
       this.#settings.set(name, snapshots);
       void thawLeftover(this.#marker(name));
+      if (backup?.every !== undefined) this.#scheduleBackups(name, backup.every);
       const { every, keep } = snapshots;
       if (every === undefined) continue;
       const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
@@ -78,29 +82,44 @@ export class Snapshots {
     }
     const problem = nameProblem(name);
     if (problem !== null) return problem;
-    if (what === "delete") return await this.#volumes.operate(volume, { what, name });
+    if (what === "delete" || what === "restore") {
+      return await this.#volumes.operate(volume, { what, name });
+    }
     if (what === "abandon") return await this.#volumes.operate(volume, { what });
     if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
     const report = this.#volumes.report(volume);
     if (report?.role !== "Primary" && report?.store?.peer !== undefined) {
-      return await this.#volumes.operate(volume, { what: "forward", name });
+      return await this.#volumes.operate(volume, { what: "forward", action: what, name });
     }
-    const failure = await this.#create(volume, name);
+    const failure = await this.#create(volume, name, kindOf(what));
     return failure && `volume ${volume}: ${failure}`;
   }
 
   /** Creates a snapshot for an administrator on the other node. */
   async wanted(
     volume: string,
-    { id, name }: VolumeAsk & { type: "snapshotWanted" },
+    { id, what, name }: VolumeAsk & { type: "snapshotWanted" },
   ): Promise<void> {
-    const problem = nameProblem(name) ?? await this.#create(volume, name);
+    const problem = nameProblem(name) ?? await this.#create(volume, name, kindOf(what));
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
   /** Ends the schedules. */
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
+    for (const schedule of this.backups.values()) schedule.close();
+  }
+
+  #scheduleBackups(volume: string, every: number): void {
+    const schedule = new BackupSchedule({
+      config: this.#config,
+      node: this.#node,
+      volume,
+      every,
+      report: () => this.#volumes.report(volume),
+      note: (level, rule, text) => this.#log(rule, volume, text, level),
+    });
+    this.backups.set(volume, schedule);
   }
 
   async #followSchedule(volume: string, every: number, keep: number): Promise<void> {
@@ -119,7 +138,7 @@ export class Snapshots {
   }
 
   /** The snapshots of one volume are taken one after the other. */
-  async #create(volume: string, name: string, kind = "manual"): Promise<string | null> {
+  async #create(volume: string, name: string, kind: string): Promise<string | null> {
     while (this.#busy.has(volume)) await this.#busy.get(volume);
     const refusal = this.#refusal(volume, name);
     if (refusal !== null) return refusal;
@@ -135,15 +154,15 @@ export class Snapshots {
     } catch (error) {
       const why = (error as Error).message;
       if (kind === SCHEDULED) {
-        this.#warn("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
+        this.#log("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
         return await this.#cut(volume, name, kind, false);
       }
       const text = `snapshot ${name} was not created: ${why}`;
-      this.#warn("snapshot-failed", volume, text);
+      this.#log("snapshot-failed", volume, text);
       return text;
     } finally {
       await this.#hook("after", volume, name)
-        .catch((error) => this.#warn("snapshot-hook", volume, error.message));
+        .catch((error) => this.#log("snapshot-hook", volume, error.message));
     }
   }
 
@@ -214,8 +233,12 @@ export class Snapshots {
     return `${this.#config.paths.runtime}/${volume}.frozen`;
   }
 
-  #warn(rule: Note["rule"], volume: string, what: string): void {
+  #log(rule: Note["rule"], volume: string, what: string, level: Note["level"] = "warning"): void {
     const text = `volume ${volume}: ${what}`;
-    this.#note({ level: "warning", rule, node: this.#node, text, known: { volume } });
+    this.#note({ level, rule, node: this.#node, text, known: { volume } });
   }
+}
+
+function kindOf(action: string): string {
+  return action === "backup" ? BACKUP : "manual";
 }

@@ -38,8 +38,8 @@ export function againstStart(state: ClusterState, volumes: Volumes, name: string
       findings.some(({ code, name }) => code === "rollback-unfinished" && name === volume);
   });
   if (unfinished === undefined) return null;
-  return `group ${name} was not started, because the rollback of volume ${unfinished} has not ` +
-    'finished. "bascule health" shows how to finish it';
+  return `group ${name} was not started, because the rollback or restore of volume ` +
+    `${unfinished} has not finished. "bascule health" shows how to finish it`;
 }
 
 function volumesOf({ resources }: GroupConfig): string[] {

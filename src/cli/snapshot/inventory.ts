@@ -1,11 +1,14 @@
-/** Finds out which snapshots of a volume exist, and on which nodes. */
+/** The requests to the agent that the commands for snapshots and backups share. */
 import type { Config, VolumeConfig } from "../../config/types.ts";
+import { nameProblem } from "../../snapshot/names.ts";
+import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import type { SnapshotLabel, StoreReport } from "../../wire/snapshot_frames.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { findVolume } from "../volume/volume.ts";
+import { type Place, placeOf } from "../volume/volume_device.ts";
 
 /** A volume that has a snapshot store on the local node. */
 export interface Subject {
@@ -87,4 +90,36 @@ export async function localSnapshot(subject: Subject, name: string): Promise<Sna
 /** The time of a snapshot, for people. */
 export function timeOf({ at }: SnapshotLabel): string {
   return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+}
+
+/** Sends a command about a snapshot to the local agent. */
+export async function tell(
+  { config, volume }: Subject,
+  what: SnapshotCommand["what"],
+  name: string,
+): Promise<void> {
+  const problem = nameProblem(name);
+  if (problem !== null) throw new CommandError(problem, EXIT.usage);
+  const command = { type: "snapshot", volume: volume.name, what, name };
+  await askAgent(config.paths.runtime, "POST", "/v1/command", command);
+}
+
+/** How consistent a snapshot is, for people. */
+export function consistency({ frozen }: SnapshotLabel): string {
+  return frozen ? "frozen" : "crash-consistent";
+}
+
+/** Throws a {@linkcode CommandError} if another node serves the volume. */
+export async function servedHere(
+  { config, node, volume: { name: volume } }: Subject,
+): Promise<Place> {
+  const place = await placeOf(config, volume);
+  const { group } = place;
+  if (group.owner !== null && group.owner !== node) {
+    throw new CommandError(
+      `volume ${volume} is served by ${group.owner}. Run this command on ${group.owner}, or ` +
+        `run "bascule move ${group.name} ${node}" first`,
+    );
+  }
+  return place;
 }

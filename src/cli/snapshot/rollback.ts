@@ -16,8 +16,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
-import { placeOf } from "../volume/volume_device.ts";
-import { localSnapshot, type Subject, subjectOf, timeOf } from "./inventory.ts";
+import { localSnapshot, servedHere, type Subject, subjectOf, timeOf } from "./inventory.ts";
 
 /** Milliseconds between two requests for the status, and between two lines of progress. */
 const POLL = 200;
@@ -44,15 +43,9 @@ export const rollbackCommand = defineCommand(
   }),
   async (options) => {
     const subject = subjectOf(options);
-    const { config, node } = subject;
+    const { config } = subject;
     const { volume, name, noUndo, abandon, yes } = options;
-    const { group } = await placeOf(config, volume);
-    if (group.owner !== null && group.owner !== node) {
-      throw new CommandError(
-        `volume ${volume} is served by ${group.owner}. Run this command on ${group.owner}, or ` +
-          `run "bascule move ${group.name} ${node}" first`,
-      );
-    }
+    const { group } = await servedHere(subject);
     const question = abandon
       ? `Volume ${volume} may be a mixture of two states. Allow ${group.name} to start on it?`
       : `OVERWRITE volume ${volume} with its state of ${

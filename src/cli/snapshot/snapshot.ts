@@ -10,15 +10,20 @@ import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { timeName } from "../../agent/snapshots/snapshots.ts";
 import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
-import { nameProblem } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";
-import type { SnapshotAction, SnapshotLabel } from "../../wire/snapshot_frames.ts";
-import { askAgent } from "../base/ask_agent.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
-import { inventoryOf, localSnapshot, type Subject, subjectOf, timeOf } from "./inventory.ts";
+import {
+  consistency,
+  inventoryOf,
+  localSnapshot,
+  type Subject,
+  subjectOf,
+  tell,
+  timeOf,
+} from "./inventory.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
@@ -147,21 +152,6 @@ function refuseAttached(subject: Subject, name: string): void {
 
 function deviceOf({ config, node, volume }: Subject, name: string): SnapshotDevice {
   return new SnapshotDevice(config, node, volume.name, name);
-}
-
-async function tell(
-  { config, volume }: Subject,
-  what: SnapshotAction,
-  name: string,
-): Promise<void> {
-  const problem = nameProblem(name);
-  if (problem !== null) throw new CommandError(problem, EXIT.usage);
-  const command = { type: "snapshot", volume: volume.name, what, name };
-  await askAgent(config.paths.runtime, "POST", "/v1/command", command);
-}
-
-function consistency({ frozen }: SnapshotLabel): string {
-  return frozen ? "frozen" : "crash-consistent";
 }
 
 function failed(what: string): (error: Error) => never {

@@ -9,10 +9,13 @@ import {
   type Reader,
   readTable,
   size,
+  table,
+  type TableReader,
 } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
+import { readBackup } from "./backup.ts";
 
 /** The smallest store, in bytes. */
 export const MIN_STORE = 2 ** 20;
@@ -35,20 +38,31 @@ const storeSize: Reader<number> = (value, problems) => {
   return fail(value, "the size of a snapshot store must be between 1MiB and 1TiB", problems);
 };
 
+/** The tables of a volume that require stores. */
+export function snapshotTables(
+  reader: TableReader,
+): Record<"section" | "backupTable", Field<TomlTable> | undefined> {
+  return {
+    section: reader.optional("snapshots", table),
+    backupTable: reader.optional("backup", table),
+  };
+}
+
 /** Returns no key for a volume without stores, so that its configuration hash is unchanged. */
 export function readSnapshots(
-  section: Field<TomlTable> | undefined,
+  { section, backupTable }: ReturnType<typeof snapshotTables>,
   replicas: readonly ReplicaConfig[],
   at: Place,
   problems: Problems,
-): Pick<VolumeConfig, "snapshots"> {
+): Pick<VolumeConfig, "snapshots" | "backup"> {
   const lacking = replicas.filter(({ store }) => store === undefined).map(({ node }) => node);
-  if (section === undefined && lacking.length === replicas.length) return {};
+  if (!section && !backupTable && lacking.length === replicas.length) return {};
   if (lacking.length > 0) {
     const fix = `add store = "/var/lib/bascule/NAME.store" for ${lacking.join(" and ")}`;
     problems.error(at, `snapshots need a store on every replica; ${fix}`);
   }
-  if (section === undefined) return { snapshots: DEFAULT_SNAPSHOTS };
+  const backup = backupTable && readBackup(backupTable.value, problems);
+  if (section === undefined) return { snapshots: DEFAULT_SNAPSHOTS, ...(backup && { backup }) };
   return readTable(section.value, problems, (reader) => {
     const hook = boundedCommand(HOOK_TIMEOUT, '["/usr/local/bin/quiesce"]');
     const bytes = reader.optional("size", storeSize);
@@ -65,7 +79,7 @@ export function readSnapshots(
       ...(before && { before: before.value }),
       ...(after && { after: after.value }),
     };
-    return { snapshots };
+    return { snapshots, ...(backup && { backup }) };
   });
 }
 

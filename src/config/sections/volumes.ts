@@ -27,7 +27,7 @@ import {
   text,
 } from "../syntax/schema.ts";
 import { readResync, SPLIT_BRAIN_POLICIES, verifyInterval } from "./resync.ts";
-import { readSnapshots } from "./snapshots.ts";
+import { readSnapshots, snapshotTables } from "./snapshots.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
 import { DEFAULT_DISK_TIMEOUT, type ReplicaConfig, type VolumeConfig } from "../types.ts";
@@ -122,7 +122,7 @@ function readVolume(
     const resync = readResync(reader.optional("resync", table)?.value, problems);
     const section = reader.section("replicas");
     const replicas = section === undefined ? undefined : readReplicas(section, context);
-    const snapshots = reader.optional("snapshots", table);
+    const snapshots = snapshotTables(reader);
     const declaration = {
       at: entry.at,
       replicaNodes: replicas?.nodes ?? [],

@@ -37,6 +37,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...configFindings(document),
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
+    ...volumes.flatMap(backupFindings),
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
@@ -95,6 +96,17 @@ function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
   return [
     ...(usedBytes > 0.8 * sizeBytes ? [found("snapshot-store-filling", name)] : []),
     ...(lastDrop === undefined ? [] : [found("snapshot-lost", name, lastDrop)]),
+  ];
+}
+
+/** The cause of a failure is left out, because it quotes the configured location. */
+function backupFindings({ name, backup }: VolumeStatus): Finding[] {
+  if (backup === undefined) return [];
+  const { failure, overdue, damaged } = backup;
+  return [
+    ...(failure === undefined ? [] : [found("backup-failed", name)]),
+    ...(overdue ? [found("backup-overdue", name)] : []),
+    ...(damaged.length === 0 ? [] : [found("backup-damaged", name, damaged.join(", "))]),
   ];
 }
 

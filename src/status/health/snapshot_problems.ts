@@ -1,4 +1,5 @@
 /** The problems of a volume's snapshots. */
+import { RESTORE_MARK } from "../../snapshot/names.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
 import { confirmed, manual, problem, remedy, restart, run } from "./problem.ts";
@@ -59,18 +60,28 @@ function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   return survey.reports("rollback-unfinished", name).slice(0, 1).map(({ node, detail }) => {
     const active = survey.groupOf(volume)?.owner ?? node;
+    const consequence = "The volume is a mixture of two states, so its group cannot be started";
+    if (detail.startsWith(RESTORE_MARK)) {
+      const id = detail.slice(RESTORE_MARK.length);
+      const restore = confirmed(active, "Restore", `bascule backup restore ${name} ${id}`);
+      return problem("rollback-unfinished", "volume", name, {
+        summary: `The restore of volume ${name} from backup ${id} has not finished`,
+        consequence,
+        remedies: [remedy("If the restore was interrupted, repeat it", restore)],
+      });
+    }
     const command = `bascule snapshot rollback ${name} ${detail}`;
     return problem("rollback-unfinished", "volume", name, {
       summary: `The rollback of volume ${name} to snapshot ${detail} has not finished`,
-      consequence: "The volume is a mixture of two states, so its group cannot be started",
+      consequence,
       remedies: [
         remedy(
           "If the rollback was interrupted, repeat it",
           confirmed(active, "Roll back", command),
         ),
         remedy(
-          "If neither node has a usable snapshot, use a backup",
-          manual(active, "Restore the volume from a backup"),
+          "If neither node has a usable snapshot, use an image of the volume",
+          manual(active, "Write the image to the volume"),
           confirmed(active, "Abandon the rollback", `${command} --abandon`),
         ),
       ],

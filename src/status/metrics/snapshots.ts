@@ -1,5 +1,6 @@
 /** The metrics of the snapshot stores on the scraped node. */
 import type { SnapshotsReport } from "../../volume/layer_types.ts";
+import type { BackupStatus } from "../backup_status.ts";
 import { counter, gauge, type Metrics, type Scope } from "./metric.ts";
 
 const STORES: Scope<SnapshotsReport> = {
@@ -8,7 +9,13 @@ const STORES: Scope<SnapshotsReport> = {
     volumes.flatMap(({ name, store }) => store ? [[[name], store] as const] : []),
 };
 
-/** The metrics of snapshots. A volume without a store has none. */
+const BACKUPS: Scope<BackupStatus> = {
+  labels: ["volume"],
+  items: ({ volumes }) =>
+    volumes.flatMap(({ name, backup }) => backup ? [[[name], backup] as const] : []),
+};
+
+/** The metrics of snapshots and backups. A volume without a store has none. */
 export const SNAPSHOT_METRICS: Metrics = {
   snapshots: gauge(STORES, "Number of snapshots.", ({ snapshots }) => snapshots.length),
   snapshots_dropped_total: counter(
@@ -30,5 +37,10 @@ export const SNAPSHOT_METRICS: Metrics = {
     STORES,
     "Bytes of the snapshot store that are in use.",
     ({ usedBytes }) => usedBytes,
+  ),
+  backup_newest_timestamp_seconds: gauge(
+    BACKUPS,
+    "Time of the newest backup, or 0 if none is known.",
+    ({ newestAt }) => (newestAt ?? 0) / 1000,
   ),
 };

@@ -14,7 +14,13 @@ import {
   waitForCommits,
 } from "./database.ts";
 
-const WITH_STORES: Plan = { ...PLAN, memoryMiB: 768, spareDisk: true, store: "/dev/vdd" };
+const WITH_STORES: Plan = {
+  ...PLAN,
+  memoryMiB: 768,
+  spareDisk: true,
+  store: "/dev/vdd",
+  tables: '[volumes.data.backup]\nto = "/vault"',
+};
 
 /** Checks the file system on a device, and starts a second server on a copy of its files. */
 async function checkImage(guest: Guest, device: string, rows: readonly { id: string }[]) {
@@ -84,6 +90,26 @@ async function recoverTable(lab: Lab): Promise<void> {
   await lab.compareReplicas();
 }
 
+async function backUpAndRestore(lab: Lab): Promise<void> {
+  await waitForCommits(lab);
+  const owner = await lab.owner();
+  const heir = lab.other(owner);
+  await heir.must("mkdir /vault && mount -t tmpfs none /vault && bascule backup run data");
+  await owner.powerCut();
+  await waitForCommits(lab);
+  const rows = await committed(lab);
+  assert.doesNotMatch(await heir.must("bascule backup run data"), /read 128 MiB/);
+  owner.powerOn();
+  await lab.waitInSync();
+  await lab.witness.must(`${PSQL} -c 'drop table rows'`);
+  await heir.must("bascule stop web && bascule backup restore data 2 --yes");
+  await checkImage(heir, "/run/bascule/data.dev", rows);
+  await lab.witness.must(": >/run/rows");
+  await heir.must("bascule start web");
+  await waitForCommits(lab);
+  await lab.compareReplicas();
+}
+
 /** The trials of snapshots. */
 export const SNAPSHOTS: readonly Trial[] = [{
   name: "snapshot",
@@ -101,4 +127,9 @@ export const SNAPSHOTS: readonly Trial[] = [{
   about: "a rollback recovers a dropped table",
   plan: WITH_STORES,
   play: recoverTable,
+}, {
+  name: "backup",
+  about: "an incremental backup after a failover is restored, passes all checks and has all rows",
+  plan: WITH_STORES,
+  play: backUpAndRestore,
 }];

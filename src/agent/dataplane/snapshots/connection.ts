@@ -17,6 +17,7 @@ import {
 import { Slab } from "../../../os/memory.ts";
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
 import type { SnapshotLayer } from "../../../snapshot/layer.ts";
+import { changeReplies } from "./changes.ts";
 import type { PlaneParts } from "./store_io.ts";
 
 /** The longest read. The memory for it is used only as far as the client's requests reach. */
@@ -117,6 +118,12 @@ export class SnapshotConnection implements NbdSink {
   #serve(): void {
     const current = this.#current!;
     const { type, offset, length } = current.request;
+    if (type === NBD_CMD.BLOCK_STATUS && current.error === NBD_ERROR.OK) {
+      this.#output.push(...changeReplies(this.#layer, this.#session.negotiated!, current.request));
+      if (this.#output.length === 0) return this.#reply();
+      this.#current = null;
+      return this.#advance();
+    }
     if (type !== NBD_CMD.READ || current.error !== NBD_ERROR.OK || length === 0) {
       return this.#reply();
     }

@@ -5,6 +5,7 @@ import { closeQuietly } from "../../../os/libc.ts";
 import { listenUnix } from "../../../os/net/sockets.ts";
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
 import { SnapshotLayer } from "../../../snapshot/layer.ts";
+import { BACKUP, CHANGED_CONTEXT } from "../../../snapshot/names.ts";
 import type { VolumeIo } from "../../../volume/types.ts";
 import type { openVolume } from "../../../volume/volume.ts";
 import type { WorkerInit } from "../control/messages.ts";
@@ -13,6 +14,7 @@ import { MAX_READ, SnapshotConnection } from "./connection.ts";
 import { type PlaneParts, StoreFile } from "./store_io.ts";
 
 const MAX_CLIENTS = 16;
+const MAX_CONTEXTS = 4;
 
 const READ_ONLY = {
   readOnly: true,
@@ -27,7 +29,6 @@ const READ_ONLY = {
   minimumBlock: 1,
   preferredBlock: CHUNK_BYTES,
   maximumPayload: MAX_READ,
-  contexts: [],
 } as const;
 
 /** Serves the snapshots of one replica, in any role and without a lease. */
@@ -76,8 +77,11 @@ export class SnapshotService implements ExportTable {
   }
 
   list(): NbdExport[] {
-    return this.#layer!.snapshots.map(({ id, name, size }) => (
-      { ...READ_ONLY, name: `${this.#init.volume}@${name}`, description: id, size }
+    const { snapshots } = this.#layer!;
+    const contexts = snapshots.filter(({ kind }) => kind === BACKUP).slice(-MAX_CONTEXTS)
+      .map(({ id }) => CHANGED_CONTEXT + id);
+    return snapshots.map(({ id, name, size }) => (
+      { ...READ_ONLY, name: `${this.#init.volume}@${name}`, description: id, size, contexts }
     ));
   }
 

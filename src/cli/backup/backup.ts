@@ -1,0 +1,144 @@
+/**
+ * The commands `bascule backup run`, `list`, `verify`, `restore` and `receive`.
+ *
+ * @module
+ */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { integer, string } from "@optique/core/valueparser";
+import { path } from "@optique/run/valueparser";
+import { updateBackupRecord } from "../../agent/snapshots/backup_record.ts";
+import { receive } from "../../backup/receiver.ts";
+import type { Repository } from "../../backup/repository.ts";
+import { restorable } from "../../backup/transfer.ts";
+import { count, formatBytes } from "../../status/amounts.ts";
+import { type Command, defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { volumeName } from "../base/names.ts";
+import { openConfig } from "../base/options.ts";
+import { formatTable, printLine } from "../base/output.ts";
+import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
+import { type PlaceOptions, settingsOf, withRepository } from "./place.ts";
+import { restoreToFile, restoreToVolume } from "./restore.ts";
+import { runBackup } from "./run.ts";
+
+const volume = argument(volumeName, { description: message`The name of the volume.` });
+const from = optional(option("--from", string({ metavar: "LOCATION" }), {
+  description: message`Use this repository instead of the one in the configuration file.`,
+}));
+
+/** The members of the command `backup`. */
+export const backupCommands: readonly Command[] = [
+  defineCommand(
+    "run",
+    message`Take a snapshot, copy it from this node to the repository, and delete expired backups.`,
+    object({
+      volume,
+      full: option("--full", {
+        description: message`Read the whole volume, not only its changes.`,
+      }),
+      ifDue: option("--if-due", {
+        description: message`Follow the configured schedule, as the agent does.`,
+      }),
+    }),
+    (options) => {
+      const [subject, settings] = [subjectOf(options), settingsOf(options)];
+      return withRepository(
+        options,
+        "write",
+        (repository) => runBackup(subject, settings, repository, options),
+      );
+    },
+  ),
+  defineCommand(
+    "list",
+    message`List the backups of a volume.`,
+    object({
+      volume,
+      from,
+      json: option("--json", { description: message`Print the result as JSON.` }),
+    }),
+    (options) => withRepository(options, "list", (repository) => list(repository, options.json)),
+  ),
+  defineCommand(
+    "verify",
+    message`Read all backups of a volume and check their checksums.`,
+    object({ volume, from }),
+    (options) => withRepository(options, "repair", (repository) => verify(repository, options)),
+  ),
+  defineCommand(
+    "restore",
+    message`Write a backup to the volume of a stopped group, or to a file.`,
+    object({
+      volume,
+      id: argument(integer({ metavar: "ID", min: 1 }), {
+        description: message`The number of the backup.`,
+      }),
+      from,
+      to: optional(option("--to", path({ metavar: "FILE" }), {
+        description: message`Create this image file, and leave the volume unchanged.`,
+      })),
+      yes: option("--yes", { description: message`Do not ask for confirmation.` }),
+    }),
+    (options) =>
+      withRepository(options, "read", async (repository) => {
+        const { volume, id, to } = options;
+        const manifest = await restorable(repository, id);
+        if (to !== undefined) await restoreToFile(repository, manifest, to);
+        else await restoreToVolume(repository, manifest, subjectOf(options), options);
+        printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
+      }),
+  ),
+  defineCommand(
+    "receive",
+    message`Serve a repository on standard input and output. The other backup commands run this through ssh.`,
+    object({
+      directory: argument(path({ metavar: "DIR" }), {
+        description: message`The directory of the repository.`,
+      }),
+    }),
+    async ({ directory }) => {
+      await receive(directory, Deno.stdin.readable, Deno.stdout.writable).catch((error) => {
+        throw new CommandError(error.message);
+      });
+      return EXIT.done;
+    },
+  ),
+];
+
+async function list(repository: Repository, json: boolean): Promise<void> {
+  const backups = await repository.list();
+  if (json) {
+    return printLine(JSON.stringify(backups.map(({ id, head }) => ({ id, ...head })), null, 2));
+  }
+  const rows = backups.map(({ id, head }) =>
+    head === null ? [String(id), "(damaged)", "-", "-"] : [
+      String(id),
+      timeOf(head.snapshot),
+      formatBytes(head.snapshot.size),
+      consistency(head.snapshot),
+    ]
+  );
+  for (const line of formatTable(["ID", "CREATED", "SIZE", "CONSISTENCY"], rows)) printLine(line);
+}
+
+async function verify(repository: Repository, options: PlaceOptions): Promise<void> {
+  const { volume, from } = options;
+  const { backups, objects, damaged } = await repository.verify();
+  if (from === undefined) {
+    await updateBackupRecord(openConfig(options).paths.state, volume, {
+      verifiedAt: Date.now(),
+      damaged,
+    });
+  }
+  printLine(
+    `volume ${volume}: checked ${count(backups, "backup")} with ${count(objects, "object")}`,
+  );
+  if (damaged.length === 0) return printLine("All backups are intact.");
+  throw new CommandError(
+    `these backups are damaged: ${damaged.join(", ")}. The next backup replaces the damaged data ` +
+      "that the volume still has",
+  );
+}
