@@ -71,9 +71,8 @@ export class Requests {
       const refusal = overwrites ? await againstRollback(state, volumes, volume) : null;
       return refusal ?? volumes.snapshots.command(command);
     }
-    if (command.type === "start") {
-      return againstStart(state, volumes, command.group) ?? this.#askCore(command);
-    }
+    const unfinished = command.type === "start" && againstStart(state, volumes, command.group);
+    if (unfinished) return unfinished;
     if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;
