@@ -16,7 +16,7 @@ import {
   tablePages,
 } from "./format.ts";
 import type { SlotTable } from "./slot_table.ts";
-import type { Done, StoreIo } from "./types.ts";
+import { type Done, SCRATCH_AT, type StoreIo } from "./types.ts";
 
 /** Starts something, and calls `next` when it has finished. */
 export type Step = (next: () => void) => void;
@@ -137,7 +137,7 @@ export class Medium {
 
   /** Returns to the event loop during a long computation, by means of the cheapest operation. */
   pause(): Step {
-    return this.#read(0, PAGE_BYTES, 0);
+    return this.#read(0, PAGE_BYTES, SCRATCH_AT);
   }
 
   *#pieces({ slots }: SlotTable): Generator<[page: number, bytes: Uint8Array]> {

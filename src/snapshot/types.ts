@@ -1,14 +1,16 @@
 /** The interface through which the snapshot layer acts. */
 import type { BufferHandle } from "../volume/types.ts";
 import type { SnapshotMessage } from "../wire/snapshot_frames.ts";
-import { CHUNK_BYTES } from "./format.ts";
+import { CHUNK_BYTES, PAGE_BYTES } from "./format.ts";
 
 /** The most chunks that are copied together. They use the start of {@linkcode StoreIo.memory}. */
 export const BATCH_CHUNKS = 128;
-/** The most chunks that are read from snapshots at once. They use the rest of the memory. */
+/** The most chunks that are read from snapshots at once. Their memory comes next. */
 export const READ_CHUNKS = 16;
+/** The last page of the memory receives data that nobody uses. */
+export const SCRATCH_AT = (BATCH_CHUNKS + READ_CHUNKS) * CHUNK_BYTES;
 /** The size of {@linkcode StoreIo.memory}. */
-export const MEMORY_BYTES = (BATCH_CHUNKS + READ_CHUNKS) * CHUNK_BYTES;
+export const MEMORY_BYTES = SCRATCH_AT + PAGE_BYTES;
 
 /** Receives the errno of an operation, or 0. It is never called before the operation has returned. */
 export type Done = (errno: number) => void;

@@ -47,13 +47,10 @@ Deno.test("wherever the Primary dies, a mixture is marked and the survivor can f
   let mixtures = 0;
   for (let steps = 0; steps < 80; steps++) {
     const story = changed(16, steps);
-    const { world, pair } = story;
+    const { pair } = story;
     const states = [imageOf(story, 1), story.sites[0].images.get("one")!];
     story.order(0, { what: "rollback", name: "one", undo: true });
-    for (let step = 0; step < steps; step++) {
-      for (const index of [0, 1]) world.deliver(index);
-      if (world.pending.length > 0) world.perform(world.random.below(world.pending.length));
-    }
+    shuffle(story, steps);
     const text = (image: Map<number, number>) => [...image].sort().join();
     if (!states.map(text).includes(text(imageOf(story, 1)))) {
       mixtures++;
@@ -81,6 +78,24 @@ Deno.test("a rollback excludes other writers, and stays marked after its store h
   story.order(0, { what: "abandon" });
   story.pair.settle(100);
   assert.deepEqual(marks(story), [undefined, undefined]);
+});
+
+function shuffle({ world }: Story, steps: number): void {
+  for (let step = 0; step < steps; step++) {
+    for (const index of [0, 1]) world.deliver(index);
+    if (world.pending.length > 0) world.perform(world.random.below(world.pending.length));
+  }
+}
+
+Deno.test("a rollback does not damage a chunk that is being preserved", () => {
+  for (let seed = 0; seed < 12; seed++) {
+    const story = changed(16, seed);
+    story.begin(0);
+    story.order(0, { what: "rollback", name: "one", undo: true });
+    shuffle(story, 30);
+    story.pair.settle(100);
+    story.check(0, "one", 0);
+  }
 });
 
 Deno.test("the schedule counts both replicas, and ignores manual snapshots and wrong clocks", () => {
