@@ -45,6 +45,7 @@ import { selfFence, SelfFences } from "./fencing/self_fences.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
+import { againstPromotion } from "./volumes/rollback_guard.ts";
 import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore, VoterStoreOpening } from "./state/voter_store.ts";
 import { WatchdogKeeper } from "./fencing/watchdog.ts";
@@ -429,14 +430,12 @@ export class Agent {
   }
 
   #promote(volume: string, record: GroupRecord): Promise<void> {
-    const lineage = lineageOf(this.#shell.state, record);
     const entry = record.volumes[volume];
-    if (entry === undefined) {
-      return Promise.reject(
-        new Error(`volume ${volume} is missing from the group's cluster state`),
-      );
-    }
-    return this.#volumes.promote(volume, record, lineage, entry);
+    const refusal = entry === undefined
+      ? `volume ${volume} is missing from the group's cluster state`
+      : againstPromotion(this.#volumes, volume, record);
+    if (refusal !== null) return Promise.reject(new Error(refusal));
+    return this.#volumes.promote(volume, record, lineageOf(this.#shell.state, record), entry!);
   }
 
   #note(level: Note["level"], rule: Rule, text: string): void {

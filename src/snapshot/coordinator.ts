@@ -88,8 +88,8 @@ export class Coordinator {
   /** A replica that receives the Primary's data also takes over its mark of a rollback. */
   review(): void {
     const { port } = this.#keeper;
-    if (this.peer === null || port.followedSession() === 0) return;
-    const { rollback } = this.peer;
+    if (port.followedSession() === 0) return;
+    const rollback = this.peer?.rollback;
     if (rollback !== port.rollback()) port.setRollback(rollback, () => this.#keeper.changed());
   }
 

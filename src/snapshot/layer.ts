@@ -145,6 +145,7 @@ export class SnapshotLayer implements Volume {
   }
 
   order(order: VolumeOrder): void {
+    if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
     if (order.type !== "snapshot") return this.#volume.order(order);
     const { id } = order;
     const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });

@@ -79,9 +79,17 @@ export class Rollback {
   /** Marks the volume for a client that restores a backup, even if no store works. */
   beginRestore(backup: string, done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
-    const mark = () => this.#coordinator.mark(RESTORE_MARK + backup, () => done(null));
-    if (this.#keeper.port.rollback() === undefined) this.#keepPresent("before-restore", mark);
-    else mark();
+    const isIntact = this.#keeper.port.rollback() === undefined;
+    // The mark comes first, because the group could be started while the snapshot is taken.
+    this.#coordinator.mark(RESTORE_MARK + backup, () => {
+      if (!isIntact) return done(null);
+      this.#answered.push(() => this.#keepPresent("before-restore", () => done(null)));
+    });
+  }
+
+  /** Ends a running rollback, which must not continue after the next promotion. */
+  interrupt(): void {
+    if (this.#run !== null) this.#end(this.#run, "the group was started or moved");
   }
 
   /** Accepts the volume as an unfinished rollback has left it. */
@@ -126,6 +134,7 @@ export class Rollback {
     yield* this.#preparing(run, undo && port.rollback() === undefined);
     if (run.problem !== null) return this.#end(run, run.problem);
     yield (next) => this.#coordinator.mark(name, next);
+    if (run.problem !== null) return;
     port.note("info", "rollback", `rolling back to snapshot ${name}`);
     run.waiter!(null);
     run.waiter = null;
@@ -135,6 +144,7 @@ export class Rollback {
         yield chunks.splice(0, CHUNKS_AT_ONCE).map((chunk) => this.#copy(run, chunk));
       }
     }
+    if (run.problem !== null) return this.#end(run, run.problem);
     yield (next) => this.#submit(run, RequestKind.Flush, 0, 0, -1, next);
     if (run.snapshot.state !== "ready") run.problem ??= "the snapshot is gone";
     if (run.problem === null) yield (next) => this.#coordinator.mark(undefined, next);
@@ -153,6 +163,7 @@ export class Rollback {
       needed += chunks.filter(isUnsaved).length;
       yield store.medium.pause();
     }
+    if (run.problem !== null) return;
     const missing = (needed + store.table.used - store.table.slots) * CHUNK_BYTES;
     if (missing > 0) {
       run.problem =
@@ -161,7 +172,7 @@ export class Rollback {
     } else if (undo) {
       yield (next) =>
         this.#keepPresent("before-rollback", (problem) => {
-          run.problem = problem;
+          run.problem ??= problem;
           next();
         });
     }
@@ -180,7 +191,7 @@ export class Rollback {
     const length = Math.min(CHUNK_BYTES, size - offset);
     return (next) =>
       this.#keeper.reader.read(id, chunk, (data) => {
-        if (data === null) {
+        if (data === null || run.problem !== null) {
           run.problem ??= "the snapshot cannot be read";
           return next();
         }
@@ -210,7 +221,10 @@ export class Rollback {
     this.#request(id, kind, offset, length, false, buffer, 0);
   }
 
-  #end({ waiter, snapshot }: Run, problem: string | null): void {
+  #end(run: Run, problem: string | null): void {
+    if (run !== this.#run) return;
+    run.problem = problem;
+    const { waiter, snapshot } = run;
     const { port } = this.#keeper;
     const what = `the rollback to snapshot ${snapshot.label.name}`;
     this.#run = null;

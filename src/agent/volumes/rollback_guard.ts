@@ -1,4 +1,5 @@
 /** Keeps a rollback and the users of a volume apart. */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { GroupConfig } from "../../config/types.ts";
@@ -40,6 +41,20 @@ export function againstStart(state: ClusterState, volumes: Volumes, name: string
   if (unfinished === undefined) return null;
   return `group ${name} was not started, because the rollback or restore of volume ` +
     `${unfinished} has not finished. "bascule health" shows how to finish it`;
+}
+
+/**
+ * Why a volume must not be promoted under this record, or null. A node that has not yet heard of a
+ * rollback accepts `start`, so the replica itself has to keep the services off its data.
+ */
+export function againstPromotion(
+  volumes: Volumes,
+  volume: string,
+  { stopped, bare }: GroupRecord,
+): string | null {
+  if (stopped || bare || volumes.report(volume)?.store?.rollback === undefined) return null;
+  return `the rollback or restore of volume ${volume} has not finished. Run "bascule stop" and ` +
+    '"bascule cleanup" for the group, and then repeat the rollback or restore';
 }
 
 function volumesOf({ resources }: GroupConfig): string[] {

@@ -20,6 +20,8 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   // Snapshots depend on the unchanged parts of the disk, so they are void if those may differ.
   const isTracked = context.io.layer !== undefined && init.changed === undefined && !init.cacheLost;
   const store = isTracked ? found.store : undefined;
+  // Only the layer can remove the mark. It must not block the group when a store is added again.
+  const rollback = context.io.layer && found.rollback;
   // Without a peer, too: the one that the last run had may be configured again.
   for (const extent of metadata.logExtents) {
     const first = extent * EXTENT_BLOCKS;
@@ -39,7 +41,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       const { bootId, node, watch } = init;
       const begun = { clean: false, bootId, node, watch, store, logFrom: log.logFrom, untracked };
       superblock.update(
-        { ...begun, ...storage, ...changeFound(context), growing: undefined },
+        { ...begun, ...storage, ...changeFound(context), rollback, growing: undefined },
         () => {
           context.note("info", "open", `opened the replica on ${node}`, {
             clean: found.clean,
