@@ -73,6 +73,11 @@ export class Medium {
     );
   }
 
+  /** Waits until the file or device has been opened. */
+  opened(): Step {
+    return this.#step((done) => this.#io.whenOpened(done), this.#failing("opening"));
+  }
+
   /** Reads a slot into a buffer. */
   readSlot({ slots }: SlotTable, slot: number, buffer: number): Step {
     return this.#read(slotOffset(slots, slot), CHUNK_BYTES, buffer * CHUNK_BYTES);

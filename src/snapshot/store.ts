@@ -106,10 +106,8 @@ export class Store {
 
   /** Begins to read the store. The volume must be open. */
   open(): void {
-    const { io, port } = this.#host;
-    this.#blocksAll = port.token() !== undefined;
-    if (io.unusable !== null) this.fail(io.unusable);
-    else this.medium.run(this.#opening());
+    this.#blocksAll = this.#host.port.token() !== undefined;
+    this.medium.run(this.#opening());
   }
 
   /** The first chunk in a range of bytes that must not be overwritten yet, or -1. */
@@ -188,6 +186,8 @@ export class Store {
 
   *#opening(): Steps {
     const { io, port, volume } = this.#host;
+    yield this.medium.opened();
+    if (io.unusable !== null) return this.fail(io.unusable);
     const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
     // Anything else may be somebody's data, and is never overwritten.
     if (header?.volume !== volume) {

@@ -28,6 +28,8 @@ export interface StoreIo {
   readonly unusable: string | null;
   /** The layer has its own memory, because waiting writes may hold all buffers of the clients. */
   readonly memory: Uint8Array;
+  /** Calls `done`, possibly at once, when `bytes` and `unusable` are known. */
+  whenOpened(done: Done): void;
   /** Reads from the volume's disk. */
   readData(offset: number, length: number, at: number, done: Done): void;
   /** Reads from the store. */

@@ -82,6 +82,7 @@ export class FakeStore {
         });
       },
       flush: (done) => submit(done, () => this.#unflushed = []),
+      whenOpened: (done) => submit(done, () => {}),
       reject: () => {},
       retain: (buffer) => {
         const handle = 1e9 + ++this.#counter;

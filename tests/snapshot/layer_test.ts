@@ -66,6 +66,19 @@ for (const index of [0, 1]) {
   });
 }
 
+Deno.test("a replica whose store never opens takes over and serves", () => {
+  const story = new Story();
+  const { pair, world } = story;
+  story.snapshot("one");
+  story.restartSecondary(() => story.sites[1].store.hangs = true);
+  pair.fail(0, true);
+  pair.take(1);
+  pair.settle(100);
+  const write = world.request(1, RequestKind.Write, 0);
+  pair.settle(1100);
+  assert.deepEqual([write.answered, pair.superblock(1).store], [0, undefined]);
+});
+
 Deno.test("a write bypasses a failed store only after the token is gone", () => {
   const story = new Story();
   story.write(1);

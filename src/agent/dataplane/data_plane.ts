@@ -193,6 +193,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     switch (message.type) {
       case "wake":
         return;
+      case "store":
+        return this.#snapshots?.store.opened(message.store);
       case "listen":
         return this.#exports.listen(message.fd);
       case "exports":

@@ -206,12 +206,11 @@ function openProblem(path: string, errno: number, direct: boolean): string {
   return `cannot open ${path}: ${errnoText(errno)}`;
 }
 
-/** Takes the lock of an open disk, or throws after so many further attempts. */
-export function lock(fd: number, path: string, attempts = LOCK_TRIES): void {
+function lock(fd: number, path: string): void {
   for (let tries = 0; libc.flock(fd, LOCK_EXCLUSIVE_NOW) < 0; tries++) {
     const errno = lastErrno();
     if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) throw new OsError("flock", errno, path);
-    if (tries >= attempts) {
+    if (tries >= LOCK_TRIES) {
       throw new DiskError(
         `${path} is in use by another process or another volume. Find the process with ` +
           `"fuser ${path}" and stop it, or give each volume its own disk. If no process is ` +

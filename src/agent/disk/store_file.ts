@@ -1,37 +1,14 @@
-/** Creates and opens the file or block device of a snapshot store. */
+/** Creates the file or block device of a snapshot store. */
 import { dirname } from "node:path";
 import { MIN_STORE } from "../../config/sections/snapshots.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { diskSize, openDisk, syncDirectory } from "../../os/disk/files.ts";
-import { ERRNO, errnoText } from "../../os/errno.ts";
-import { lastErrno, libc, OsError } from "../../os/libc.ts";
+import { syncDirectory } from "../../os/disk/files.ts";
+import { errnoText } from "../../os/errno.ts";
+import { lastErrno, libc } from "../../os/libc.ts";
 import { emptyStore, findHeader, TABLE_OFFSET } from "../../snapshot/format.ts";
-import { type Disk, DiskError, lock, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
+import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt } from "./disk_content.ts";
 import { makeIfMissing } from "./volume_create.ts";
-
-/** The volume waits for these attempts, so there are fewer than for its own disk. */
-const LOCK_TRIES = 6;
-
-/** Opens and locks a store without reading it. Throws an error that explains why it cannot. */
-export function openStore(path: string): { readonly fd: number; readonly bytes: number } {
-  let fd: number;
-  try {
-    fd = openDisk(path, { direct: true, exclusive: true });
-  } catch (error) {
-    if (!(error instanceof OsError)) throw error;
-    if (error.errno === ERRNO.ENOENT) throw new DiskError(`${path} does not exist`);
-    if (error.errno !== ERRNO.EINVAL) throw error;
-    fd = openDisk(path, { exclusive: true });
-  }
-  try {
-    lock(fd, path, LOCK_TRIES);
-    return { fd, bytes: diskSize(fd, path) };
-  } catch (error) {
-    releaseDisk(fd);
-    throw error;
-  }
-}
 
 /**
  * Creates an empty store and returns its size. Without `force`, an existing store of the volume is

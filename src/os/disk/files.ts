@@ -80,10 +80,13 @@ export interface OpenDiskOptions {
 
 /** Open a file or block device for the I/O engine. Never creates one. Throws an OsError. */
 export function openDisk(path: string, options: OpenDiskOptions = {}): number {
-  const access = options.readOnly === true ? O_RDONLY : O_RDWR;
-  const flags = access | O_CLOEXEC | (options.direct === true ? O_DIRECT : 0) |
-    (options.exclusive === true ? O_EXCL : 0);
-  return check(libc.open(cString(path), flags, 0), "open", path);
+  return check(libc.open(cString(path), openFlags(options), 0), "open", path);
+}
+
+/** The flags of open(2) for these options. */
+export function openFlags({ readOnly, direct, exclusive }: OpenDiskOptions): number {
+  return (readOnly ? O_RDONLY : O_RDWR) | O_CLOEXEC | (direct ? O_DIRECT : 0) |
+    (exclusive ? O_EXCL : 0);
 }
 
 /** Close what {@link openDisk} opened, unless an engine has closed it. */

@@ -28,6 +28,7 @@ import {
 } from "../../../config/types.ts";
 import type { NbdExport } from "../../../nbd/mod.ts";
 import { boottimeMs } from "../../../os/clock.ts";
+import { closeAside, openAside } from "../../../os/disk/open_aside.ts";
 import type { EngineName } from "../../../os/io/engine.ts";
 import { closeQuietly } from "../../../os/libc.ts";
 import { every } from "../../../os/process/periodic.ts";
@@ -65,6 +66,8 @@ const LOOK = 1000;
 const VACATE_PATIENCE = 2000;
 /** A Worker that has not ended so long after it was told to is left alone, in milliseconds. */
 const CLOSE_PATIENCE = 10_000;
+/** The kernel may still hold the snapshot store for an agent that was killed. */
+const STORE_RETRIES = 100;
 
 /**
  * One volume's Worker, seen from the main thread. The callbacks may be set at any time before the
@@ -102,6 +105,8 @@ export class VolumeWorker {
   /** Another node could go on with the volume. */
   #replaceable = false;
   #over = false;
+  #isClosing = false;
+  readonly #store: string | undefined;
   #vacated = () => {};
 
   /** Starts the Worker; whatever goes wrong in it comes by `onFatal`. */
@@ -115,6 +120,7 @@ export class VolumeWorker {
     );
     this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
+    this.#store = init.store;
     const hear = (message: WorkerMessage) => this.#message(message);
     this.#abandon = options.threads?.start(init, hear) ??
       startOwnThread(init, hear, options.moduleUrl);
@@ -195,6 +201,7 @@ export class VolumeWorker {
    */
   async close(): Promise<void> {
     if (this.#over) return;
+    this.#isClosing = true;
     this.#pipe.send({ type: "end" });
     const timer = setTimeout(
       () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
@@ -204,6 +211,13 @@ export class VolumeWorker {
     clearTimeout(timer);
   }
 
+  /** The Worker does not open the store itself, because it must serve even if that never returns. */
+  async #passStore(path: string): Promise<void> {
+    const store = await openAside(path, STORE_RETRIES);
+    if (!this.#over && !this.#isClosing) this.#pipe.send({ type: "store", store });
+    else if ("fd" in store) await closeAside(store.fd);
+  }
+
   #message(message: WorkerMessage): void {
     if (message.type === "pass") return this.onPass(message.client);
     if (message.type === "tls") return this.onTls(message.fd, message.plain);
@@ -211,6 +225,7 @@ export class VolumeWorker {
     switch (message.type) {
       case "ready":
         this.ready = message.ready;
+        if (this.#store !== undefined) void this.#passStore(this.#store);
         return this.onReady(message.ready);
       case "report": {
         const { role, peers } = message.report;

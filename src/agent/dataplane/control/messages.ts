@@ -18,6 +18,7 @@ import type {
   VerifySettings,
 } from "../../../config/types.ts";
 import type { HeaderStyle, NbdExport } from "../../../nbd/mod.ts";
+import type { OpenedDisk } from "../../../os/disk/open_aside.ts";
 import type { EngineName } from "../../../os/io/engine.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
@@ -126,6 +127,8 @@ export interface PassedClient {
 export type WorkerOrder =
   | { readonly type: "order"; readonly order: VolumeOrder }
   | { readonly type: "wake" }
+  /** The snapshot store, which the Worker closes. */
+  | { readonly type: "store"; readonly store: OpenedDisk }
   /** A listening socket that several volumes share; the Worker closes it. */
   | { readonly type: "listen"; readonly fd: number }
   /** The cluster's keys, in hex by id. The removal of a key ends the links. */

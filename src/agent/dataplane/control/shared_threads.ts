@@ -36,7 +36,10 @@ interface Host {
 
 /** Returns the threads that the volumes of a node share, or undefined if each gets its own. */
 export function threadsFor(volumes: readonly VolumeConfig[]): SharedThreads | undefined {
-  const names = volumes.filter(({ ownThread }) => !ownThread).map(({ name }) => name);
+  // A snapshot store is a further disk, whose faults must not reach other volumes.
+  const names = volumes.filter(({ ownThread, snapshots }) => !ownThread && !snapshots).map((
+    { name },
+  ) => name);
   const count = Math.min(navigator.hardwareConcurrency, MOST_THREADS);
   if (names.length <= Math.max(count, FEW_VOLUMES) || !canShareThreads()) return undefined;
   return new SharedThreads(names, count);

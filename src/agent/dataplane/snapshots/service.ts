@@ -35,7 +35,7 @@ const READ_ONLY = {
 export class SnapshotService implements ExportTable {
   readonly #init: WorkerInit;
   readonly #plane: PlaneParts & VolumeIo;
-  readonly #store: StoreFile;
+  readonly store: StoreFile;
   readonly #clients = new Set<SnapshotConnection>();
   #layer: SnapshotLayer | null = null;
   #listener = -1;
@@ -54,7 +54,7 @@ export class SnapshotService implements ExportTable {
   private constructor(init: WorkerInit, plane: PlaneParts & VolumeIo, store: StoreFile) {
     this.#init = init;
     this.#plane = plane;
-    this.#store = store;
+    this.store = store;
   }
 
   /** See `SnapshotLayer.isWaiting`. */
@@ -65,7 +65,7 @@ export class SnapshotService implements ExportTable {
   /** Returns a function that opens the volume like `open`, but inside the snapshot layer. */
   around(open: typeof openVolume): typeof openVolume {
     return (io, init, metadata) => {
-      this.#layer = new SnapshotLayer(io, this.#store, init, (io) => open(io, init, metadata));
+      this.#layer = new SnapshotLayer(io, this.store, init, (io) => open(io, init, metadata));
       try {
         this.#listener = listenUnix(snapshotSocket(this.#init.runtime, init.name));
         this.#accept();
@@ -94,7 +94,7 @@ export class SnapshotService implements ExportTable {
     this.#stopListening();
     for (const client of this.#clients) client.close();
     this.#layer?.close();
-    this.#store.close();
+    this.store.close();
   }
 
   #accept(): void {

@@ -1,12 +1,12 @@
 /** Carries out the operations of the snapshot layer, without ever waiting for the store. */
 import { randomBytes } from "node:crypto";
+import type { OpenedDisk } from "../../../os/disk/open_aside.ts";
 import { ERRNO } from "../../../os/errno.ts";
 import type { Engine } from "../../../os/io/engine.ts";
 import { Slab } from "../../../os/memory.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../../snapshot/types.ts";
 import { SNAPSHOTS_SINCE } from "../../../wire/link_versions.ts";
 import type { SnapshotMessage } from "../../../wire/snapshot_frames.ts";
-import { openStore } from "../../disk/store_file.ts";
 import type { WorkerInit } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { Operations } from "../memory/operations.ts";
@@ -28,7 +28,7 @@ export interface PlaneParts {
 /** The open store of one replica. */
 export class StoreFile implements StoreIo {
   readonly beforeResync: boolean;
-  readonly bytes: number = 0;
+  bytes = 0;
   unusable: string | null = null;
   readonly #slab = Slab.allocate(MEMORY_BYTES);
   readonly memory = this.#slab.bytes;
@@ -40,20 +40,28 @@ export class StoreFile implements StoreIo {
   #atStore = 0;
   readonly #queue: (() => void)[] = [];
   #isClosed = false;
+  #onOpened: Done | undefined;
 
-  /** A store that cannot be opened is reported as `unusable`. */
   constructor(init: WorkerInit, plane: PlaneParts, links: Replication, dataFd: number) {
     this.beforeResync = init.snapshotBeforeResync === true;
     this.#plane = plane;
     this.#links = links;
     this.#dataFd = dataFd;
-    try {
-      // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
-      if (plane.engine.name !== "io_uring") throw new Error("snapshots require io_uring");
-      ({ fd: this.#fd, bytes: this.bytes } = openStore(init.store!));
-    } catch (error) {
-      this.unusable = (error as Error).message;
-    }
+    // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
+    if (plane.engine.name !== "io_uring") this.unusable = "snapshots require io_uring";
+  }
+
+  /** The main thread has opened the store, or has failed to. */
+  opened(store: OpenedDisk): void {
+    if ("fd" in store) ({ fd: this.#fd, bytes: this.bytes } = store);
+    else this.unusable ??= store.problem;
+    if (this.unusable !== null) this.reject(this.unusable);
+    this.#onOpened?.(0);
+  }
+
+  whenOpened(done: Done): void {
+    if (this.#fd < 0 && this.unusable === null) this.#onOpened = done;
+    else done(0);
   }
 
   readData(offset: number, length: number, at: number, done: Done): void {

@@ -1,0 +1,48 @@
+/** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
+import { setTimeout } from "node:timers/promises";
+import { cString } from "../libc.ts";
+import { openFlags } from "./files.ts";
+
+const LOCK_EXCLUSIVE_NOW = 6;
+const SEEK_END = 2;
+const RETRY_INTERVAL = 50;
+
+const { symbols: aside } = Deno.dlopen("libc.so.6", {
+  open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
+  flock: { parameters: ["i32", "i32"], result: "i32", nonblocking: true },
+  lseek: { parameters: ["i32", "i64", "i32"], result: "i64", nonblocking: true },
+  close: { parameters: ["i32"], result: "i32", nonblocking: true },
+});
+
+/** A locked descriptor and the size of its disk, or the reason why there is none. */
+export type OpenedDisk = { readonly fd: number; readonly bytes: number } | {
+  readonly problem: string;
+};
+
+/** Opens and locks a disk, for direct I/O if possible. A disk that is in use is tried repeatedly. */
+export async function openAside(path: string, retries: number): Promise<OpenedDisk> {
+  const open = (direct: boolean) =>
+    aside.open(cString(path), openFlags({ direct, exclusive: true }));
+  for (let left = retries;; left--) {
+    let fd = await open(true);
+    if (fd < 0) fd = await open(false);
+    if (fd >= 0 && await aside.flock(fd, LOCK_EXCLUSIVE_NOW) === 0) {
+      return { fd, bytes: Math.max(0, Number(await aside.lseek(fd, 0n, SEEK_END))) };
+    }
+    if (fd >= 0) await closeAside(fd);
+    try {
+      // The errno of another thread is not available, but the runtime reports its own.
+      if (fd < 0) (await Deno.open(path, { read: true, write: true })).close();
+    } catch (error) {
+      const isMissing = error instanceof Deno.errors.NotFound;
+      return { problem: isMissing ? `${path} does not exist` : (error as Error).message };
+    }
+    if (left === 0) return { problem: `${path} is in use by another process, or is mounted` };
+    await setTimeout(RETRY_INTERVAL);
+  }
+}
+
+/** Closes a descriptor that {@linkcode openAside} returned. */
+export async function closeAside(fd: number): Promise<void> {
+  await aside.close(fd);
+}
