@@ -51,9 +51,7 @@ export class WriteGate {
 
   /** If this returns true, the caller must submit the write. Otherwise it must call `hold`. */
   admits(offset: number, length: number): boolean {
-    if (this.#cut !== null || this.#store().firstUnsaved(offset, offset + length) >= 0) {
-      return false;
-    }
+    if (this.#cut !== null || !this.#store().allowsWrite(offset, offset + length)) return false;
     this.#running++;
     return true;
   }
@@ -93,7 +91,7 @@ export class WriteGate {
   release(): void {
     const store = this.#store();
     this.#held = this.#held.filter((write) => {
-      if (store.firstUnsaved(write.offset, write.end) >= 0) return true;
+      if (!store.allowsWrite(write.offset, write.end)) return true;
       this.#running++;
       write.start();
       return false;

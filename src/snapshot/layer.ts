@@ -71,12 +71,12 @@ export class SnapshotLayer implements Volume {
   }
 
   /** See `SnapshotReader.read`. */
-  readChunk(id: string, chunk: number, done: ChunkReceiver): void {
-    this.#keeper.reader.read(id, chunk, done);
+  readChunk(id: string, chunk: number, done: ChunkReceiver, from?: number, end?: number): void {
+    this.#keeper.reader.read(id, chunk, done, from, end);
   }
 
   /** See `SnapshotReader.changes`. */
-  changes(olderId: string, newerId: string): (chunk: number) => boolean {
+  changes(olderId: string, newerId: string): (chunk: number) => number {
     return this.#keeper.reader.changes(olderId, newerId);
   }
 

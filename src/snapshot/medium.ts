@@ -63,14 +63,13 @@ export class Medium {
     return this.#io.memory.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);
   }
 
-  /** Reads a chunk of a volume of `size` bytes into a buffer. An error does not fail the store. */
-  readChunk(chunk: number, size: number, buffer: number, onError: () => void): Step {
-    const offset = chunk * CHUNK_BYTES;
-    const length = Math.min(CHUNK_BYTES, size - offset);
-    return this.#step(
-      (done) => this.#io.readData(offset, length, buffer * CHUNK_BYTES, done),
-      onError,
-    );
+  /** Reads the part of a chunk between two offsets of the volume. An error does not fail the store. */
+  readChunk(chunk: number, from: number, end: number, buffer: number, onError: () => void): Step {
+    const start = chunk * CHUNK_BYTES;
+    const offset = Math.max(start, from - from % PAGE_BYTES);
+    const length = Math.min(start + CHUNK_BYTES, Math.ceil(end / PAGE_BYTES) * PAGE_BYTES) - offset;
+    const at = buffer * CHUNK_BYTES + offset - start;
+    return this.#step((done) => this.#io.readData(offset, length, at, done), onError);
   }
 
   /** Waits until the file or device has been opened. */

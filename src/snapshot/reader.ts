@@ -1,6 +1,7 @@
 /** Reads the chunks of snapshots while the volume is being written. */
 import { CHUNK_BYTES } from "./format.ts";
 import type { Steps } from "./medium.ts";
+import { ALL_BLOCKS } from "./slot_table.ts";
 import type { Store } from "./store.ts";
 import { BATCH_CHUNKS, READ_CHUNKS } from "./types.ts";
 
@@ -10,6 +11,8 @@ export type ChunkReceiver = (data: Uint8Array | null) => void;
 interface Read {
   readonly id: string;
   readonly chunk: number;
+  readonly from: number;
+  readonly end: number;
   readonly done: ChunkReceiver;
 }
 
@@ -24,10 +27,13 @@ export class SnapshotReader {
     this.#store = store;
   }
 
-  /** Reads a chunk within the snapshot with this id. `done` may be called before this returns. */
-  read(id: string, chunk: number, done: ChunkReceiver): void {
+  /**
+   * Reads a chunk within the snapshot with this id. Its bytes are valid only between the volume's
+   * offsets `from` and `end`. `done` may be called before this returns.
+   */
+  read(id: string, chunk: number, done: ChunkReceiver, from = 0, end = Infinity): void {
     if (this.#store.failure !== null) return done(null);
-    const read = { id, chunk, done };
+    const read = { id, chunk, from, end, done };
     this.#unanswered.add(read);
     this.#queue.push(read);
     const buffer = this.#buffers.pop();
@@ -35,18 +41,19 @@ export class SnapshotReader {
   }
 
   /**
-   * Returns a test, valid until the next event, for whether a chunk may differ between two snapshots.
-   * Every chunk may differ if one of them is gone.
+   * Returns a function, valid until the next event, that gives the mask of a chunk's blocks that may
+   * differ between two snapshots. Every block may differ if one of them is gone.
    */
-  changes(olderId: string, newerId: string): (chunk: number) => boolean {
+  changes(olderId: string, newerId: string): (chunk: number) => number {
     const { table, ready } = this.#store;
     const [older, newer] = [olderId, newerId].map((id) =>
       ready.find(({ label }) => label.id === id)
     );
-    if (older === undefined || newer === undefined) return () => true;
+    if (older === undefined || newer === undefined) return () => ALL_BLOCKS;
     return (chunk) =>
-      Math.min((chunk + 1) * CHUNK_BYTES, newer.label.size) > older.label.size ||
-      table.find(chunk, older.serial) !== table.find(chunk, newer.serial);
+      Math.min((chunk + 1) * CHUNK_BYTES, newer.label.size) > older.label.size
+        ? ALL_BLOCKS
+        : table.writtenBetween(chunk, older.serial, newer.serial);
   }
 
   /** Fails all reads, after the store has failed. */
@@ -64,14 +71,15 @@ export class SnapshotReader {
     this.#buffers.push(buffer);
   }
 
-  *#reading({ id, chunk }: Read, buffer: number): Steps<boolean> {
+  *#reading({ id, chunk, from, end }: Read, buffer: number): Steps<boolean> {
     const { medium, table, ready } = this.#store;
     const snapshot = ready.find(({ label }) => label.id === id);
     if (snapshot === undefined) return false;
     let slot = table.find(chunk, snapshot.serial);
     let isReadable = true;
     if (slot < 0) {
-      yield medium.readChunk(chunk, snapshot.label.size, buffer, () => isReadable = false);
+      const limit = Math.min(end, snapshot.label.size);
+      yield medium.readChunk(chunk, from, limit, buffer, () => isReadable = false);
       // The chunk may have been preserved and overwritten during the read.
       slot = table.find(chunk, snapshot.serial);
     }

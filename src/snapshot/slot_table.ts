@@ -9,7 +9,8 @@
  * own number, and a CRC-32. A sector is assumed to be written atomically.
  */
 import { crc32 } from "node:zlib";
-import { PAGE_BYTES, PAGE_SLOTS, tablePages } from "./format.ts";
+import { BLOCK_BYTES } from "../volume/disk/layout.ts";
+import { CHUNK_BYTES, PAGE_BYTES, PAGE_SLOTS, tablePages } from "./format.ts";
 
 const SECTOR_BYTES = 512;
 const PAGE_SECTORS = PAGE_BYTES / SECTOR_BYTES;
@@ -18,7 +19,10 @@ const ENTRY_BYTES = 12;
 const NUMBER_AT = 504;
 const SUM_AT = 508;
 
-/** A hash table in typed arrays, with 20 bytes for each slot. */
+/** The mask with one bit for each block of a chunk. */
+export const ALL_BLOCKS = 0xffff;
+
+/** A hash table in typed arrays, with 19 bytes for each slot. */
 export class SlotTable {
   readonly slots: number;
   /** The number of slots that have an entry. */
@@ -28,6 +32,8 @@ export class SlotTable {
   readonly #chunks: Uint32Array;
   readonly #serials: Uint32Array;
   readonly #sums: Uint32Array;
+  /** The blocks that were written between this copy and the next. All count after a restart. */
+  readonly #written: Uint16Array;
   /** The chains hold slot numbers plus one, so that memory that was never touched is empty. */
   readonly #heads: Uint32Array;
   readonly #next: Uint32Array;
@@ -41,7 +47,8 @@ export class SlotTable {
     this.#serials = new Uint32Array(entries);
     this.#sums = new Uint32Array(entries);
     this.#next = new Uint32Array(entries);
-    this.#heads = new Uint32Array(slots | 1);
+    this.#written = new Uint16Array(entries);
+    this.#heads = new Uint32Array(slots >> 2 | 1);
   }
 
   /** The slot from which the snapshot with this serial number reads a chunk, or -1. */
@@ -60,6 +67,29 @@ export class SlotTable {
     return this.#serials[slot]! >= serial && this.find(chunk, serial) === slot ? chunk : -1;
   }
 
+  /** Records a write to a range of bytes that is preserved for the newest snapshot, `serial`. */
+  markWritten(offset: number, end: number, serial: number): void {
+    for (let at = offset; at < end;) {
+      const chunk = Math.floor(at / CHUNK_BYTES);
+      const start = chunk * CHUNK_BYTES;
+      const first = Math.floor((at - start) / BLOCK_BYTES);
+      at = Math.min(end, start + CHUNK_BYTES);
+      const after = Math.ceil((at - start) / BLOCK_BYTES);
+      this.#written[this.find(chunk, serial)]! |= (1 << after) - (1 << first);
+    }
+  }
+
+  /** The mask of the blocks of a chunk that may have been written between two snapshots. */
+  writtenBetween(chunk: number, one: number, other: number): number {
+    let mask = 0;
+    for (let slot = this.#first(chunk); slot >= 0; slot = this.#next[slot]! - 1) {
+      const serial = this.#serials[slot]!;
+      const isBetween = serial >= Math.min(one, other) && serial < Math.max(one, other);
+      if (this.#chunks[slot] === chunk && isBetween) mask |= this.#written[slot]!;
+    }
+    return mask;
+  }
+
   /** Whether this is the data that was written to the slot. */
   matches(slot: number, data: Uint8Array): boolean {
     return crc32(data) === this.#sums[slot];
@@ -70,6 +100,7 @@ export class SlotTable {
     const slot = this.#serials.indexOf(0, this.#firstFree);
     this.#firstFree = slot + 1;
     this.#set(slot, chunk, serial, crc32(data));
+    this.#written[slot] = 0;
     return slot;
   }
 
@@ -89,7 +120,10 @@ export class SlotTable {
       const own = this.#serials[slot]!;
       if (own === 0) continue;
       const reader = serials.findLast((serial) => serial <= own);
-      if (reader === undefined || this.find(this.#chunks[slot]!, reader) !== slot) this.#free(slot);
+      const kept = reader === undefined ? -1 : this.find(this.#chunks[slot]!, reader);
+      if (kept === slot) continue;
+      if (kept >= 0) this.#written[kept]! |= this.#written[slot]!;
+      this.#free(slot);
     }
   }
 
@@ -122,6 +156,7 @@ export class SlotTable {
         if (serial === 0) continue;
         const slot = sector * SECTOR_SLOTS + i;
         this.#set(slot, view.getUint32(at), serial, view.getUint32(at + 8));
+        this.#written[slot] = ALL_BLOCKS;
         this.publish(slot);
       }
     }

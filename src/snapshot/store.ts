@@ -123,6 +123,14 @@ export class Store {
     return -1;
   }
 
+  /** Whether a range of bytes may be overwritten now. If so, it is recorded as changed. */
+  allowsWrite(offset: number, end: number): boolean {
+    if (this.firstUnsaved(offset, end) >= 0) return false;
+    const newest = this.#snapshots.at(-1);
+    if (newest) this.table.markWritten(offset, Math.min(end, this.#extent), newest.serial);
+    return true;
+  }
+
   /** Why no snapshot with this name can be added now, or null. */
   refusal(name: string): string | null {
     if (!this.#isOpen) return this.failure ?? "the store is still being opened";
@@ -316,7 +324,7 @@ export class Store {
     const serial = this.#serial;
     const unreadable: number[] = [];
     yield chunks.map((chunk, i) =>
-      medium.readChunk(chunk, this.#extent, i, () => unreadable.push(chunk))
+      medium.readChunk(chunk, 0, this.#extent, i, () => unreadable.push(chunk))
     );
     for (const chunk of unreadable) {
       this.dropReaders(chunk, -1, `the disk cannot be read at offset ${chunk * CHUNK_BYTES}`);

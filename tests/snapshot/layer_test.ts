@@ -36,6 +36,21 @@ Deno.test("snapshots share copies, and a deletion frees only those that no other
   assert.deepEqual([used(), story.names], [2, [["one"], ["one"]]]);
 });
 
+Deno.test("changes are known by block across a deleted snapshot, and by chunk after a restart", () => {
+  const story = new Story();
+  for (const [block, name] of ["one", "two", "three"].entries()) {
+    story.snapshot(name);
+    story.world.request(0, RequestKind.Write, 2 * block);
+    story.pair.settle(20);
+  }
+  story.order(0, { what: "delete", name: "two" });
+  story.pair.settle(20);
+  const masks = () => [0, 1].map(story.sites[1].layer!.changes("one", "three"));
+  assert.deepEqual(masks(), [0b101, 0]);
+  story.restartSecondary();
+  assert.deepEqual(masks(), [0xffff, 0]);
+});
+
 Deno.test("a full store drops its oldest snapshot without delaying the write", () => {
   const story = new Story(4);
   story.snapshot("one");

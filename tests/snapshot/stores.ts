@@ -3,7 +3,7 @@
  *
  * - A read returns exactly what the volume had submitted to its disk before the cut.
  * - A snapshot has the same content on both replicas.
- * - Every chunk in which two snapshots differ is reported as changed.
+ * - Every block in which two snapshots differ is reported as changed.
  * - A snapshot can be read until it is deleted, unless a fault explains its loss.
  */
 import assert from "node:assert/strict";
@@ -132,11 +132,11 @@ export class Stores {
   /** Checks the changes that are reported between two snapshots. */
   verifyChanges(index: number, older: string, newer: string): void {
     const { layer, images } = this.sites[index]!;
-    const isChanged = layer!.changes(older, newer);
+    const changedBlocks = layer!.changes(older, newer);
     for (const [block, value] of images.get(newer)!) {
       if (images.get(older)!.get(block) === value) continue;
       assert.ok(
-        isChanged(Math.floor(block / CHUNK_BLOCKS)),
+        changedBlocks(Math.floor(block / CHUNK_BLOCKS)) >> block % CHUNK_BLOCKS & 1,
         `the change of block ${block} is missing`,
       );
     }

@@ -10,9 +10,10 @@ import {
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
 import type { SnapshotLayer } from "../../../snapshot/layer.ts";
 import { CHANGED_CONTEXT } from "../../../snapshot/names.ts";
+import { BLOCK_BYTES } from "../../../volume/disk/layout.ts";
 
 /** A reply covers at most so many bytes, which bounds the time that it takes. */
-const MAX_RANGE = 2 ** 30;
+const MAX_RANGE = 2 ** 27;
 
 /** Returns one chunk of the reply for each requested context. The flag 1 marks a changed extent. */
 export function changeReplies(
@@ -23,14 +24,13 @@ export function changeReplies(
   const end = request.offset + Math.min(request.length, MAX_RANGE);
   const wanted = contexts.filter((_, index) => (request.contexts & (1 << index)) !== 0);
   return wanted.map(({ id, name }, index) => {
-    const isChanged = layer.changes(name.slice(CHANGED_CONTEXT.length), snapshot);
+    const changedBlocks = layer.changes(name.slice(CHANGED_CONTEXT.length), snapshot);
     const pairs: number[] = [];
     for (let at = request.offset; at < end;) {
-      const chunk = Math.floor(at / CHUNK_BYTES);
-      const [length, flags] = [
-        Math.min((chunk + 1) * CHUNK_BYTES, end) - at,
-        Number(isChanged(chunk)),
-      ];
+      const mask = changedBlocks(Math.floor(at / CHUNK_BYTES));
+      const unit = mask === 0 ? CHUNK_BYTES : BLOCK_BYTES;
+      const length = Math.min(unit - at % unit, end - at);
+      const flags = mask >> Math.floor(at % CHUNK_BYTES / BLOCK_BYTES) & 1;
       if (pairs.at(-1) === flags) pairs[pairs.length - 2]! += length;
       else pairs.push(length, flags);
       at += length;

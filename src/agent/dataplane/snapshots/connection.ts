@@ -106,13 +106,10 @@ export class SnapshotConnection implements NbdSink {
       engine.send(this.#fd, slab, DATA_AT, bytes.length, this.#tag(ignore));
     } else if (this.#current !== null) this.#serve();
     else if (session.closed) this.close();
-    else {engine.recv(
-        this.#fd,
-        slab,
-        0,
-        HEADER_AT,
-        this.#tag((end) => this.#input = { at: 0, end }),
-      );}
+    else {
+      const tag = this.#tag((end) => this.#input = { at: 0, end });
+      engine.recv(this.#fd, slab, 0, HEADER_AT, tag);
+    }
   }
 
   #serve(): void {
@@ -132,14 +129,15 @@ export class SnapshotConnection implements NbdSink {
     const end = Math.ceil((offset + length) / CHUNK_BYTES);
     let left = end - first;
     for (let chunk = first; chunk < end; chunk++) {
-      this.#layer.readChunk(id, chunk, (data) => {
+      const receive = (data: Uint8Array | null) => {
         if (this.#isClosed) return;
         const at = chunk * CHUNK_BYTES - offset;
         const part = data?.subarray(Math.max(0, -at), length - at);
         if (part === undefined) current.error = NBD_ERROR.EIO;
         else this.#slab.bytes.set(part, DATA_AT + Math.max(0, at));
         if (--left === 0) this.#reply();
-      });
+      };
+      this.#layer.readChunk(id, chunk, receive, offset, offset + length);
     }
   }
 
