@@ -15,7 +15,7 @@ const IMPORTS = SOURCES.flatMap(importsOf);
 const PURE = ["journal", "cluster", "volume", "snapshot", "nbd", "wire"];
 const isPure = (path: string) =>
   [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
-  /^src\/config\/(resource_|check_|hook_|notify_|power_)?types\.ts$/.test(path);
+  /^src\/config\/(backup_|resource_|check_|hook_|notify_|power_)?types\.ts$/.test(path);
 
 /**
  * Which folders of src a folder may import from, beside itself. Arrows run one way: the command line
@@ -34,7 +34,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   status: [...PURE, "config", "os", "resource"],
   agent: [...PURE, "config", "os", "resource", "status"],
   sim: [...PURE, "config", "resource"],
-  backup: ["wire", "os"],
+  backup: ["wire", "os", "agent"],
   import: ["config"],
   cli: [...PURE, "config", "backup", "import", "resource", "status", "agent", "sim", "demo"],
   demo: [...PURE, "config", "resource", "status", "agent", "cli"],

@@ -71,12 +71,11 @@ export function statusDocument(
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const device = volumes.device?.(name)?.path;
-      const backup = volumes.snapshots?.backups.get(name)?.status;
       return {
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
-        ...(backup && { backup }),
+        ...volumes.snapshots?.copiesOf(name),
         ...storedMembers(state, volume),
         ...ioStatus(volumes.stats?.(name) ?? null),
       };

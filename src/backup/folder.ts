@@ -4,8 +4,21 @@
  * backup, and the next attempt reuses the objects that have arrived.
  */
 import { syncDirectory } from "../os/disk/files.ts";
-import { encode } from "../wire/link_messages.ts";
-import { BackupError, type BackupHead, Manifest, unpack } from "./manifest.ts";
+import { encode, NOTHING } from "../wire/link_messages.ts";
+import { exists, writeTo } from "./image.ts";
+import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
+import {
+  assemble,
+  BackupError,
+  differences,
+  encodePatch,
+  type Extent,
+  pack,
+  pieceSums,
+  RANGE_BYTES,
+  sumOf,
+  unpack,
+} from "./patch.ts";
 
 const FORMAT = "bascule backup 1\n";
 
@@ -30,6 +43,7 @@ export interface Verification {
 export class Folder {
   readonly #path: string;
   readonly #lock: Deno.FsFile;
+  readonly #mayWrite: boolean;
 
   /** The root is never created, because it may be on a file system that is not mounted. */
   constructor(root: string, volume: string, access: Access) {
@@ -40,7 +54,7 @@ export class Folder {
       Deno.mkdirSync(path, { recursive: true, mode: 0o700 });
       if (names(path).length > 0) throw new BackupError(`${path} already contains other files`);
     }
-    const write = access === "write" || access === "repair";
+    const write = this.#mayWrite = access === "write" || access === "repair";
     this.#lock = Deno.openSync(`${path}/format`, { read: true, write, create: write });
     try {
       if (access !== "list" && !this.#lock.tryLockSync(write)) {
@@ -72,7 +86,7 @@ export class Folder {
   manifest(id: number): Uint8Array {
     const path = `${this.#path}/backups/${id}`;
     if (!exists(path)) throw new BackupError(`there is no backup ${id}`);
-    return Deno.readFileSync(path);
+    return readUnlessBad(path);
   }
 
   /** Whether an object is present. */
@@ -86,52 +100,111 @@ export class Folder {
   }
 
   /** Checks and stores an object. */
-  async put(sum: string, packed: Uint8Array): Promise<void> {
-    if (await unpack(sum, packed) === null) throw new BackupError(`object ${sum} arrived damaged`);
+  put(sum: string, packed: Uint8Array): void {
+    if (unpack(sum, packed) === null) throw new BackupError(`object ${sum} arrived damaged`);
     Deno.mkdirSync(`${this.#path}/objects/${sum.slice(0, 2)}`, { recursive: true });
     this.#write(this.#objectPath(sum), packed);
+  }
+
+  /** The content of an object, or null. A damaged one is renamed, so that it counts as missing. */
+  load(sum: string): Extent[] | null {
+    if (!this.has(sum)) return null;
+    const path = this.#objectPath(sum);
+    const extents = unpack(sum, readUnlessBad(path));
+    if (extents === null && this.#mayWrite) Deno.renameSync(path, `${path}.damaged`);
+    return extents;
+  }
+
+  /** The checksums of the range that consists of these patches, or null if one is damaged. */
+  sums(patches: readonly string[], length: number): Uint8Array | null {
+    const range = this.#range(patches);
+    return range && pieceSums(range.subarray(0, length));
+  }
+
+  /** Stores one patch with the effect of all but the first `kept`. Null: one is damaged. */
+  merge(patches: readonly string[], kept: number): Reference | null {
+    const [before, after] = [this.#range(patches.slice(0, kept)), this.#range(patches)];
+    if (before === null || after === null) return null;
+    const patch = encodePatch(differences(after, before));
+    const sum = sumOf(patch);
+    this.put(sum, pack(patch));
+    return { sum, bytes: patch.length };
+  }
+
+  /** The manifest that an interrupted backup has left, or no bytes. */
+  unfinished(): Uint8Array {
+    const path = `${this.#path}/unfinished`;
+    return exists(path) ? readUnlessBad(path) : NOTHING;
+  }
+
+  /** Records how far a backup has come. */
+  checkpoint(manifest: Uint8Array): void {
+    this.#write(`${this.#path}/unfinished`, manifest);
   }
 
   /** Adds a backup whose objects are all present, and returns its id. */
   commit(bytes: Uint8Array): number {
     if (!this.#isComplete(bytes)) throw new BackupError("the new backup is incomplete");
     const objects = `${this.#path}/objects`;
-    for (const name of [...names(objects), "."]) syncDirectory(`${objects}/${name}`);
+    for (const name of [...this.#prefixes(), "."]) syncDirectory(`${objects}/${name}`);
     const id = (this.#ids().at(-1) ?? 0) + 1;
     this.#write(`${this.#path}/backups/${id}`, bytes);
     syncDirectory(`${this.#path}/backups`);
+    this.#remove("unfinished");
     return id;
   }
 
-  /** Deletes all but the newest backups, and then the objects that are no longer needed. */
+  /** Deletes what is older than the newest `keep` complete backups, and then unneeded objects. */
   prune(keep: number): void {
-    for (const id of this.#ids().slice(0, -keep)) Deno.removeSync(`${this.#path}/backups/${id}`);
-    syncDirectory(`${this.#path}/backups`);
-    // A collision of these 52 bits merely keeps an object, and numbers need far less memory.
-    const key = (sum: string) => parseInt(sum.slice(0, 13), 16);
-    const needed = new Set<number>();
-    for (const id of this.#ids()) {
+    // Listing the objects once is much faster than looking each one up for every backup.
+    const [present, needed] = [new ObjectSet(), new ObjectSet()];
+    for (const sum of this.#objects()) present.add(sum);
+    let isKnown = true;
+    for (const id of this.#ids().reverse()) {
+      if (keep === 0) {
+        this.#remove(`backups/${id}`);
+        continue;
+      }
       const manifest = Manifest.decode(this.manifest(id));
-      // A copy of the damaged manifest may exist elsewhere, and it is unknown what it needs.
-      if (manifest === null) return;
-      for (const sum of manifest.objects()) needed.add(key(sum));
+      for (const sum of manifest?.objects() ?? []) needed.add(sum);
+      if (manifest === null) isKnown = false;
+      else if (manifest.objects().every((sum) => present.has(sum))) keep--;
     }
+    syncDirectory(`${this.#path}/backups`);
+    for (const name of ["incoming", "unfinished"]) this.#remove(name);
+    // A copy of a damaged manifest may exist elsewhere, and it is unknown what it needs.
+    if (!isKnown) return;
     for (const sum of this.#objects()) {
-      if (!needed.has(key(sum))) Deno.removeSync(this.#objectPath(sum));
+      if (!needed.has(sum)) Deno.removeSync(this.#objectPath(sum));
     }
   }
 
-  /** Reads every object. A damaged one is renamed, so that the next backup can replace it. */
-  async verify(): Promise<Verification> {
+  /** Reads every object. */
+  verify(): Verification {
     let objects = 0;
     for (const sum of this.#objects()) {
-      const path = this.#objectPath(sum);
       objects++;
-      if (await unpack(sum, this.get(sum)) === null) Deno.renameSync(path, `${path}.damaged`);
+      this.load(sum);
     }
-    const ids = this.#ids();
-    const damaged = ids.filter((id) => !this.#isComplete(this.manifest(id)));
-    return { backups: ids.length, objects, damaged };
+    return { backups: this.#ids().length, objects, damaged: this.damaged() };
+  }
+
+  /** The backups that are known to be damaged, without reading any object. */
+  damaged(): number[] {
+    const present = new ObjectSet();
+    for (const sum of this.#objects()) present.add(sum);
+    return this.#ids().filter((id) =>
+      !Manifest.decode(this.manifest(id))?.objects().every((sum) => present.has(sum))
+    );
+  }
+
+  #range(patches: readonly string[]): Uint8Array | null {
+    const loaded = patches.map((sum) => this.load(sum));
+    return loaded.every((each) => each !== null) ? assemble(RANGE_BYTES, loaded.flat()) : null;
+  }
+
+  #remove(name: string): void {
+    if (exists(`${this.#path}/${name}`)) Deno.removeSync(`${this.#path}/${name}`);
   }
 
   #initialize(root: string): void {
@@ -152,8 +225,12 @@ export class Folder {
       .sort((one, other) => one - other);
   }
 
+  #prefixes(): string[] {
+    return names(`${this.#path}/objects`).filter((name) => /^[0-9a-f]{2}$/.test(name));
+  }
+
   *#objects(): Generator<string> {
-    for (const prefix of names(`${this.#path}/objects`)) {
+    for (const prefix of this.#prefixes()) {
       yield* names(`${this.#path}/objects/${prefix}`).filter((name) => /^[0-9a-f]{64}$/.test(name));
     }
   }
@@ -170,8 +247,17 @@ export class Folder {
       truncate: true,
       mode: 0o600,
     });
-    for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
-    file.syncSync();
+    try {
+      writeTo(file, 0, bytes);
+      file.syncSync();
+    } catch (error) {
+      const { code, message } = error as Error & { code?: string };
+      if (code !== "ENOSPC") throw error;
+      this.#remove("incoming");
+      throw new BackupError(
+        `${message}. Add space to the repository, or run "bascule backup prune"`,
+      );
+    }
     Deno.renameSync(temporary, path);
   }
 }
@@ -180,12 +266,25 @@ function names(directory: string): string[] {
   return [...Deno.readDirSync(directory)].map(({ name }) => name);
 }
 
-function exists(path: string): boolean {
+/** A bad sector damages one file, and must not prevent the use of the others. */
+function readUnlessBad(path: string): Uint8Array {
   try {
-    Deno.statSync(path);
-    return true;
+    return Deno.readFileSync(path);
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
+    if ((error as { code?: string }).code === "EIO") return NOTHING;
     throw error;
+  }
+}
+
+/** Keeps 60 bits of each name as a number, which needs far less memory than a string. */
+class ObjectSet {
+  readonly #sets = Array.from({ length: 256 }, () => new Set<number>());
+
+  add(sum: string): void {
+    this.#sets[parseInt(sum.slice(0, 2), 16)]!.add(parseInt(sum.slice(2, 15), 16));
+  }
+
+  has(sum: string): boolean {
+    return this.#sets[parseInt(sum.slice(0, 2), 16)]!.has(parseInt(sum.slice(2, 15), 16));
   }
 }

@@ -1,23 +1,16 @@
 /**
- * The file that describes one backup. It has a line of JSON, then the SHA-256 of each 2 MiB of the
- * volume (all zero for a range of zeroes), and finally the SHA-256 of everything before.
+ * The file that describes one backup. It has a line of JSON, an entry for each range of the volume,
+ * and the SHA-256 of everything before. An entry has the number of the range's patches (1 byte), and
+ * for each of them its SHA-256 and its uncompressed size (4 bytes, big-endian).
  */
-import { createHash } from "node:crypto";
-import { promisify } from "node:util";
-import { gunzip } from "node:zlib";
-import { concat, encode } from "../wire/link_messages.ts";
+import { Buffer } from "node:buffer";
+import { concat, encode, uint32 } from "../wire/link_messages.ts";
 import { count, name, object } from "../wire/shape.ts";
 import { labelShape } from "../wire/snapshot_frames.ts";
+import { RANGE_BYTES, SUM_BYTES, sumOf } from "./patch.ts";
 
-/** The bytes of the volume in one object. The last object may be shorter. */
-export const OBJECT_BYTES = 2 << 20;
-/** The length of a SHA-256. */
-export const SUM_BYTES = 32;
-
-/** A failure whose message is meant for the administrator. */
-export class BackupError extends Error {
-  override readonly name = "BackupError";
-}
+const REFERENCE_BYTES = SUM_BYTES + 4;
+const NO_PATCHES = Uint8Array.of(0);
 
 const headShape = object({
   cluster: name,
@@ -29,31 +22,41 @@ const headShape = object({
 /** The first line of a manifest. */
 export type BackupHead = ReturnType<typeof headShape>;
 
-/** One backup. It is complete, so it does not depend on any other. */
+/** Refers to an *object*, which is a patch in a repository. */
+export interface Reference {
+  readonly sum: string;
+  readonly bytes: number;
+}
+
+/** One backup. It names all objects that it needs, so it does not depend on another manifest. */
 export class Manifest {
   readonly head: BackupHead;
-  /** The number of ranges. */
-  readonly length: number;
-  readonly #sums: Uint8Array;
+  readonly #entries: Uint8Array[];
 
-  /** Describes a volume that holds only zeroes. */
-  constructor(head: BackupHead) {
+  /** Describes the content of an earlier backup that is not larger, followed by zeroes. */
+  constructor(head: BackupHead, earlier: Manifest | null = null) {
     this.head = head;
-    this.length = Math.ceil(head.snapshot.size / OBJECT_BYTES);
-    this.#sums = new Uint8Array(this.length * SUM_BYTES);
+    const entries = earlier === null ? [] : earlier.#entries;
+    const length = Math.ceil(head.snapshot.size / RANGE_BYTES);
+    this.#entries = Array.from({ length }, (_, index) => entries[index] ?? NO_PATCHES);
   }
 
   /** Returns null if the bytes are damaged. */
   static decode(bytes: Uint8Array): Manifest | null {
     const content = bytes.subarray(0, -SUM_BYTES);
     if (sumOf(content) !== bytes.subarray(-SUM_BYTES).toHex()) return null;
-    const start = content.indexOf(10) + 1;
+    let at = content.indexOf(10) + 1;
     try {
-      const json = JSON.parse(new TextDecoder().decode(content.subarray(0, start)));
-      const manifest = new Manifest(headShape(json, "backup"));
-      if (content.length - start !== manifest.#sums.length) return null;
-      manifest.#sums.set(content.subarray(start));
-      return manifest;
+      const head = headShape(
+        JSON.parse(new TextDecoder().decode(content.subarray(0, at))),
+        "backup",
+      );
+      if (head.snapshot.size > content.length * RANGE_BYTES) return null;
+      const manifest = new Manifest(head);
+      for (const index of manifest.#entries.keys()) {
+        manifest.#entries[index] = content.subarray(at, at += 1 + content[at]! * REFERENCE_BYTES);
+      }
+      return at === content.length ? manifest : null;
     } catch {
       return null;
     }
@@ -61,42 +64,33 @@ export class Manifest {
 
   /** The content of the file. */
   encode(): Uint8Array {
-    const content = concat(encode(`${JSON.stringify(this.head)}\n`), this.#sums);
+    const content = Buffer.concat([encode(`${JSON.stringify(this.head)}\n`), ...this.#entries]);
     return concat(content, Uint8Array.fromHex(sumOf(content)));
   }
 
-  /** The size of a range. */
-  bytesOf(index: number): number {
-    return Math.min(OBJECT_BYTES, this.head.snapshot.size - index * OBJECT_BYTES);
+  /** The patches that turn zeroes into the range at this offset, in the order of their application. */
+  get(offset: number): Reference[] {
+    const entry = this.#entries[offset / RANGE_BYTES]!;
+    const view = new DataView(entry.buffer, entry.byteOffset);
+    return Array.from({ length: entry[0]! }, (_, index) => {
+      const at = 1 + index * REFERENCE_BYTES;
+      return {
+        sum: entry.subarray(at, at + SUM_BYTES).toHex(),
+        bytes: view.getUint32(at + SUM_BYTES),
+      };
+    });
   }
 
-  /** The object that holds a range, or null if the range holds only zeroes. */
-  get(index: number): string | null {
-    const sum = this.#sums.subarray(index * SUM_BYTES, (index + 1) * SUM_BYTES);
-    return sum.some((byte) => byte !== 0) ? sum.toHex() : null;
-  }
-
-  /** Records the object of a range. */
-  set(index: number, sum: string): void {
-    this.#sums.set(Uint8Array.fromHex(sum), index * SUM_BYTES);
+  /** Records the patches of the range at this offset. */
+  set(offset: number, patches: readonly Reference[]): void {
+    const parts = patches.flatMap(({ sum, bytes }) => [Uint8Array.fromHex(sum), uint32(bytes)]);
+    this.#entries[offset / RANGE_BYTES] = concat(Uint8Array.of(patches.length), ...parts);
   }
 
   /** The objects that this backup needs. One may occur several times. */
   *objects(): Generator<string> {
-    for (let index = 0; index < this.length; index++) {
-      const sum = this.get(index);
-      if (sum !== null) yield sum;
+    for (const index of this.#entries.keys()) {
+      for (const { sum } of this.get(index * RANGE_BYTES)) yield sum;
     }
   }
-}
-
-/** The SHA-256 in hexadecimal, which is also the name of an object. */
-export function sumOf(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
-}
-
-/** Returns the content of an object, or null if it does not match its name. */
-export async function unpack(sum: string, packed: Uint8Array): Promise<Uint8Array | null> {
-  const data = await promisify(gunzip)(packed, { maxOutputLength: OBJECT_BYTES }).catch(() => null);
-  return data !== null && sumOf(data) === sum ? data : null;
 }

@@ -1,66 +1,17 @@
-/** The client of a repository, which is a local directory or is behind a process such as ssh. */
-import { NOTHING } from "../wire/link_messages.ts";
+/** The client of a repository. */
 import { ENTRIES_MAX } from "../wire/shape.ts";
 import type { Access, Listed, Verification } from "./folder.ts";
-import { BackupError, Manifest, unpack } from "./manifest.ts";
-import { Receiver } from "./receiver.ts";
-import { encodeMessage, type Message, MessageReader } from "./stream.ts";
-
-/** Carries requests to a receiver, which answers them in order. */
-export interface Transport {
-  /** Resolves to the reply. */
-  exchange(request: Message): Promise<Message>;
-  /** Ends the session. */
-  close(): Promise<void>;
-}
-
-/** Uses a receiver in this process. */
-export function localTransport(root: string): Transport {
-  const receiver = new Receiver(root);
-  let last: Promise<unknown> = Promise.resolve();
-  return {
-    exchange(request) {
-      const reply = last.then(() => receiver.answer(request));
-      last = reply;
-      return reply;
-    },
-    close: () => last.then(() => receiver.close()),
-  };
-}
-
-/** Uses a child that runs `bascule backup receive`. Requests do not wait for earlier replies. */
-export function childTransport(child: Deno.ChildProcess): Transport {
-  const [reader, writer] = [new MessageReader(child.stdout), child.stdin.getWriter()];
-  const errors = new Response(child.stderr).text();
-  let last: Promise<Message | null> = reader.skipGreeting().then(() => null);
-  return {
-    async exchange(request) {
-      // The missing reply reports a failure, together with the child's own explanation.
-      writer.write(encodeMessage(request)).catch(() => {});
-      const reply = await (last = last.then(() => reader.next()));
-      if (reply !== null) return reply;
-      const why = (await errors).trim().split(/[\r\n]+/).at(-1);
-      throw new BackupError(`the connection to the repository was closed${why ? `: ${why}` : ""}`);
-    },
-    async close() {
-      await Promise.allSettled([writer.close(), reader.cancel(), errors, child.status]);
-    },
-  };
-}
+import { Manifest, type Reference } from "./manifest.ts";
+import { BackupError, type Extent, unpack } from "./patch.ts";
+import { Session, type Transport } from "./session.ts";
 
 /** The backups of one volume. `folder.ts` describes the operations. */
-export class Repository implements AsyncDisposable {
-  readonly #transport: Transport;
-
-  private constructor(transport: Transport) {
-    this.#transport = transport;
-  }
-
+export class Repository extends Session {
   /** Takes over the transport. */
   static async open(transport: Transport, volume: string, access: Access): Promise<Repository> {
     const repository = new Repository(transport);
     try {
-      await repository.#call("OPEN", { volume, access });
+      await repository.call("OPEN", { volume, access });
       return repository;
     } catch (error) {
       await transport.close();
@@ -68,20 +19,26 @@ export class Repository implements AsyncDisposable {
     }
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.#transport.close();
+  /** All backups, the oldest first. */
+  list(): Promise<Listed[]> {
+    return this.call("LIST");
   }
 
-  /** All backups, the oldest first. */
-  async list(): Promise<Listed[]> {
-    return (await this.#call("LIST")).result as Listed[];
+  /** The backups that are known to be damaged. */
+  damaged(): Promise<number[]> {
+    return this.call("DAMAGED");
   }
 
   /** Rejects if the manifest is missing or damaged. */
   async manifest(id: number): Promise<Manifest> {
-    const manifest = Manifest.decode((await this.#call("MANIFEST", id)).data);
+    const manifest = Manifest.decode(await this.call("MANIFEST", id));
     if (manifest === null) throw new BackupError(`the manifest of backup ${id} is damaged`);
     return manifest;
+  }
+
+  /** The last checkpoint of an interrupted backup. */
+  async unfinished(): Promise<Manifest | null> {
+    return Manifest.decode(await this.call("UNFINISHED"));
   }
 
   /** Those of the objects that the repository does not have. */
@@ -89,47 +46,59 @@ export class Repository implements AsyncDisposable {
     const missing = new Set<string>();
     const batch: string[] = [];
     const ask = async () => {
-      const { result } = await this.#call("MISSING", batch.splice(0));
-      for (const sum of result as string[]) missing.add(sum);
+      for (const sum of await this.call<string[]>("MISSING", batch.splice(0))) missing.add(sum);
     };
     for (const sum of sums) if (batch.push(sum) === ENTRIES_MAX) await ask();
     await ask();
     return missing;
   }
 
+  /** Has the receiver read and check an object. */
+  isIntact(sum: string): Promise<boolean> {
+    return this.call("INTACT", sum);
+  }
+
   /** The verified content of an object. */
-  async get(sum: string): Promise<Uint8Array> {
-    const data = await unpack(sum, (await this.#call("GET", sum)).data);
-    if (data !== null) return data;
+  async get(sum: string): Promise<Extent[]> {
+    const extents = unpack(sum, await this.call("GET", sum));
+    if (extents !== null) return extents;
     throw new BackupError(
       `object ${sum} is damaged. "bascule backup verify" lists the affected backups`,
     );
   }
 
+  /** The checksums of a range, or null if one of its patches is damaged. */
+  sums(patches: readonly Reference[], length: number): Promise<Uint8Array | null> {
+    return this.call("SUMS", { sums: patches.map(({ sum }) => sum), length });
+  }
+
   /** Stores a compressed object. */
-  async put(sum: string, packed: Uint8Array): Promise<void> {
-    await this.#call("PUT", sum, packed);
+  put(sum: string, packed: Uint8Array): Promise<void> {
+    return this.call("PUT", sum, packed);
+  }
+
+  /** Has the receiver combine all patches but the first `kept`. Null: one of them is damaged. */
+  merge(patches: readonly Reference[], kept: number): Promise<Reference | null> {
+    return this.call("MERGE", { sums: patches.map(({ sum }) => sum), kept });
+  }
+
+  /** Records how far a backup has come. */
+  checkpoint(manifest: Manifest): Promise<void> {
+    return this.call("CHECKPOINT", null, manifest.encode());
   }
 
   /** Resolves to the id of the new backup. */
-  async commit(manifest: Manifest): Promise<number> {
-    return (await this.#call("COMMIT", null, manifest.encode())).result as number;
+  commit(manifest: Manifest): Promise<number> {
+    return this.call("COMMIT", null, manifest.encode());
   }
 
   /** Keeps only the newest backups. */
-  async prune(keep: number): Promise<void> {
-    await this.#call("PRUNE", keep);
+  prune(keep: number): Promise<void> {
+    return this.call("PRUNE", keep);
   }
 
   /** Reads all objects at the receiver. */
-  async verify(): Promise<Verification> {
-    return (await this.#call("VERIFY")).result as Verification;
-  }
-
-  async #call(type: string, argument: unknown = null, data: Uint8Array = NOTHING) {
-    const reply = await this.#transport.exchange({ json: { type, argument }, data });
-    const { result, error } = reply.json as { result?: unknown; error?: string };
-    if (error !== undefined) throw new BackupError(error);
-    return { result, data: reply.data };
+  verify(): Promise<Verification> {
+    return this.call("VERIFY");
   }
 }

@@ -3,13 +3,13 @@
  * big-endian), the length of its data (4 bytes), the JSON and the data.
  */
 import { concat, encode, uint32 } from "../wire/link_messages.ts";
-import { BackupError } from "./manifest.ts";
+import { BackupError } from "./patch.ts";
 
 /** The receiver's first output. A login script may print other text before it. */
 export const GREETING = "\0bascule backup protocol 1\n";
 const MAX_JSON = 16 << 20;
 /** The manifest of the largest volume fits. */
-const MAX_DATA = 257 << 20;
+const MAX_DATA = 600 << 20;
 
 /** A request or its reply. */
 export interface Message {
@@ -26,9 +26,12 @@ export function encodeMessage({ json, data }: Message): Uint8Array<ArrayBuffer> 
 /** Splits a stream into messages. Its methods must be called one at a time. */
 export class MessageReader {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
+  readonly #patience: number | undefined;
   #rest: Uint8Array = new Uint8Array(0);
 
-  constructor(stream: ReadableStream<Uint8Array>) {
+  /** With `patience`, a read rejects if no byte arrives for so many milliseconds. */
+  constructor(stream: ReadableStream<Uint8Array>, patience?: number) {
+    this.#patience = patience;
     this.#reader = stream.getReader();
   }
 
@@ -61,10 +64,20 @@ export class MessageReader {
     return this.#reader.cancel();
   }
 
+  async #read(): Promise<Uint8Array | undefined> {
+    const patience = this.#patience;
+    if (patience === undefined) return (await this.#reader.read()).value;
+    const { promise, reject } = Promise.withResolvers<never>();
+    const giveUp = () => reject(new BackupError(`the sender was silent for ${patience / 1000} s`));
+    const timer = setTimeout(giveUp, patience);
+    return (await Promise.race([this.#reader.read(), promise]).finally(() => clearTimeout(timer)))
+      .value;
+  }
+
   async #take(length: number): Promise<Uint8Array | null> {
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
-      const more = this.#rest.length > 0 ? this.#rest : (await this.#reader.read()).value;
+      const more = this.#rest.length > 0 ? this.#rest : await this.#read();
       if (more === undefined) return null;
       bytes.set(more.subarray(0, length - at), at);
       this.#rest = more.subarray(length - at);

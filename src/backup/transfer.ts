@@ -1,66 +1,71 @@
 /**
- * Backups of volumes. They run in a process of their own, which reads a snapshot as an NBD client.
+ * Backups and the off-site copy. They run in a process of their own, which reads a snapshot as an
+ * NBD client.
  *
- * - `manifest.ts` and `folder.ts` define the stored format.
- * - `repository.ts` sends requests through `stream.ts` to `receiver.ts`.
+ * - `patch.ts`, `manifest.ts` and `folder.ts` define the stored format of backups.
+ * - `repository.ts` sends requests through `session.ts` and `stream.ts` to `receiver.ts`.
+ * - `offsite/` maintains a plain image through the same kind of session.
  * - This file copies an image into a repository and back.
  *
  * @module
  */
-import { Buffer } from "node:buffer";
-import { promisify } from "node:util";
-import { gzip } from "node:zlib";
-import { BackupError, type Manifest, OBJECT_BYTES, sumOf } from "./manifest.ts";
+import { forEachRange, type Image, type Progress, type Source } from "./image.ts";
+import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
+import {
+  assemble,
+  BackupError,
+  differences,
+  encodePatch,
+  type Extent,
+  pack,
+  sumOf,
+  unmatched,
+} from "./patch.ts";
 import type { Repository } from "./repository.ts";
 
-/** The ranges that are in progress at once, which hides the latency of the network. */
-const PARALLEL = 4;
-const ZEROES = new Uint8Array(OBJECT_BYTES);
+/** The most patches of one range, which bounds the work of a restore. */
+const MAX_PATCHES = 8;
+/** Milliseconds between two checkpoints of a backup that reads the whole volume. */
+const CHECKPOINT = 60_000;
 
-/** A volume, a snapshot or a file. Calls may overlap. */
-export interface Image {
-  /** Reads exactly this range. */
-  read(offset: number, length: number): Promise<Uint8Array>;
-  /** Writes all of the data. */
-  write(offset: number, data: Uint8Array): Promise<void>;
-}
-
-/** An earlier backup, and for each range 1 if it may have changed since then. */
-export interface Base {
-  readonly manifest: Manifest;
-  readonly changed: Uint8Array;
-}
-
-/** Receives the bytes of the image that have been processed. */
-export type Progress = (doneBytes: number) => void;
-
-/** Fills in a new manifest from the image, stores the missing objects, and commits the backup. */
+/** Makes a backup and resolves to its id. The source's changes must be those since `previous`. */
 export async function backUp(
   repository: Repository,
-  image: Pick<Image, "read">,
-  manifest: Manifest,
-  base: Base | null,
+  source: Source,
+  head: BackupHead,
+  previous: Manifest | null,
   progress: Progress,
-): Promise<{ readonly id: number; readonly readBytes: number; readonly sentBytes: number }> {
-  const lost = await repository.missing(base?.manifest.objects() ?? []);
-  let [readBytes, sentBytes] = [0, 0];
-  await forEachRange(manifest, progress, async (index, length) => {
-    if (base?.changed[index] === 0 && base.manifest.bytesOf(index) === length) {
-      const known = base.manifest.get(index);
-      if (known === null) return;
-      if (!lost.has(known)) return manifest.set(index, known);
-    }
-    const data = await image.read(index * OBJECT_BYTES, length);
-    readBytes += length;
-    const sum = objectOf(data);
-    if (sum === null) return;
-    manifest.set(index, sum);
-    if ((await repository.missing([sum])).size === 0) return;
-    const packed = await promisify(gzip)(data, { level: 3, chunkSize: OBJECT_BYTES / 4 });
-    await repository.put(sum, packed);
-    sentBytes += packed.length;
+): Promise<number> {
+  const { size } = head.snapshot;
+  const usable = (earlier: Manifest | null) =>
+    earlier !== null && earlier.head.snapshot.size <= size ? earlier : null;
+  const readChanges = usable(previous) && source.readChanges;
+  // A comparison is correct whatever it starts from, so it can continue an interrupted backup.
+  const unfinished = readChanges === null ? await repository.unfinished() : null;
+  const manifest = new Manifest(head, usable(unfinished) ?? usable(previous));
+  const lost = await repository.missing(manifest.objects());
+  const checkpoint = async () => readChanges === null && await repository.checkpoint(manifest);
+  let savedAt = performance.now();
+  await forEachRange(size, progress, async (offset, length) => {
+    const older = manifest.get(offset);
+    const extents = older.some(({ sum }) => lost.has(sum))
+      ? null
+      : await (readChanges?.(offset, length) ?? compare(repository, source, older, offset, length));
+    if (extents?.length === 0) return;
+    const patches = extents && await extend(repository, older, extents, length);
+    // If older data is missing or damaged, the range is stored again.
+    manifest.set(
+      offset,
+      patches ?? await store(repository, differences(await source.read(offset, length))),
+    );
+    if (performance.now() - savedAt < CHECKPOINT) return;
+    savedAt = performance.now();
+    await checkpoint();
+  }).catch(async (error) => {
+    await checkpoint().catch(() => {});
+    throw error;
   });
-  return { id: await repository.commit(manifest), readBytes, sentBytes };
+  return await repository.commit(manifest);
 }
 
 /** Returns the manifest of a backup whose objects are all present. */
@@ -70,41 +75,57 @@ export async function restorable(repository: Repository, id: number): Promise<Ma
   throw new BackupError(`backup ${id} cannot be restored, because some of its objects are missing`);
 }
 
-/** Writes the ranges in which the image differs from the backup, so a repetition resumes. */
+/** Writes the blocks in which the image differs from the backup, so a repetition resumes. */
 export function restore(
   repository: Repository,
   manifest: Manifest,
   image: Image,
   progress: Progress,
 ): Promise<void> {
-  return forEachRange(manifest, progress, async (index, length) => {
-    const [offset, sum] = [index * OBJECT_BYTES, manifest.get(index)];
-    if (objectOf(await image.read(offset, length)) === sum) return;
-    await image.write(
-      offset,
-      sum === null ? ZEROES.subarray(0, length) : await repository.get(sum),
-    );
+  return forEachRange(manifest.head.snapshot.size, progress, async (start, length) => {
+    const [patches, present] = [manifest.get(start), await image.read(start, length)];
+    const sums = differences(present).length > 0 ? await repository.sums(patches, length) : null;
+    if (sums !== null && unmatched(present, sums).length === 0) return;
+    const extents = await Promise.all(patches.map(({ sum }) => repository.get(sum)));
+    const changes = differences(assemble(length, extents.flat()), present);
+    await Promise.all(changes.map(({ offset, data }) => image.write(start + offset, data)));
   });
 }
 
-function objectOf(data: Uint8Array): string | null {
-  return Buffer.compare(data, ZEROES.subarray(0, data.length)) === 0 ? null : sumOf(data);
+/** Resolves to null if the older patches are damaged. */
+async function compare(
+  repository: Repository,
+  source: Source,
+  older: readonly Reference[],
+  offset: number,
+  length: number,
+): Promise<Extent[] | null> {
+  if (older.length === 0) return differences(await source.read(offset, length));
+  const sums = await repository.sums(older, length);
+  return sums && unmatched(await source.read(offset, length), sums);
 }
 
-/** After a failure, the ranges in progress finish before the promise is rejected. */
-async function forEachRange(
-  manifest: Manifest,
-  progress: Progress,
-  work: (index: number, length: number) => Promise<void>,
-): Promise<void> {
-  const errors: unknown[] = [];
-  let [next, doneBytes] = [0, 0];
-  await Promise.all(Array.from({ length: PARALLEL }, async () => {
-    while (next < manifest.length && errors.length === 0) {
-      const length = manifest.bytesOf(next);
-      await work(next++, length).catch((error) => errors.push(error));
-      progress(doneBytes += length);
-    }
-  }));
-  if (errors.length > 0) throw errors[0];
+/** Adds a patch to a range. Resolves to null if the older patches turn out to be damaged. */
+async function extend(
+  repository: Repository,
+  older: readonly Reference[],
+  extents: readonly Extent[],
+  length: number,
+): Promise<Reference[] | null> {
+  if (extents[0]!.data.length === length) return await store(repository, extents);
+  const patches = [...older, ...await store(repository, extents)];
+  const isLarge = patches.slice(1).reduce((total, { bytes }) => total + bytes, 0) > length / 2;
+  if (!isLarge && patches.length <= MAX_PATCHES) return patches;
+  // The first patch usually holds most of the range, and is shared with older backups.
+  const kept = isLarge ? 0 : 1;
+  const merged = await repository.merge(patches, kept);
+  return merged && [...patches.slice(0, kept), merged];
+}
+
+async function store(repository: Repository, extents: readonly Extent[]): Promise<Reference[]> {
+  if (extents.length === 0) return [];
+  const patch = encodePatch(extents);
+  const sum = sumOf(patch);
+  if (!await repository.isIntact(sum)) await repository.put(sum, pack(patch));
+  return [{ sum, bytes: patch.length }];
 }

@@ -71,6 +71,10 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
     commandFamily("backup", message`Back up and restore volumes.`, [
       ...(await import("./backup/backup.ts")).backupCommands,
     ]),
+  "offsite": async () =>
+    commandFamily("offsite", message`Keep a copy of a volume at another site.`, [
+      ...(await import("./backup/offsite.ts")).offsiteCommands,
+    ]),
   "import": async () => (await import("./import/import.ts")).importCommand,
   "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
   "demo": async () => (await import("./demo.ts")).demoCommand,

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { BackupSettings, OffsiteSettings } from "./backup_types.ts";
 import type { CheckConfig, CheckUse } from "./check_types.ts";
 import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
@@ -229,6 +230,7 @@ export interface VolumeConfig {
   /** Present if the replicas have stores. */
   readonly snapshots?: SnapshotSettings;
   readonly backup?: BackupSettings;
+  readonly offsite?: OffsiteSettings;
 }
 
 /** What is done when both replicas were written apart, as DRBD names it. */
@@ -321,15 +323,6 @@ export interface SnapshotSettings {
   readonly keep: number;
   readonly before?: BoundedCommand;
   readonly after?: BoundedCommand;
-}
-
-/** `[volumes.NAME.backup]`. Intervals are milliseconds. */
-export interface BackupSettings {
-  readonly to: string;
-  readonly every?: number;
-  readonly keep: number;
-  readonly verify: number | null;
-  readonly sshConfig?: string;
 }
 
 /** `[volumes.NAME.replicas]`. */

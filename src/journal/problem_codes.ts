@@ -122,6 +122,8 @@ const TABLE = {
   "backup-failed": warning("The last attempt at a scheduled backup has failed."),
   "backup-overdue": warning("A volume has not been backed up for twice the configured interval."),
   "backup-damaged": warning("A verification has found backups that cannot be restored."),
+  "offsite-failed": warning("The last attempt to update the off-site copy has failed."),
+  "offsite-overdue": warning("The off-site copy is older than `warn_after`."),
 } as const;
 
 /** The code of a problem that this version reports. */

@@ -37,4 +37,9 @@ export const SNAPSHOT_RULES = {
     "A scheduled backup has failed. It is retried automatically.",
     "Remove the cause that the message reports, and run `bascule backup run`.",
   ),
+  "offsite-done": news("The off-site copy is being updated again after a failure."),
+  "offsite-error": soon(
+    "An update of the off-site copy has failed. It is retried automatically.",
+    "Remove the cause that the message reports, and run `bascule offsite run`.",
+  ),
 } as const;

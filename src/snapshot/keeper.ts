@@ -6,7 +6,7 @@ import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
-import { BACKUP } from "./names.ts";
+import { isCopyKind } from "./names.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
@@ -70,7 +70,7 @@ export class Keeper implements StoreHost {
   take(label: SnapshotLabel, done: Outcome): void {
     const finish: Outcome = (problem) => {
       const what = `snapshot ${label.name} on ${this.node}`;
-      if (problem === null) this.port.note("info", "snapshot-created", `created ${what}`);
+      if (problem === null) this.#inform(label, "snapshot-created", `created ${what}`);
       else this.port.note("warning", "snapshot-failed", `could not create ${what}: ${problem}`);
       done(problem);
     };
@@ -87,7 +87,7 @@ export class Keeper implements StoreHost {
   delete(name: string, done: Outcome): void {
     const snapshot = this.store.ready.find(({ label }) => label.name === name);
     if (snapshot === undefined) return done(null);
-    this.port.note("info", "snapshot-deleted", `deleted snapshot ${name} on ${this.node}`);
+    this.#inform(snapshot.label, "snapshot-deleted", `deleted snapshot ${name} on ${this.node}`);
     this.store.delete(snapshot, done);
   }
 
@@ -161,7 +161,7 @@ export class Keeper implements StoreHost {
       const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
       this.port.note("warning", "snapshot-dropped", text);
       // The next backup merely has to read more.
-      if (kind !== BACKUP) this.#lastDrop = text;
+      if (!isCopyKind(kind)) this.#lastDrop = text;
     }
   }
 
@@ -172,6 +172,15 @@ export class Keeper implements StoreHost {
     }
     this.#failure = { at: this.clock, why };
     this.reader.abandon();
+  }
+
+  /** The off-site copy replaces its snapshot so often that it would displace all other events. */
+  #inform(
+    { kind }: SnapshotLabel,
+    rule: "snapshot-created" | "snapshot-deleted",
+    text: string,
+  ): void {
+    if (kind !== "offsite") this.port.note("info", rule, text);
   }
 
   get #isHung(): boolean {

@@ -183,7 +183,7 @@ export class SnapshotLayer implements Volume {
   #extended(report: VolumeReport): VolumeReport {
     const { peer } = this.#coordinator;
     const store = { ...this.#keeper.report, ...this.#rollback.report, ...(peer && { peer }) };
-    return { ...report, store };
+    return { ...report, store: { ...store, ...(report.lineage && { lineage: report.lineage }) } };
   }
 
   #publish(): void {

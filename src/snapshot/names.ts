@@ -4,12 +4,18 @@
 export const BEFORE_RESYNC = "before-resync";
 /** The kind of the snapshot that keeps the losing side of a split brain. */
 export const BEFORE_DISCARD = "before-discard";
-/** The kind of the snapshots that backups read. */
-export const BACKUP = "backup";
 /** Followed by the id of a snapshot: the NBD metadata context of the changes since that snapshot. */
 export const CHANGED_CONTEXT = "x-bascule:changed:";
 /** Followed by the id of a backup: the mark of an unfinished restore. No snapshot has such a name. */
 export const RESTORE_MARK = "backup:";
+
+/** The kinds of the snapshots that are copied elsewhere, each named after its command. */
+export type CopyKind = "backup" | "offsite";
+
+/** Whether snapshots of this kind exist only to be copied, and to show what has changed since. */
+export function isCopyKind(kind: string): kind is CopyKind {
+  return kind === "backup" || kind === "offsite";
+}
 
 /** Why this is not a valid name, or null. */
 export function nameProblem(name: string): string | null {

@@ -6,11 +6,12 @@
 
 import type { WalkProgress } from "../volume/types.ts";
 import { count, formatBytes, formatDuration } from "./amounts.ts";
+import { protectionLines, protectionOf } from "./protection.ts";
 import type { VolumeStatus } from "./types.ts";
 
 const BAR_WIDTH = 20;
 
-/** Returns the lines below the table of volumes: progress and the result of the last verify. */
+/** Returns the lines below the table of volumes: progress, the last verify, and snapshots. */
 export function progressLines(volume: VolumeStatus): string[] {
   const { name, connection, peers, verified, growth } = volume;
   const lines = [];
@@ -25,7 +26,8 @@ export function progressLines(volume: VolumeStatus): string[] {
   if (verified !== undefined) {
     lines.push(`${name}: last verify ${new Date(verified.at).toISOString()}, ${foundBy(volume)}`);
   }
-  return lines;
+  const protection = protectionLines(protectionOf(volume), Date.now());
+  return [...lines, ...protection.map((line) => `${name}: ${line}`)];
 }
 
 function foundBy({ name, peers, verified }: VolumeStatus): string {

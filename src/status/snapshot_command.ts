@@ -6,7 +6,7 @@ export const snapshotCommand = object(
   {
     type: oneOf("snapshot"),
     volume: name,
-    what: oneOf("create", "backup", "delete", "rollback", "restore", "abandon"),
+    what: oneOf("create", "backup", "offsite", "delete", "rollback", "restore", "abandon"),
     name,
     undo: optional(flag),
   },

@@ -318,6 +318,7 @@ export interface VolumeStatus {
   /** The snapshots, if the replica has a store. */
   readonly store?: SnapshotsReport;
   readonly backup?: BackupStatus;
+  readonly offsite?: BackupStatus;
   /** `/dev/nbdN`, where this node's kernel has the volume. */
   readonly device?: string;
   /** What carries the I/O of the data plane here. */

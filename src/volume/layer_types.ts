@@ -1,6 +1,6 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
 import type { Note } from "../cluster/protocol/messages.ts";
-import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+import type { SnapshotAction, SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 
 /** What the volume calls in the layer. */
 export interface LayerHooks {
@@ -60,6 +60,8 @@ export interface SnapshotsReport extends StoreReport, RollbackProgress {
   readonly droppedTotal: number;
   /** Describes the latest loss, until an administrator creates another snapshot. */
   readonly lastDrop?: string;
+  /** The history to which the data belongs. */
+  readonly lineage?: string;
   /** The store has failed, and the kernel has not yet finished its operations. */
   readonly hung?: true;
   /** The store of the other replica, while it is connected. */
@@ -80,6 +82,6 @@ export type SnapshotOrder =
   /** Removes the mark of an unfinished rollback. */
   | { readonly what: "abandon" }
   /** Asks the agent of the Primary to create a snapshot. */
-  | { readonly what: "forward"; readonly action: "create" | "backup"; readonly name: string }
+  | { readonly what: "forward"; readonly action: SnapshotAction; readonly name: string }
   /** The result of a `snapshotWanted`. */
   | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

@@ -28,8 +28,8 @@ export interface StoreReport {
   readonly rollback?: string;
 }
 
-/** What one replica can ask the other to do with a snapshot. `backup` creates one of that kind. */
-export type SnapshotAction = "create" | "backup" | "delete";
+/** What one replica can ask the other to do with a snapshot. A kind creates one of that kind. */
+export type SnapshotAction = "create" | "backup" | "offsite" | "delete";
 
 /** These messages are sent only by a replica for which a store is configured. */
 export type SnapshotMessage =
@@ -77,7 +77,7 @@ export const SNAPSHOT_SHAPES = {
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),
   SNAPSHOT: object(
-    { type: oneOf("SNAPSHOT"), id, what: oneOf("create", "backup", "delete"), name },
+    { type: oneOf("SNAPSHOT"), id, what: oneOf("create", "backup", "offsite", "delete"), name },
     "drop",
   ),
   ROLLBACK: object({ type: oneOf("ROLLBACK"), id }, "drop"),

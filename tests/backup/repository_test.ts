@@ -1,93 +1,151 @@
 import assert from "node:assert/strict";
-import { randomFillSync } from "node:crypto";
-import { Manifest, OBJECT_BYTES, sumOf } from "../../src/backup/manifest.ts";
-import { localTransport, Repository, type Transport } from "../../src/backup/repository.ts";
-import { backUp, type Base, restorable, restore } from "../../src/backup/transfer.ts";
+import { randomBytes } from "node:crypto";
+import { RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
+import { BackupReceiver } from "../../src/backup/receiver.ts";
+import { Repository } from "../../src/backup/repository.ts";
+import { localTransport, receive } from "../../src/backup/session.ts";
+import { encodeMessage } from "../../src/backup/stream.ts";
+import { backUp, restorable, restore } from "../../src/backup/transfer.ts";
+import { NOTHING } from "../../src/wire/link_messages.ts";
+import { changed, cutAfter, labelOf, randomImage, sourceOf, test } from "./images.ts";
 
-/** Two ranges of data, one of zeroes, and a short one. */
-function randomImage(): Uint8Array {
-  const bytes = new Uint8Array(3 * OBJECT_BYTES + 4096);
-  for (const index of [0, 1, 3]) randomFillSync(bytes, index * OBJECT_BYTES, 4096);
-  return bytes;
-}
+const transport = (root: string) => localTransport(new BackupReceiver(root));
+const open = (root: string) => Repository.open(transport(root), "data", "write");
 
-const imageOf = (bytes: Uint8Array) => ({
-  read: (offset: number, length: number) => Promise.resolve(bytes.slice(offset, offset + length)),
-  write: (offset: number, data: Uint8Array) => Promise.resolve(bytes.set(data, offset)),
-});
-
-function save(repository: Repository, bytes: Uint8Array, base: Base | null = null) {
-  const snapshot = { id: "1", name: "a", at: 0, kind: "backup", frozen: true, size: bytes.length };
-  const manifest = new Manifest({ cluster: "web", snapshot, increments: 0 });
-  return backUp(repository, imageOf(bytes), manifest, base, () => {});
+/** Makes a backup, and returns the number of blocks that were sent. */
+async function save(repository: Repository, bytes: Uint8Array, source = sourceOf(bytes)) {
+  const [last, before] = [(await repository.list()).at(-1), repository.sentBytes];
+  const head = { cluster: "web", snapshot: labelOf(bytes), increments: 0 };
+  await backUp(
+    repository,
+    source,
+    head,
+    last ? await repository.manifest(last.id) : null,
+    () => {},
+  );
+  return Math.round((repository.sentBytes - before) / 4096);
 }
 
 async function expectBackup(repository: Repository, id: number, bytes: Uint8Array): Promise<void> {
   const target = new Uint8Array(bytes.length).fill(9);
-  await restore(repository, await restorable(repository, id), imageOf(target), () => {});
+  const write = (offset: number, data: Uint8Array) => Promise.resolve(target.set(data, offset));
+  await restore(
+    repository,
+    await restorable(repository, id),
+    { ...sourceOf(target), write },
+    () => {},
+  );
   assert.equal(sumOf(target), sumOf(bytes));
 }
 
-const open = (root: string) => Repository.open(localTransport(root), "data", "write");
-
-function test(name: string, body: (root: string) => Promise<void>): void {
-  Deno.test(name, async () => {
-    const root = await Deno.makeTempDir();
-    await body(root).finally(() => Deno.remove(root, { recursive: true }));
-  });
+async function damage(
+  repository: Repository,
+  root: string,
+  id: number,
+  patch: number,
+): Promise<void> {
+  const { sum } = (await repository.manifest(id)).get(0)[patch]!;
+  await Deno.truncate(`${root}/data/objects/${sum.slice(0, 2)}/${sum}`, 100);
 }
 
-test("an incremental backup reads only changed and grown ranges, and outlives its base", async (root) => {
+test("a backup sends only changes, follows the volume's size, and outlives its base", async (root) => {
   await using repository = await open(root);
   const first = randomImage();
-  await save(repository, first);
+  assert.equal(await save(repository, first), 128);
   const second = new Uint8Array(first.length + 4096).fill(5);
-  second.set(first);
-  second[0]! ^= 1;
-  const base = { manifest: await repository.manifest(1), changed: Uint8Array.of(1, 0, 0, 0) };
-  assert.equal((await save(repository, second, base)).readBytes, OBJECT_BYTES + 8192);
+  second.set(changed(first, 4096, 1 << 20).fill(0, 16384, 20480));
+  assert.equal(await save(repository, second, sourceOf(second, first)), 2);
+  const third = changed(second, RANGE_BYTES);
+  assert.equal(await save(repository, third), 16);
   await expectBackup(repository, 1, first);
-  await repository.prune(1);
-  assert.deepEqual(await repository.verify(), { backups: 1, objects: 3, damaged: [] });
-  await expectBackup(repository, 2, second);
+  await save(repository, first.subarray(0, 8192));
+  await repository.prune(2);
+  assert.deepEqual(await repository.verify(), { backups: 2, objects: 6, damaged: [] });
+  await expectBackup(repository, 3, third);
+  await expectBackup(repository, 4, first.subarray(0, 8192));
+});
+
+test("the receiver merges the patches of a range, so that their number stays bounded", async (root) => {
+  await using repository = await open(root);
+  let bytes: Uint8Array = new Uint8Array(randomBytes(48 * 4096));
+  await save(repository, bytes);
+  const counts = [];
+  for (let id = 2; id <= 14; id++) {
+    const older = bytes;
+    bytes = changed(older, id * 4096).fill(0, (id + 20) * 4096, (id + 21) * 4096);
+    assert.equal(await save(repository, bytes, sourceOf(bytes, older)), 1);
+    await repository.prune(1);
+    await expectBackup(repository, id, bytes);
+    counts.push((await repository.manifest(id)).get(0).length);
+  }
+  assert.deepEqual(counts, [2, 3, 4, 5, 6, 7, 8, 2, 3, 4, 5, 1, 2]);
 });
 
 test("a backup that is interrupted at any request harms nothing and is resumed", async (root) => {
-  let previous: [number, Uint8Array] | undefined;
-  for (let requests = 1; requests <= 8; requests++) {
-    const [bytes, inner] = [randomImage(), localTransport(root)];
-    let left = requests;
-    const transport: Transport = {
-      ...inner,
-      exchange: (request) =>
-        left-- > 0 ? inner.exchange(request) : Promise.reject(new Error("cut")),
-    };
-    await assert.rejects(save(await Repository.open(transport, "data", "write"), bytes), /cut/);
-    await transport.close();
+  let previous = new Uint8Array(randomBytes(8192));
+  for (let id = 0, sent = 1; sent > 0; id++) {
+    const bytes = new Uint8Array(randomBytes(8192));
+    {
+      await using cut = await Repository.open(cutAfter(id + 1, transport(root)), "data", "write");
+      await assert.rejects(save(cut, bytes), /cut/);
+    }
     await using repository = await open(root);
-    if (previous) await expectBackup(repository, ...previous);
-    const { id, sentBytes } = await save(repository, bytes);
-    assert.deepEqual([id, sentBytes === 0], [requests, requests === 8]);
-    previous = [id, bytes];
+    if (id > 0) await expectBackup(repository, id, previous);
+    sent = await save(repository, previous = bytes);
   }
 });
 
-test("damage is never restored, and the next backup after a verification repairs it", async (root) => {
+test("an interrupted first backup is resumed although the volume has changed", async (root) => {
+  await using repository = await open(root);
+  const bytes = randomImage();
+  const read = (at: number, length: number) =>
+    at > 0 ? Promise.reject(new Error("dropped")) : sourceOf(bytes).read(at, length);
+  await assert.rejects(save(repository, bytes, { read, readChanges: null }), /dropped/);
+  const later = changed(bytes, 0);
+  assert.equal(await save(repository, later), 16 + 64);
+  await expectBackup(repository, 1, later);
+});
+
+test("damage is never restored, and a backup after its discovery is intact", async (root) => {
   await using repository = await open(root);
   const bytes = randomImage();
   await save(repository, bytes);
-  const manifest = await repository.manifest(1);
-  const sum = manifest.get(1)!;
-  await Deno.truncate(`${root}/data/objects/${sum.slice(0, 2)}/${sum}`, 100);
-  await assert.rejects(expectBackup(repository, 1, bytes), /is damaged/);
+  await damage(repository, root, 1, 0);
+  await assert.rejects(repository.get((await repository.manifest(1)).get(0)[0]!.sum), /is damaged/);
   assert.deepEqual((await repository.verify()).damaged, [1]);
   await assert.rejects(restorable(repository, 1), /objects are missing/);
-  await save(repository, bytes, { manifest, changed: new Uint8Array(4) });
+  await save(repository, bytes, sourceOf(bytes, bytes));
   await expectBackup(repository, 1, bytes);
-  await Deno.truncate(`${root}/data/backups/2`, 200);
-  await assert.rejects(restorable(repository, 2), /manifest of backup 2 is damaged/);
+  // A backup that reads everything finds the damage by itself.
+  await damage(repository, root, 2, 0);
+  await save(repository, bytes);
+  await expectBackup(repository, 3, bytes);
+});
+
+test("damaged backups do not displace the last intact one", async (root) => {
+  await using repository = await open(root);
+  const images = [1, 2, 3].map(() => randomBytes(8192));
+  for (const bytes of images) await save(repository, bytes);
+  await damage(repository, root, 2, 0);
+  await Deno.truncate(`${root}/data/backups/3`, 100);
+  await assert.rejects(restorable(repository, 3), /manifest of backup 3 is damaged/);
+  assert.deepEqual((await repository.verify()).damaged, [2, 3]);
   await repository.prune(1);
-  assert.deepEqual(await repository.verify(), { backups: 1, objects: 3, damaged: [2] });
+  await expectBackup(repository, 1, images[0]!);
+});
+
+test("a receiver whose sender has fallen silent releases the repository", async (root) => {
+  const messages = [null, { type: "OPEN", argument: { volume: "data", access: "write" } }];
+  const input = new ReadableStream({
+    start: (stream) =>
+      messages.forEach((json) => stream.enqueue(encodeMessage({ json, data: NOTHING }))),
+  });
+  await assert.rejects(
+    receive(new BackupReceiver(root), input, new WritableStream(), 10),
+    /silent/,
+  );
+  await using repository = await Repository.open(transport(root), "data", "repair");
+  assert.deepEqual(await repository.list(), []);
 });
 
 test("a repository refuses a second writer, invalid names and unknown content", async (root) => {
@@ -97,7 +155,7 @@ test("a repository refuses a second writer, invalid names and unknown content", 
     await assert.rejects(repository.get("../format"), /sum is not valid/);
     await assert.rejects(repository.put("1".repeat(64), Uint8Array.of(1)), /arrived damaged/);
   }
-  await assert.rejects(Repository.open(localTransport(`${root}/data`), "..", "write"), /not valid/);
+  await assert.rejects(Repository.open(transport(`${root}/data`), "..", "write"), /not valid/);
   await assert.rejects(open(`${root}/absent`), /does not exist/);
   await Deno.writeTextFile(`${root}/data/format`, "bascule backup 2\n");
   await assert.rejects(open(root), /unsupported format/);

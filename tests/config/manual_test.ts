@@ -109,6 +109,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["replicas", "volumes data replicas node1", {}],
   ["snapshots", "volumes data snapshots", {}],
   ["backup", "volumes data backup", { to: '"/backup"' }],
+  ["offsite", "volumes data offsite", { to: '"/offsite"' }],
   ["export", "volumes data export", EXPORT],
   ["tls", "volumes data export", { ...EXPORT, tls: TLS }],
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],

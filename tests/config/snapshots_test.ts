@@ -23,6 +23,9 @@ Deno.test("invalid snapshot settings are explained", () => {
     [withStores(disk), /store: .*disk/],
     [withStores("/srv/s").replace('"volume:data",', '$& "mount:/srv",'), /is on mount:\/srv/],
     [`${STORES}${TABLE}size = "4KiB"`, /between 1MiB and 1TiB/],
+    [`${SAMPLE}\n[volumes.data.offsite]\nto = "/a"`, /need a store on every replica/],
+    [`${STORES}\n[volumes.data.offsite]\nto = "lyon:/a"`, /not a valid location/],
+    [`${STORES}\n[volumes.data.offsite]\nto = "/a"\nwarn_after = "1m"`, /longer than every/],
   ];
   for (const [text, problem] of cases) assert.match(problemsOf(text).join("\n"), problem);
 });

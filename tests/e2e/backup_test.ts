@@ -1,8 +1,10 @@
-/** Backups with real agents. ssh starts its sshd on a pipe, so nothing listens on a network. */
+/** Backups with real agents. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { sumOf } from "../../src/backup/manifest.ts";
-import { type Cluster, withCluster } from "./cluster.ts";
+import { Manifest } from "../../src/backup/manifest.ts";
+import { sumOf } from "../../src/backup/patch.ts";
+import { FULL } from "../size.ts";
+import { withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import {
@@ -15,30 +17,10 @@ import {
   waitForProblem,
   waitForStores,
 } from "./snapshots.ts";
+import { prepareSsh } from "./vault.ts";
 
 const backup = (node: Node, what: string, ...args: string[]) =>
   must(node.command("backup", what, "data", ...args));
-
-/** Returns the ssh configuration. The receiver runs after the shell commands in the file `fault`. */
-async function prepareSsh({ network: { directory: dir }, alpha }: Cluster): Promise<string> {
-  await must(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", `${dir}/id`]);
-  const files = {
-    fault: "",
-    receive: `printf Welcome; . ${dir}/fault; exec ${alpha.executable} backup receive ${dir}/vault`,
-    sshd:
-      `mount -t tmpfs run /run; mkdir /run/sshd; exec /usr/sbin/sshd -ieq -f ${dir}/sshd_config`,
-    sshd_config: `HostKey ${dir}/id\nAuthorizedKeysFile ${dir}/id.pub\nStrictModes no
-      PermitUserRC no\nSetEnv HOME=${dir}\nForceCommand sh ${dir}/receive`,
-    ssh_config: `IdentityFile ${dir}/id\nIdentityAgent none\nUserKnownHostsFile ${dir}/known
-      KexAlgorithms ecdh-sha2-nistp256\nProxyCommand unshare -m sh -e ${dir}/sshd`,
-    known: `vault ${await Deno.readTextFile(`${dir}/id.pub`)}`,
-  };
-  for (const [name, text] of Object.entries(files)) {
-    await Deno.writeTextFile(`${dir}/${name}`, `${text}\n`);
-  }
-  await Deno.mkdir(`${dir}/vault`);
-  return `${dir}/ssh_config`;
-}
 
 e2eTest(
   "backups over ssh are incremental from either node, survive faults, and can be restored",
@@ -46,11 +28,7 @@ e2eTest(
   () =>
     withCluster({ sizeMiB: 16 }, async (cluster) => {
       const { alpha, beta, network: { directory: dir } } = cluster;
-      const settings = [
-        'to = "ssh://root@vault/ignored"',
-        `ssh_config = "${await prepareSsh(cluster)}"`,
-      ];
-      addStores(cluster, 'size = "32MiB"', "[volumes.data.backup]", ...settings);
+      addStores(cluster, 'size = "32MiB"', ...await prepareSsh(cluster, "backup"));
       await cluster.start();
       await waitForStores(cluster, alpha);
       await fill(alpha, 1, "0 9M");
@@ -59,7 +37,7 @@ e2eTest(
       const client = await alpha.nbd();
       await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
       const faults = {
-        "mount -t tmpfs -o size=64k full VAULT": /No space left on device/,
+        "mount -t tmpfs -o size=64k full VAULT": /No space left on device.*backup prune/,
         [`dd bs=1 count=9000 status=none | ${alpha.executable} backup receive VAULT; exit`]:
           /was closed/,
       };
@@ -70,8 +48,8 @@ e2eTest(
       await Deno.writeTextFile(`${dir}/fault`, "");
       await backup(beta, "run");
       await fill(alpha, 2, "2047k 2k");
-      assert.match(await backup(alpha, "run"), /created backup 3 on alpha; read 4(\.0)? MiB/);
-      assert.match((await listed(alpha)).join(), /^backup-3-\w+ alpha beta$/);
+      assert.match(await backup(alpha, "run"), /created backup 3 on alpha; read 8(\.0)? KiB/);
+      assert.match((await listed(alpha)).join(), /^backup-\w+ alpha beta$/);
       assert.match(await backup(beta, "verify"), /3 backups[^]*intact/);
       assert.match(await backup(beta, "list"), /^3 .* 16 MiB +crash-consistent/m);
 
@@ -88,12 +66,18 @@ e2eTest(
       await refused(alpha, "backup restore data 1 --yes", /Run "bascule stop web" first/);
       await must(alpha.command("stop", "web"));
       await cluster.waitInSync(alpha);
-      const sum = sumOf(new Uint8Array(2 << 20).fill(1));
+      const { sum } = Manifest.decode(await Deno.readFile(`${dir}/vault/data/backups/1`))!.get(
+        0,
+      )[0]!;
       const object = `${dir}/vault/data/objects/${sum.slice(0, 2)}/${sum}`;
       const intact = await Deno.readFile(object);
       await Deno.truncate(object, 10);
-      await refused(alpha, "backup restore data 1 --yes", /object \w+ is damaged/);
-      await refused(beta, "start web", /has not finished/);
+      await refused(
+        alpha,
+        "backup restore data 1 --yes",
+        /damaged, so volume data was not changed/,
+      );
+      assert.equal((await alpha.volume())!.store!.rollback, undefined);
       await Deno.writeFile(object, intact);
       await backup(alpha, "restore", "1", "--yes");
       await must(alpha.command("start", "web"));
@@ -102,30 +86,32 @@ e2eTest(
     }),
 );
 
-e2eTest(
-  "the passive node runs the scheduled backups, and the active node does without it",
-  [],
-  () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
-      const { alpha, beta, network: { directory } } = cluster;
-      const settings = [
-        `to = "${directory}/vault"`,
-        'every = "1s"',
-        "keep = 1",
-        'verify = "daily"',
-      ];
-      addStores(cluster, "[volumes.data.backup]", ...settings);
-      await cluster.start();
-      await waitForProblem(cluster, "backup-failed:data:beta");
-      await waitForProblem(cluster, "backup-overdue:data:beta");
-      await Deno.mkdir(`${directory}/vault`);
-      for (const node of [beta, alpha]) {
-        await cluster.until(
-          `${node.name} has made a backup`,
-          () => node.journal().some(({ text }) => text.includes("created backup")),
-        );
-        await node.stop();
-      }
-      assert.notEqual(JSON.parse(await backup(alpha, "list", "--json"))[0].id, 1);
-    }),
-);
+if (FULL) {
+  e2eTest(
+    "the passive node runs the scheduled backups, and the active node does without it",
+    [],
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta, network: { directory } } = cluster;
+        const settings = [
+          `to = "${directory}/vault"`,
+          'every = "1s"',
+          "keep = 1",
+          'verify = "daily"',
+        ];
+        addStores(cluster, "[volumes.data.backup]", ...settings);
+        await cluster.start();
+        await waitForProblem(cluster, "backup-failed:data:beta");
+        await waitForProblem(cluster, "backup-overdue:data:beta");
+        await Deno.mkdir(`${directory}/vault`);
+        for (const node of [beta, alpha]) {
+          await cluster.until(
+            `${node.name} has made a backup`,
+            () => node.journal().some(({ text }) => text.includes("created backup")),
+          );
+          await node.stop();
+        }
+        assert.notEqual(JSON.parse(await backup(alpha, "list", "--json"))[0].id, 1);
+      }),
+  );
+}

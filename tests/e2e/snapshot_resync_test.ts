@@ -1,6 +1,7 @@
 /** The automatic snapshots before a resync and before a discard, with real agents. */
 import assert from "node:assert/strict";
 import { readAt } from "../../src/agent/disk/disk_content.ts";
+import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import { addStores, digest, fill, listed, refused, snapshot, SNAPSHOT_TOOLS } from "./snapshots.ts";
@@ -31,7 +32,8 @@ async function loseAndRevert(cluster: Cluster): Promise<{ older: string; newer: 
 }
 
 e2eTest(
-  "the survivor of an unfinished resync serves its earlier state, and discarded data can be read",
+  "the survivor of an unfinished resync serves its earlier state" +
+    (FULL ? ", and discarded data can be read" : ""),
   SNAPSHOT_TOOLS,
   () =>
     withCluster({ sizeMiB: 8 }, async (cluster) => {
@@ -42,6 +44,7 @@ e2eTest(
       await cluster.until("beta is promoted", async () => (await promote()).code === 0);
       await cluster.waitForOwner(beta);
       assert.equal(await digest(beta), older);
+      if (!FULL) return;
 
       // Equal blocks shorten the slow resync.
       await fill(beta, 2, "1M 7M");
@@ -55,17 +58,19 @@ e2eTest(
     }),
 );
 
-e2eTest(
-  "a Primary that returns after a revert repeats the part of the resync that was undone",
-  SNAPSHOT_TOOLS,
-  () =>
-    withCluster({ sizeMiB: 8 }, async (cluster) => {
-      const { alpha, beta } = cluster;
-      const { newer } = await loseAndRevert(cluster);
-      beta.start();
-      await alpha.powerOn();
-      await cluster.waitInSync(alpha);
-      assert.equal(await digest(alpha), newer);
-      assert.ok(await cluster.sameData());
-    }),
-);
+if (FULL) {
+  e2eTest(
+    "a Primary that returns after a revert repeats the part of the resync that was undone",
+    SNAPSHOT_TOOLS,
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta } = cluster;
+        const { newer } = await loseAndRevert(cluster);
+        beta.start();
+        await alpha.powerOn();
+        await cluster.waitInSync(alpha);
+        assert.equal(await digest(alpha), newer);
+        assert.ok(await cluster.sameData());
+      }),
+  );
+}

@@ -1,7 +1,8 @@
 /** Scheduled snapshots and rollbacks, with real agents. */
 import assert from "node:assert/strict";
 import { slotOffset, slotsIn } from "../../src/snapshot/format.ts";
-import { withCluster } from "./cluster.ts";
+import { FULL } from "../size.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import {
   addStores,
@@ -14,6 +15,28 @@ import {
   waitForProblem,
   waitForStores,
 } from "./snapshots.ts";
+
+/** While no replica is open, no node knows of the rollback, so the start is recorded. */
+async function startUnawares(cluster: Cluster): Promise<void> {
+  const { alpha, beta, witness } = cluster;
+  await beta.stop();
+  await alpha.stop();
+  await Deno.rename(beta.disk, `${beta.disk}.away`);
+  beta.start();
+  await cluster.until(
+    "the start is recorded",
+    async () => /allowed to start/.test((await witness.bascule("start", "web")).stderr),
+  );
+  await Deno.rename(`${beta.disk}.away`, beta.disk);
+  alpha.start();
+  await cluster.until(
+    "the promotion is refused",
+    () => alpha.journal().some(({ text }) => text.includes("repeat the rollback or restore")),
+  );
+  await must(alpha.command("stop", "web"));
+  await must(alpha.command("cleanup", "web"));
+  await cluster.waitInSync(alpha);
+}
 
 e2eTest(
   "scheduled snapshots expire, and a group stays stopped until its rollback has finished",
@@ -52,6 +75,7 @@ e2eTest(
         await refused(node, "start web", /has not finished/);
       }
 
+      if (FULL) await startUnawares(cluster);
       await must(alpha.command("move", "web", "beta"));
       await cluster.until("beta is Primary", async () => (await beta.volume())?.role === "Primary");
       await cluster.waitInSync(beta);

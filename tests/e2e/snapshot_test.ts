@@ -1,6 +1,7 @@
 /** Snapshots with real agents, read by standard NBD clients. */
 import assert from "node:assert/strict";
 import { metricsText } from "../../src/status/metrics/text.ts";
+import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { mountMissing } from "./mounts.ts";
 import { e2eTest, must, run } from "./network.ts";
@@ -91,9 +92,11 @@ e2eTest(
       await fill(beta, 2, "1M 2M");
       await alpha.powerOn();
       await cluster.waitInSync(beta);
-      await alpha.stop();
-      alpha.start();
-      await cluster.waitInSync(beta);
+      if (FULL) {
+        await alpha.stop();
+        alpha.start();
+        await cluster.waitInSync(beta);
+      }
       await waitForStores(cluster, alpha);
       for (const node of [alpha, beta]) {
         assert.deepEqual([await digest(node, "one"), await digest(node, "two")], [first, second]);
@@ -114,35 +117,37 @@ e2eTest(
     }),
 );
 
-e2eTest(
-  "a hung store costs neither a write nor redundancy, and does not hold up a switchover",
-  [...SNAPSHOT_TOOLS, "fsfreeze", ...await mountMissing("ext4")],
-  () =>
-    withCluster({ sizeMiB: 16 }, async (cluster) => {
-      const { alpha, beta } = cluster;
-      const mount = `${beta.directory}/stores`;
-      addStores(cluster, 'size = "12MiB"');
-      cluster.reconfigure([`${beta.disk}.store`, `${mount}/store`]);
-      const script = 'mkdir "$0" && mkfs.ext4 -q "$0.img" 32M && mount -o loop "$0.img" "$0"';
-      await must(["sh", "-c", script, mount]);
-      try {
-        await cluster.start();
-        await waitForStores(cluster, alpha);
-        await snapshot(alpha, "create", "one");
-        await fragmentStores(cluster);
-        await must(["fsfreeze", "-f", mount]);
-        await fill(alpha, 1, "8M 2M");
-        await waitForProblem(cluster, "snapshot-store-failed:data:beta");
-        assert.deepEqual(await listed(alpha), ["one alpha"]);
-        assert.deepEqual(alpha.journal().filter(({ rule }) => rule === "session-lost"), []);
-        await must(alpha.command("move", "web", "beta"));
-        await cluster.waitForOwner(beta);
-        await fill(beta, 2, "0 2M");
-        await refused(beta, "restart --disconnect", /store of volume data is not responding/);
-        assert.ok(await cluster.sameData());
-      } finally {
-        await run(["fsfreeze", "-u", mount]);
-        await run(["umount", "--lazy", mount]);
-      }
-    }),
-);
+if (FULL) {
+  e2eTest(
+    "a hung store costs neither a write nor redundancy, and does not hold up a switchover",
+    [...SNAPSHOT_TOOLS, "fsfreeze", ...await mountMissing("ext4")],
+    () =>
+      withCluster({ sizeMiB: 16 }, async (cluster) => {
+        const { alpha, beta } = cluster;
+        const mount = `${beta.directory}/stores`;
+        addStores(cluster, 'size = "12MiB"');
+        cluster.reconfigure([`${beta.disk}.store`, `${mount}/store`]);
+        const script = 'mkdir "$0" && mkfs.ext4 -q "$0.img" 32M && mount -o loop "$0.img" "$0"';
+        await must(["sh", "-c", script, mount]);
+        try {
+          await cluster.start();
+          await waitForStores(cluster, alpha);
+          await snapshot(alpha, "create", "one");
+          await fragmentStores(cluster);
+          await must(["fsfreeze", "-f", mount]);
+          await fill(alpha, 1, "8M 2M");
+          await waitForProblem(cluster, "snapshot-store-failed:data:beta");
+          assert.deepEqual(await listed(alpha), ["one alpha"]);
+          assert.deepEqual(alpha.journal().filter(({ rule }) => rule === "session-lost"), []);
+          await must(alpha.command("move", "web", "beta"));
+          await cluster.waitForOwner(beta);
+          await fill(beta, 2, "0 2M");
+          await refused(beta, "restart --disconnect", /store of volume data is not responding/);
+          assert.ok(await cluster.sameData());
+        } finally {
+          await run(["fsfreeze", "-u", mount]);
+          await run(["umount", "--lazy", mount]);
+        }
+      }),
+  );
+}

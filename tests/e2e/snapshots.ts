@@ -10,12 +10,17 @@ import type { Node } from "./node.ts";
 /** The programs that these functions run. */
 export const SNAPSHOT_TOOLS = ["nbdcopy", "qemu-io"];
 
+/** The line that {@linkcode addStores} adds to `[volumes.data]`. */
+export const PATIENT = 'timeout = "16s"';
+
 /** Gives both replicas a store, and adds lines to `[volumes.data.snapshots]`. */
 export function addStores(cluster: Cluster, ...settings: string[]): void {
   cluster.reconfigure(
     ...[cluster.alpha, cluster.beta].map(({ disk }) =>
       [`disk = "${disk}"`, `disk = "${disk}", store = "${disk}.store"`] as const
     ),
+    // On a busy machine, a store can delay a write for longer than the default allows.
+    ["[volumes.data]", `[volumes.data]\n${PATIENT}`],
     ["[groups.web]", ["[volumes.data.snapshots]", ...settings, "[groups.web]"].join("\n")],
   );
 }

@@ -4,10 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { EXTENT_BLOCKS, EXTENT_BYTES } from "../../src/volume/disk/layout.ts";
+import { sized } from "../size.ts";
 import { chaos, type ChaosOptions } from "../volume/chaos.ts";
 import { Stores } from "./stores.ts";
 
-const SEEDS = Number(Deno.env.get("BASCULE_SNAPSHOT_SEEDS") ?? 20);
+const SEEDS = Number(Deno.env.get("BASCULE_SNAPSHOT_SEEDS") ?? sized(6, 100));
 
 function act(stores: Stores, step: number): void {
   const { random, nodes } = stores.world;

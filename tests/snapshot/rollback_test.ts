@@ -98,7 +98,7 @@ Deno.test("a rollback does not damage a chunk that is being preserved", () => {
   }
 });
 
-Deno.test("a rollback that is still being prepared ends when the group is started", () => {
+Deno.test("a rollback that is still being prepared ends with a demotion", () => {
   const story = changed();
   const { pair, world, sites: [{ store }] } = story;
   const before = imageOf(story, 0);
@@ -106,13 +106,10 @@ Deno.test("a rollback that is still being prepared ends when the group is starte
   const result = story.order(0, { what: "rollback", name: "one", undo: false });
   world.nodes[0].volume!.order({ type: "demote", forced: false });
   pair.settle(100);
-  pair.take(0);
-  pair.settle(100);
   store.repair();
   pair.settle(1000);
   assert.deepEqual([imageOf(story, 0), marks(story)], [before, [undefined, undefined]]);
   assert.match(result()!, /was started or moved/);
-  story.write(5);
 });
 
 Deno.test("the schedule counts both replicas, and ignores manual snapshots and wrong clocks", () => {

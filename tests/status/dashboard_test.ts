@@ -4,11 +4,12 @@ import { History } from "../../src/status/web/dashboard/history.ts";
 import { replicationOf, resourcesOn } from "../../src/status/web/dashboard/model.ts";
 import { picture } from "../../src/status/web/dashboard/picture.ts";
 import { groupsByNode } from "../../src/status/web/dashboard/groups.ts";
+import { volumeItem } from "../../src/status/web/dashboard/volumes.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { toHtml } from "../../src/status/web/tree.ts";
 import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
-import { type NodeReport, reportOf } from "../../src/status/web/node_report.ts";
+import { type NodeReport, nodeReport, reportOf } from "../../src/status/web/node_report.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { DOCUMENT, exchangeOf, HEALTHY } from "./fixtures.ts";
 
@@ -96,4 +97,21 @@ Deno.test("a link that the reporting node does not have is not shown as down", (
   for (const text of shown(1)) assert.doesNotMatch(text, /link error|1 of 2/);
   for (const text of shown(2)) assert.match(text, /link error|1 of 2/);
   assert.match(shown(1)[0]!, /not measured/);
+});
+
+Deno.test("a volume shows the snapshots, backups and off-site copy that a node reports", () => {
+  const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
+  const offsite = { newestAt: 1000, running: false, overdue: false, damaged: [] };
+  const backup = { ...offsite, newestAt: null, failure: "ssh://secret" };
+  const volume = DOCUMENT.volumes[0]!;
+  const sent = reportOf({ ...DOCUMENT, volumes: [{ ...volume, store, backup, offsite }] }, 0);
+  assert.doesNotMatch(JSON.stringify(sent), /secret/);
+  const dashboard = {
+    ...dashboardOf(DOCUMENT, [["node2", nodeReport(sent, "report")]]),
+    now: 31_000,
+  };
+  assert.match(
+    toHtml(volumeItem(dashboard, replicationOf(dashboard, volume))),
+    /node2: 0 snapshots.*no backup yet, last attempt failed.*off-site copy is 30 s old/,
+  );
 });

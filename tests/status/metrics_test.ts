@@ -227,7 +227,7 @@ testWith("promtool")("promtool accepts the format and the name of every metric",
   const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
   const text = metricsText({
     ...full,
-    volumes: full.volumes.map((each) => ({ ...each, store, backup })),
+    volumes: full.volumes.map((each) => ({ ...each, store, backup, offsite: backup })),
   });
   assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);
   const file = await Deno.makeTempFile();

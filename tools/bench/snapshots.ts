@@ -2,12 +2,14 @@
  * `deno task bench:snapshots` measures what snapshots and backups cost, with real agents in network
  * namespaces. It needs root and fio.
  */
+import { Manifest } from "../../src/backup/manifest.ts";
+import { RANGE_BYTES } from "../../src/backup/patch.ts";
 import { printLine } from "../../src/cli/base/output.ts";
 import { SlotTable } from "../../src/snapshot/slot_table.ts";
 import { type Cluster, withCluster } from "../../tests/e2e/cluster.ts";
 import { uri } from "../../tests/e2e/mounts.ts";
 import { must } from "../../tests/e2e/network.ts";
-import { addStores, listed, snapshot, waitForStores } from "../../tests/e2e/snapshots.ts";
+import { addStores, listed, PATIENT, snapshot, waitForStores } from "../../tests/e2e/snapshots.ts";
 
 const SIZE_MIB = 512;
 const ROUNDS = 3;
@@ -67,6 +69,20 @@ function measureTable(): void {
   printLine(`index of a full store of 1 TiB (${table.used} slots): ${mib} MiB`);
 }
 
+function measureManifest(): void {
+  const snapshot = { id: "1", name: "a", at: 0, kind: "backup", frozen: true, size: 2 ** 40 };
+  const before = Deno.memoryUsage().rss;
+  const manifest = new Manifest({ cluster: "a", snapshot, increments: 0 });
+  const patches = Array(8).fill({ sum: "1".repeat(64), bytes: 1 });
+  for (let at = 0; at < snapshot.size; at += RANGE_BYTES) manifest.set(at, patches);
+  const bytes = manifest.encode();
+  Manifest.decode(bytes);
+  const mib = Math.round((Deno.memoryUsage().rss - before) / 2 ** 20);
+  printLine(
+    `largest manifest of 1 TiB: ${bytes.length >> 20} MiB; two of them in memory: ${mib} MiB`,
+  );
+}
+
 if (import.meta.main) {
   await withCluster({ sizeMiB: SIZE_MIB, second: "plain" }, async (cluster) => {
     cluster.reconfigure(['"8MiB"', `"${SIZE_MIB}MiB"`]);
@@ -76,10 +92,12 @@ if (import.meta.main) {
       "[volumes.data.backup]",
       `to = "${cluster.network.directory}"`,
     );
+    cluster.reconfigure([PATIENT, ""]);
     await cluster.start();
     await waitForStores(cluster, cluster.alpha);
     await measureWrites(cluster);
     await measureBackups(cluster);
   });
+  measureManifest();
   measureTable();
 }

@@ -1,4 +1,5 @@
-/** The file in which the backup commands leave their results for the local agent. */
+/** The file in which the `backup` or `offsite` commands leave their results for the local agent. */
+import type { CopyKind } from "../../snapshot/names.ts";
 import { count, list, object, optional } from "../../wire/shape.ts";
 
 const shape = object({
@@ -7,30 +8,34 @@ const shape = object({
   /** When a run last succeeded on this node. */
   succeededAt: optional(count),
   verifiedAt: optional(count),
-  /** The backups that the last verification found to be damaged. */
+  /** The backups that are known to be damaged. */
   damaged: optional(list(count)),
 }, "drop");
 
 /** What this node last learned from the repository. */
 export type BackupRecord = ReturnType<typeof shape>;
 
-/** A missing or damaged file counts as empty, because the repository has the facts. */
-export async function readBackupRecord(state: string, volume: string): Promise<BackupRecord> {
-  try {
-    return shape(JSON.parse(await Deno.readTextFile(`${state}/backup-${volume}.json`)), "record");
-  } catch {
-    return {};
-  }
-}
+/** The record of one volume. It is only a cache, because the destination has the facts. */
+export class BackupRecordFile {
+  readonly #path: string;
 
-/** Changes some fields. The caller must hold the repository's lock. */
-export async function updateBackupRecord(
-  state: string,
-  volume: string,
-  change: BackupRecord,
-): Promise<void> {
-  const path = `${state}/backup-${volume}.json`;
-  const record = { ...await readBackupRecord(state, volume), ...change };
-  await Deno.writeTextFile(`${path}.new`, JSON.stringify(record));
-  await Deno.rename(`${path}.new`, path);
+  constructor(state: string, kind: CopyKind, volume: string) {
+    this.#path = `${state}/${kind}-${volume}.json`;
+  }
+
+  /** A missing or damaged file counts as empty. */
+  async read(): Promise<BackupRecord> {
+    try {
+      return shape(JSON.parse(await Deno.readTextFile(this.#path)), "record");
+    } catch {
+      return {};
+    }
+  }
+
+  /** Changes some fields. The caller must hold the destination's lock. */
+  async update(change: BackupRecord): Promise<void> {
+    const record = { ...await this.read(), ...change };
+    await Deno.writeTextFile(`${this.#path}.new`, JSON.stringify(record));
+    await Deno.rename(`${this.#path}.new`, this.#path);
+  }
 }

@@ -1,26 +1,38 @@
 /**
- * Runs `bascule backup run --if-due` for one volume. The passive node is responsible while it is in
- * sync, and otherwise the active node is. The nodes need no agreement, because the repository has a
- * lock and shows whether a backup is due.
+ * Runs `bascule backup run --if-due` or `bascule offsite run --if-due` for one volume. The passive
+ * node is responsible while it is in sync, and otherwise the active node is. The nodes need no
+ * agreement, because the destination has a lock and shows whether a copy is due.
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
+import type { CopyKind } from "../../snapshot/names.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { selfCommand } from "../self.ts";
-import { type BackupRecord, readBackupRecord } from "./backup_record.ts";
+import { type BackupRecord, BackupRecordFile } from "./backup_record.ts";
 
 /** Milliseconds between two checks, and until the first retry. */
 const INTERVAL = 10_000;
 const FIRST_RETRY = 300_000;
 
+const RULES = {
+  backup: { done: "backup-done", error: "backup-error" },
+  offsite: { done: "offsite-done", error: "offsite-error" },
+} as const;
+
+/** What is copied, how often, and at which age it is overdue. Times are milliseconds. */
+export interface Timing {
+  readonly kind: CopyKind;
+  readonly every: number;
+  readonly warnAfter: number;
+}
+
 /** What a schedule needs from the agent. */
-export interface ScheduleParts {
+export interface ScheduleParts extends Timing {
   readonly config: Config;
   readonly node: string;
   readonly volume: string;
-  readonly every: number;
   /** The newest report of the volume. */
   report(): VolumeReport | null;
   /** Logs an event of the volume. */
@@ -29,7 +41,7 @@ export interface ScheduleParts {
 
 /** The scheduled backups of one volume on this node. */
 export class BackupSchedule {
-  readonly #parts: ScheduleParts;
+  readonly parts: ScheduleParts;
   readonly #timer: ReturnType<typeof setInterval>;
   readonly #closing = new AbortController();
   #record: BackupRecord = {};
@@ -38,7 +50,7 @@ export class BackupSchedule {
   #isRunning = false;
 
   constructor(parts: ScheduleParts) {
-    this.#parts = parts;
+    this.parts = parts;
     this.#timer = setInterval(() => this.#check(), Math.min(INTERVAL, parts.every / 4));
   }
 
@@ -47,13 +59,13 @@ export class BackupSchedule {
     const since = this.#responsibleSince;
     if (since === null) return undefined;
     const { newestAt, damaged = [] } = this.#record;
-    const [{ every }, now] = [this.#parts, Date.now()];
+    const [{ warnAfter }, now] = [this.parts, Date.now()];
     // After a change of roles, the record is stale until the command has reached the repository.
-    const isInformed = now - since > Math.min(2 * every, FIRST_RETRY);
+    const isInformed = now - since > Math.min(warnAfter, FIRST_RETRY);
     return {
       newestAt: newestAt ?? null,
       running: this.#isRunning,
-      overdue: isInformed && now - (newestAt ?? since) > 2 * every,
+      overdue: isInformed && now - (newestAt ?? since) > warnAfter,
       damaged,
       ...(this.#failure && { failure: this.#failure.why }),
     };
@@ -66,13 +78,11 @@ export class BackupSchedule {
   }
 
   async #check(): Promise<void> {
-    const { config, volume, every } = this.#parts;
-    const { newestAt = 0, succeededAt = 0 } = this.#record = await readBackupRecord(
-      config.paths.state,
-      volume,
-    );
+    const { config, kind, volume, every } = this.parts;
+    this.#record = await new BackupRecordFile(config.paths.state, kind, volume).read();
+    const { newestAt = 0, succeededAt = 0 } = this.#record;
     const [since, now] = [this.#responsibleSince, Date.now()];
-    this.#responsibleSince = isResponsible(this.#parts.report()) ? since ?? now : null;
+    this.#responsibleSince = isResponsible(this.parts.report()) ? since ?? now : null;
     if (since === null || succeededAt > (this.#failure?.at ?? 0)) this.#failure = null;
     // The first check is skipped, because the replicas may still be connecting.
     if (since === null || this.#responsibleSince === null || this.#isRunning) return;
@@ -81,7 +91,7 @@ export class BackupSchedule {
   }
 
   async #run(): Promise<void> {
-    const { config: { file, paths }, node, volume, every, note } = this.#parts;
+    const { config: { file, paths }, kind, node, volume, every, note } = this.parts;
     const places = ["--config", file, "--state-dir", paths.state, "--runtime-dir", paths.runtime];
     const last = { stdout: "", stderr: "" };
     this.#isRunning = true;
@@ -89,7 +99,7 @@ export class BackupSchedule {
       command: [
         "nice",
         ...selfCommand(),
-        "backup",
+        kind,
         "run",
         volume,
         "--if-due",
@@ -97,7 +107,7 @@ export class BackupSchedule {
         node,
         ...places,
       ],
-      title: "the backup command",
+      title: `the ${kind} command`,
       environment: {},
       onLine: (line, from) => last[from] = line.replace(`volume ${volume}: `, ""),
     }, this.#closing.signal).catch((error: Error) => ({ code: -1, text: error.message }));
@@ -105,9 +115,13 @@ export class BackupSchedule {
     if (this.#closing.signal.aborted) return;
     const why = code === 1 && last.stderr || text;
     const delay = Math.min(every, this.#failure === null ? FIRST_RETRY : 2 * this.#failure.delay);
+    // The off-site copy is updated so often that only a change of the result is logged.
+    const isNews = kind === "backup" || this.#failure?.why !== (code === 0 ? undefined : why);
     this.#failure = code === 0 ? null : { at: Date.now(), why, delay };
-    if (code === 0) note("info", "backup-done", last.stdout);
-    else note("warning", "backup-error", `the backup on ${node} failed: ${why}`);
+    if (!isNews) return;
+    const what = kind === "backup" ? "the backup" : "the update of the off-site copy";
+    if (code === 0) note("info", RULES[kind].done, last.stdout);
+    else note("warning", RULES[kind].error, `${what} on ${node} failed: ${why}`);
   }
 }
 

@@ -10,12 +10,13 @@ import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { BACKUP, BEFORE_RESYNC, nameProblem } from "../../snapshot/names.ts";
+import { BEFORE_RESYNC, isCopyKind, nameProblem } from "../../snapshot/names.ts";
 import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
+import type { CopiesStatus } from "../../status/backup_status.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
-import { BackupSchedule } from "./backup_schedule.ts";
+import { BackupSchedule, type Timing } from "./backup_schedule.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
 const SCHEDULE_INTERVAL = 10_000;
@@ -38,8 +39,7 @@ export interface SnapshotVolumes {
 
 /** The snapshots of all volumes that have a store on this node. */
 export class Snapshots {
-  /** By the name of the volume. */
-  readonly backups = new Map<string, BackupSchedule>();
+  readonly #copies: BackupSchedule[] = [];
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
@@ -58,11 +58,18 @@ export class Snapshots {
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
-    for (const { name, replicas, snapshots, backup } of config.volumes) {
+    for (const { name, replicas, snapshots, backup, offsite } of config.volumes) {
       if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
       this.#settings.set(name, snapshots);
       void thawLeftover(this.#marker(name));
-      if (backup?.every !== undefined) this.#scheduleBackups(name, backup.every);
+      if (backup?.every !== undefined) {
+        this.#scheduleCopies(name, {
+          kind: "backup",
+          every: backup.every,
+          warnAfter: 2 * backup.every,
+        });
+      }
+      if (offsite !== undefined) this.#scheduleCopies(name, { ...offsite, kind: "offsite" });
       const { every, keep } = snapshots;
       if (every === undefined) continue;
       const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
@@ -104,22 +111,31 @@ export class Snapshots {
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
+  /** The state of those scheduled copies of a volume for which this node is responsible. */
+  copiesOf(volume: string): CopiesStatus {
+    return Object.fromEntries(
+      this.#copies.filter(({ parts }) => parts.volume === volume).flatMap(({ parts, status }) =>
+        status ? [[parts.kind, status]] : []
+      ),
+    );
+  }
+
   /** Ends the schedules. */
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
-    for (const schedule of this.backups.values()) schedule.close();
+    for (const schedule of this.#copies) schedule.close();
   }
 
-  #scheduleBackups(volume: string, every: number): void {
+  #scheduleCopies(volume: string, timing: Timing): void {
     const schedule = new BackupSchedule({
       config: this.#config,
       node: this.#node,
       volume,
-      every,
+      ...timing,
       report: () => this.#volumes.report(volume),
       note: (level, rule, text) => this.#log(rule, volume, text, level),
     });
-    this.backups.set(volume, schedule);
+    this.#copies.push(schedule);
   }
 
   async #followSchedule(volume: string, every: number, keep: number): Promise<void> {
@@ -240,5 +256,5 @@ export class Snapshots {
 }
 
 function kindOf(action: string): string {
-  return action === "backup" ? BACKUP : "manual";
+  return isCopyKind(action) ? action : "manual";
 }

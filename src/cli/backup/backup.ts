@@ -1,5 +1,5 @@
 /**
- * The commands `bascule backup run`, `list`, `verify`, `restore` and `receive`.
+ * The commands `bascule backup run`, `list`, `verify`, `restore`, `prune` and `receive`.
  *
  * @module
  */
@@ -9,19 +9,21 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer, string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
-import { updateBackupRecord } from "../../agent/snapshots/backup_record.ts";
-import { receive } from "../../backup/receiver.ts";
+import { BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
+import type { Manifest } from "../../backup/manifest.ts";
+import { BackupReceiver } from "../../backup/receiver.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { restorable } from "../../backup/transfer.ts";
 import { count, formatBytes } from "../../status/amounts.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
+import { confirm } from "../operate/by_hand.ts";
 import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
-import { type PlaceOptions, settingsOf, withRepository } from "./place.ts";
-import { restoreToFile, restoreToVolume } from "./restore.ts";
+import { type PlaceOptions, serve, settingsOf, withRepository } from "./place.ts";
+import { approveRestore, restoreToFile, restoreToVolume } from "./restore.ts";
 import { runBackup } from "./run.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
@@ -82,14 +84,43 @@ export const backupCommands: readonly Command[] = [
       })),
       yes: option("--yes", { description: message`Do not ask for confirmation.` }),
     }),
-    (options) =>
-      withRepository(options, "read", async (repository) => {
-        const { volume, id, to } = options;
+    async (options) => {
+      const { volume, id, to } = options;
+      if (to === undefined) {
+        // The receiver would not keep a session open while the question is unanswered.
+        let manifest!: Manifest;
+        await withRepository(options, "list", async (repository) => {
+          manifest = await repository.manifest(id);
+        });
+        await approveRestore(manifest, subjectOf(options), options);
+      }
+      return await withRepository(options, "read", async (repository) => {
         const manifest = await restorable(repository, id);
         if (to !== undefined) await restoreToFile(repository, manifest, to);
-        else await restoreToVolume(repository, manifest, subjectOf(options), options);
+        else await restoreToVolume(repository, manifest, subjectOf(options), id);
         printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
+      });
+    },
+  ),
+  defineCommand(
+    "prune",
+    message`Delete older backups and the data of interrupted ones, to make room in the repository.`,
+    object({
+      volume,
+      keep: option("--keep", integer({ metavar: "COUNT", min: 1 }), {
+        description: message`The number of backups to keep, not counting damaged ones.`,
       }),
+      from,
+      yes: option("--yes", { description: message`Do not ask for confirmation.` }),
+    }),
+    (options) => {
+      const { volume, keep, yes } = options;
+      confirm(`DELETE all backups of volume ${volume} except the newest ${keep}?`, yes);
+      return withRepository(options, "repair", async (repository) => {
+        await repository.prune(keep);
+        await list(repository, false);
+      });
+    },
   ),
   defineCommand(
     "receive",
@@ -99,12 +130,7 @@ export const backupCommands: readonly Command[] = [
         description: message`The directory of the repository.`,
       }),
     }),
-    async ({ directory }) => {
-      await receive(directory, Deno.stdin.readable, Deno.stdout.writable).catch((error) => {
-        throw new CommandError(error.message);
-      });
-      return EXIT.done;
-    },
+    ({ directory }) => serve(new BackupReceiver(directory)),
   ),
 ];
 
@@ -128,17 +154,16 @@ async function verify(repository: Repository, options: PlaceOptions): Promise<vo
   const { volume, from } = options;
   const { backups, objects, damaged } = await repository.verify();
   if (from === undefined) {
-    await updateBackupRecord(openConfig(options).paths.state, volume, {
-      verifiedAt: Date.now(),
-      damaged,
-    });
+    // A machine that has only the configuration file has no agent to inform.
+    await new BackupRecordFile(openConfig(options).paths.state, "backup", volume)
+      .update({ verifiedAt: Date.now(), damaged }).catch(() => {});
   }
   printLine(
     `volume ${volume}: checked ${count(backups, "backup")} with ${count(objects, "object")}`,
   );
   if (damaged.length === 0) return printLine("All backups are intact.");
   throw new CommandError(
-    `these backups are damaged: ${damaged.join(", ")}. The next backup replaces the damaged data ` +
-      "that the volume still has",
+    `these backups are damaged: ${damaged.join(", ")}. To make an intact one, run ` +
+      `"bascule backup run ${volume}"`,
   );
 }

@@ -1,9 +1,17 @@
 /** Opens the repository of a backup command, and reports its progress and its failures. */
 import type { Access } from "../../backup/folder.ts";
-import { childTransport, localTransport, Repository } from "../../backup/repository.ts";
-import type { Progress } from "../../backup/transfer.ts";
+import type { Progress } from "../../backup/image.ts";
+import { BackupReceiver } from "../../backup/receiver.ts";
+import { Repository } from "../../backup/repository.ts";
+import {
+  childTransport,
+  localTransport,
+  receive,
+  type Receiver,
+  type Transport,
+} from "../../backup/session.ts";
 import { LOCATION_FORMS, parseLocation } from "../../config/sections/backup.ts";
-import type { BackupSettings } from "../../config/types.ts";
+import type { BackupSettings, Destination } from "../../config/backup_types.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
@@ -27,6 +35,22 @@ export function settingsOf(options: PlaceOptions): BackupSettings {
   throw new CommandError(`${options.config} has no table [volumes.${name}.backup]`, EXIT.usage);
 }
 
+/** Reaches a receiver, which is made by `local` or is `bascule FAMILY receive` on an ssh server. */
+export function transportTo(
+  { to, sshConfig, rateMax }: Destination,
+  family: string,
+  local: (path: string) => Receiver,
+): Transport {
+  const location = parseLocation(to);
+  if (location === null) {
+    throw new CommandError(`the location ${to} must be ${LOCATION_FORMS}`, EXIT.usage);
+  }
+  const { host, path } = location;
+  if (host === undefined) return localTransport(local(path));
+  const command = ["bascule", family, "receive", path];
+  return childTransport(startOn(host, command, { sshConfig, sudo: false }), rateMax);
+}
+
 /** Runs `work` on the open repository, and turns any failure into a {@linkcode CommandError}. */
 export async function withRepository(
   options: PlaceOptions,
@@ -34,23 +58,26 @@ export async function withRepository(
   work: (repository: Repository) => Promise<void>,
 ): Promise<number> {
   const { volume, from } = options;
-  const { to, sshConfig } = from === undefined
-    ? settingsOf(options)
-    : { to: from, sshConfig: undefined };
-  const location = parseLocation(to);
-  if (location === null) throw new CommandError(`--from must be ${LOCATION_FORMS}`, EXIT.usage);
-  const { host, path } = location;
-  const transport = host === undefined ? localTransport(path) : childTransport(
-    startOn(host, ["bascule", "backup", "receive", path], { sshConfig, sudo: false }),
-  );
+  const destination = from === undefined ? settingsOf(options) : { to: from };
+  const transport = transportTo(destination, "backup", (path) => new BackupReceiver(path));
   try {
     await using repository = await Repository.open(transport, volume, access);
     await work(repository);
     return EXIT.done;
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw new CommandError(`volume ${volume}: ${(error as Error).message} (repository ${to})`);
+    throw new CommandError(
+      `volume ${volume}: ${(error as Error).message} (repository ${destination.to})`,
+    );
   }
+}
+
+/** Runs a receiver on standard input and output. */
+export async function serve(receiver: Receiver): Promise<number> {
+  await receive(receiver, Deno.stdin.readable, Deno.stdout.writable).catch((error) => {
+    throw new CommandError(error.message);
+  });
+  return EXIT.done;
 }
 
 /** Returns a function that prints the progress every few seconds. */

@@ -1,12 +1,14 @@
 /** Restores a backup to a new file, or into the volume of a stopped group. */
 import { dirname } from "node:path";
-import { BackupError, type Manifest } from "../../backup/manifest.ts";
+import { forEachRange, type Image, readFrom, writeTo } from "../../backup/image.ts";
+import type { Manifest } from "../../backup/manifest.ts";
 import type { Repository } from "../../backup/repository.ts";
-import { type Image, restore } from "../../backup/transfer.ts";
+import { restore } from "../../backup/transfer.ts";
 import { NbdConnection } from "../../demo/nbd_connection.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError } from "../base/exit.ts";
+import { printError } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { servedHere, type Subject, tell, timeOf } from "../snapshot/inventory.ts";
 import { progressOf } from "./place.ts";
@@ -31,9 +33,8 @@ export async function restoreToFile(
   await directory.sync();
 }
 
-/** The volume is marked as in a rollback, so that its group cannot start before the end. */
-export async function restoreToVolume(
-  repository: Repository,
+/** Throws unless the backup can be written to the volume, and the administrator agrees. */
+export async function approveRestore(
   manifest: Manifest,
   subject: Subject,
   { id, yes }: { readonly id: number; readonly yes: boolean },
@@ -45,6 +46,10 @@ export async function restoreToVolume(
   if (snapshot.size > (status.volumes.find((each) => each.name === name)?.size ?? 0)) {
     throw new CommandError(`backup ${id} has ${snapshot.size} bytes. Enlarge volume ${name} first`);
   }
+  if (before.group.state === "running") {
+    const group = before.group.name;
+    throw new CommandError(`group ${group} is not stopped. Run "bascule stop ${group}" first`);
+  }
   if (before.device === undefined && !path) {
     throw new CommandError(
       `volume ${name} has neither a device nor an export on a unix socket. Restore the backup ` +
@@ -52,6 +57,26 @@ export async function restoreToVolume(
     );
   }
   confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
+}
+
+/** The volume is marked as in a rollback, so that its group cannot start before the end. */
+export async function restoreToVolume(
+  repository: Repository,
+  manifest: Manifest,
+  subject: Subject,
+  id: number,
+): Promise<void> {
+  const { name, export: { path } } = subject.volume;
+  const { size } = manifest.head.snapshot;
+  printError(`Checking backup ${id} before volume ${name} is overwritten`);
+  await forEachRange(size, progressOf(size), async (offset) => {
+    const checks = manifest.get(offset).map(({ sum }) => repository.isIntact(sum));
+    if (!(await Promise.all(checks)).includes(false)) return;
+    throw new CommandError(
+      `backup ${id} is damaged, so volume ${name} was not changed. "bascule backup verify ` +
+        `${name}" lists the affected backups`,
+    );
+  });
   await tell(subject, "restore", String(id));
   // The device may have changed while the question was open.
   const { device = "" } = await servedHere(subject);
@@ -74,19 +99,9 @@ async function fill(repository: Repository, manifest: Manifest, target: Target):
 
 async function openFile(path: string): Promise<Target> {
   const file = await Deno.open(path, { read: true, write: true });
-  // The transfers are synchronous, because overlapping calls share the file's position.
-  const transfer = (how: "readSync" | "writeSync", offset: number, data: Uint8Array) => {
-    file.seekSync(offset, Deno.SeekMode.Start);
-    for (let at = 0; at < data.length;) {
-      const count = file[how](data.subarray(at));
-      if (!count) throw new BackupError(`${path} ends at byte ${offset + at}`);
-      at += count;
-    }
-    return data;
-  };
   return {
-    read: (offset, length) => Promise.resolve(transfer("readSync", offset, new Uint8Array(length))),
-    write: (offset, data) => Promise.resolve(void transfer("writeSync", offset, data)),
+    read: (offset, length) => Promise.try(() => readFrom(file, offset, length)),
+    write: (offset, data) => Promise.try(() => writeTo(file, offset, data)),
     flush: () => file.sync(),
     close: () => Promise.resolve(file.close()),
   };

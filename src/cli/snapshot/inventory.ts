@@ -3,6 +3,7 @@ import type { Config, VolumeConfig } from "../../config/types.ts";
 import { nameProblem } from "../../snapshot/names.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import type { SnapshotsReport } from "../../volume/layer_types.ts";
 import type { SnapshotLabel, StoreReport } from "../../wire/snapshot_frames.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -45,7 +46,7 @@ export function subjectOf(options: GlobalOptions & { readonly volume: string }):
 }
 
 /** Asks the local agent. */
-export async function inventoryOf({ config, node, volume }: Subject): Promise<Inventory> {
+export async function storeOf({ config, node, volume }: Subject): Promise<SnapshotsReport> {
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
   const { store, failure } = status.volumes.find(({ name }) => name === volume.name) ?? {};
   if (store === undefined) {
@@ -54,6 +55,12 @@ export async function inventoryOf({ config, node, volume }: Subject): Promise<In
         (failure ? `: ${failure}` : '. Run "bascule config push" and then "bascule restart"'),
     );
   }
+  return store;
+}
+
+/** Combines the reports of both stores. */
+export async function inventoryOf(subject: Subject): Promise<Inventory> {
+  const [{ node, volume }, store] = [subject, await storeOf(subject)];
   const nodes = volume.replicas.map((replica) => replica.node);
   const known = nodes.flatMap((each) => {
     const report = each === node ? store : store.peer;

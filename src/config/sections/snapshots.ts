@@ -15,7 +15,7 @@ import {
 import type { TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
-import { readBackup } from "./backup.ts";
+import { readBackup, readOffsite } from "./backup.ts";
 
 /** The smallest store, in bytes. */
 export const MIN_STORE = 2 ** 20;
@@ -41,28 +41,31 @@ const storeSize: Reader<number> = (value, problems) => {
 /** The tables of a volume that require stores. */
 export function snapshotTables(
   reader: TableReader,
-): Record<"section" | "backupTable", Field<TomlTable> | undefined> {
+): Record<"section" | "backupTable" | "offsiteTable", Field<TomlTable> | undefined> {
   return {
     section: reader.optional("snapshots", table),
     backupTable: reader.optional("backup", table),
+    offsiteTable: reader.optional("offsite", table),
   };
 }
 
 /** Returns no key for a volume without stores, so that its configuration hash is unchanged. */
 export function readSnapshots(
-  { section, backupTable }: ReturnType<typeof snapshotTables>,
+  { section, backupTable, offsiteTable }: ReturnType<typeof snapshotTables>,
   replicas: readonly ReplicaConfig[],
   at: Place,
   problems: Problems,
-): Pick<VolumeConfig, "snapshots" | "backup"> {
+): Pick<VolumeConfig, "snapshots" | "backup" | "offsite"> {
   const lacking = replicas.filter(({ store }) => store === undefined).map(({ node }) => node);
-  if (!section && !backupTable && lacking.length === replicas.length) return {};
+  if (!section && !backupTable && !offsiteTable && lacking.length === replicas.length) return {};
   if (lacking.length > 0) {
     const fix = `add store = "/var/lib/bascule/NAME.store" for ${lacking.join(" and ")}`;
     problems.error(at, `snapshots need a store on every replica; ${fix}`);
   }
   const backup = backupTable && readBackup(backupTable.value, problems);
-  if (section === undefined) return { snapshots: DEFAULT_SNAPSHOTS, ...(backup && { backup }) };
+  const offsite = offsiteTable && readOffsite(offsiteTable.value, problems);
+  const copies = { ...(backup && { backup }), ...(offsite && { offsite }) };
+  if (section === undefined) return { snapshots: DEFAULT_SNAPSHOTS, ...copies };
   return readTable(section.value, problems, (reader) => {
     const hook = boundedCommand(HOOK_TIMEOUT, '["/usr/local/bin/quiesce"]');
     const bytes = reader.optional("size", storeSize);
@@ -79,7 +82,7 @@ export function readSnapshots(
       ...(before && { before: before.value }),
       ...(after && { after: after.value }),
     };
-    return { snapshots, ...(backup && { backup }) };
+    return { snapshots, ...copies };
   });
 }
 

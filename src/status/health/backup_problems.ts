@@ -1,4 +1,4 @@
-/** The problems of a volume's scheduled backups. */
+/** The problems of a volume's scheduled backups and of its off-site copy. */
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
 import { problem, remedy, run } from "./problem.ts";
@@ -16,7 +16,22 @@ export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[
         remedies: [remedy("Run the backup manually, which shows the cause", backUp(node))],
       })
     );
+  const stale = (code: "offsite-failed" | "offsite-overdue", summary: string) =>
+    survey.reports(code, name).map(({ node }) =>
+      problem(code, "volume", name, {
+        at: node,
+        summary,
+        consequence: "If this site is lost, recent changes are lost with it",
+        remedies: [remedy(
+          "Update the copy manually, which shows the cause",
+          run(node, "Show the age of the copy", `bascule offsite status ${name}`),
+          run(node, "Update the copy", `bascule offsite run ${name}`),
+        )],
+      })
+    );
   return [
+    ...stale("offsite-failed", `The last update of the off-site copy of volume ${name} failed`),
+    ...stale("offsite-overdue", `The off-site copy of volume ${name} is out of date`),
     ...late("backup-failed", `The last backup of volume ${name} failed`),
     ...late("backup-overdue", `Volume ${name} has not been backed up for twice its interval`),
     ...survey.reports("backup-damaged", name).map(({ node, detail }) =>
@@ -25,7 +40,7 @@ export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[
         summary: `These backups of volume ${name} are damaged: ${detail}`,
         consequence: "They cannot be restored",
         remedies: [remedy(
-          "Check the repository's disk. A new backup replaces damaged data that the volume still has",
+          "Check the repository's disk, and make a new backup. The damaged ones expire as usual",
           backUp(node),
           run(node, "Verify the backups", `bascule backup verify ${name}`),
         )],

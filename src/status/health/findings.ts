@@ -100,13 +100,14 @@ function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
 }
 
 /** The cause of a failure is left out, because it quotes the configured location. */
-function backupFindings({ name, backup }: VolumeStatus): Finding[] {
-  if (backup === undefined) return [];
-  const { failure, overdue, damaged } = backup;
+function backupFindings({ name, backup, offsite }: VolumeStatus): Finding[] {
+  const { failure, overdue, damaged = [] } = backup ?? {};
   return [
     ...(failure === undefined ? [] : [found("backup-failed", name)]),
     ...(overdue ? [found("backup-overdue", name)] : []),
     ...(damaged.length === 0 ? [] : [found("backup-damaged", name, damaged.join(", "))]),
+    ...(offsite?.failure === undefined ? [] : [found("offsite-failed", name)]),
+    ...(offsite?.overdue ? [found("offsite-overdue", name)] : []),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** The metrics of the snapshot stores on the scraped node. */
 import type { SnapshotsReport } from "../../volume/layer_types.ts";
-import type { BackupStatus } from "../backup_status.ts";
+import type { BackupStatus, CopiesStatus } from "../backup_status.ts";
 import { counter, gauge, type Metrics, type Scope } from "./metric.ts";
 
 const STORES: Scope<SnapshotsReport> = {
@@ -9,11 +9,11 @@ const STORES: Scope<SnapshotsReport> = {
     volumes.flatMap(({ name, store }) => store ? [[[name], store] as const] : []),
 };
 
-const BACKUPS: Scope<BackupStatus> = {
+const copies = (kind: keyof CopiesStatus): Scope<BackupStatus> => ({
   labels: ["volume"],
   items: ({ volumes }) =>
-    volumes.flatMap(({ name, backup }) => backup ? [[[name], backup] as const] : []),
-};
+    volumes.flatMap(({ name, [kind]: status }) => status ? [[[name], status] as const] : []),
+});
 
 /** The metrics of snapshots and backups. A volume without a store has none. */
 export const SNAPSHOT_METRICS: Metrics = {
@@ -38,8 +38,13 @@ export const SNAPSHOT_METRICS: Metrics = {
     "Bytes of the snapshot store that are in use.",
     ({ usedBytes }) => usedBytes,
   ),
+  offsite_timestamp_seconds: gauge(
+    copies("offsite"),
+    "Time of the data in the off-site copy, or 0 if it is unknown.",
+    ({ newestAt }) => (newestAt ?? 0) / 1000,
+  ),
   backup_newest_timestamp_seconds: gauge(
-    BACKUPS,
+    copies("backup"),
     "Time of the newest backup, or 0 if none is known.",
     ({ newestAt }) => (newestAt ?? 0) / 1000,
   ),

@@ -4,6 +4,7 @@
  * node. No decision depends on it.
  */
 import { count, flag, list, name, object, optional } from "../../wire/shape.ts";
+import { protectionOf, protectionShape } from "../protection.ts";
 import type { IoStatus, StatusDocument, VolumeStatus } from "../types.ts";
 
 const counters = object({ requests: count, bytes: count, microseconds: count }, "drop");
@@ -20,6 +21,7 @@ export const nodeReport = object({
     frozen: flag,
     outOfSyncBytes: count,
     walk: optional(object({ doneBytes: count, totalBytes: count, bytesPerSecond: count }, "drop")),
+    protection: optional(protectionShape),
     io: optional(object({ read: counters, write: counters }, "drop")),
   }, "drop")),
   groups: list(object({ name, states: list(name) }, "drop")),
@@ -44,6 +46,7 @@ export function reportOf({ groups, volumes }: StatusDocument, at: number): NodeR
 function replicaReport(volume: VolumeStatus): ReplicaReport {
   const { name, role, disk, connection, frozen = false, peers, io } = volume;
   const walk = peers.map(({ resync, verify }) => resync ?? verify).find(Boolean);
+  const protection = protectionOf(volume);
   return {
     name,
     role,
@@ -58,6 +61,7 @@ function replicaReport(volume: VolumeStatus): ReplicaReport {
         bytesPerSecond: whole(walk.bytesPerSecond),
       },
     }),
+    ...(protection && { protection }),
     ...(io && { io: { read: countersOf(io.read), write: countersOf(io.write) } }),
   };
 }

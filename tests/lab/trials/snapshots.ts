@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
-import type { Plan } from "../plan.ts";
+import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Trial } from "../trial.ts";
 import {
   AS_NOBODY,
@@ -16,11 +16,29 @@ import {
 
 const WITH_STORES: Plan = {
   ...PLAN,
-  memoryMiB: 768,
+  sizeMiB: 192,
+  memoryMiB: 1024,
   spareDisk: true,
   store: "/dev/vdd",
   tables: '[volumes.data.backup]\nto = "/vault"',
 };
+const PGBENCH = `${BIN}/pgbench 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
+  "connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1'";
+/** Each transaction of pgbench adds the same amount to all four tables. */
+const BALANCED = `select 'balanced' from pgbench_history having sum(delta) = all (values
+  ((select sum(abalance) from pgbench_accounts)), ((select sum(tbalance) from pgbench_tellers)),
+  ((select sum(bbalance) from pgbench_branches)))`;
+
+/** Starts pgbench beside the client that records its commits, and waits until both make progress. */
+async function waitForLoad(lab: Lab): Promise<void> {
+  await waitForCommits(lab);
+  await lab.witness.must(`[ -e /run/pgbench ] || { ${PGBENCH} -i -I dtGp && : >/run/pgbench || exit
+    while :; do ${PGBENCH} -n -c 2 -R 50 -T 3600; sleep 1; done &>/run/pgbench & }`);
+  const count = async () =>
+    Number(await lab.witness.must(`${PSQL} -c 'select count(*) from pgbench_history'`));
+  const before = await count();
+  await lab.until("pgbench commits", async () => await count() >= before + 50);
+}
 
 /** Checks the file system on a device, and starts a second server on a copy of its files. */
 async function checkImage(guest: Guest, device: string, rows: readonly { id: string }[]) {
@@ -28,17 +46,20 @@ async function checkImage(guest: Guest, device: string, rows: readonly { id: str
   const control = `${AS_NOBODY} ${BIN}/pg_ctl -s -D /copy/db`;
   const found = await guest.must(`set -e
     e2fsck -fn ${device}
-    mkdir -p /snap /copy; mount -o ro ${device} /snap; mount -t tmpfs none /copy
-    cp -a /snap/db /copy; umount /snap; rm /copy/db/postmaster.pid
+    mkdir -p /snap /copy; mount -t tmpfs none /copy
+    if [ -f ${device} ]; then debugfs -R 'rdump db /copy' ${device}
+    else mount -o ro ${device} /snap; cp -a /snap/db /copy; umount /snap; fi
+    rm /copy/db/postmaster.pid
     ${control} -l /copy/log -o "-h 127.0.0.1 -p 5433 -k /copy -B 16MB" start
-    ${BIN}/pg_amcheck ${where} --install-missing
-    ${BIN}/psql -qAt ${where} -c 'table rows'
+    ${BIN}/pg_amcheck ${where} --install-missing --heapallindexed
+    ${BIN}/psql -qAt ${where} -c 'table rows' -c "${BALANCED}"
     ${control} stop; umount -l /copy`);
   assert.deepEqual(rows.filter(({ id }) => !found.includes(id)), [], "committed rows are missing");
+  assert.match(found, /^balanced$/m);
 }
 
 async function throughFailover(lab: Lab): Promise<void> {
-  await waitForCommits(lab);
+  await waitForLoad(lab);
   const owner = await lab.owner();
   const rows = await committed(lab);
   const created = await lab.other(owner).must("bascule snapshot create data one");
@@ -77,7 +98,7 @@ async function killWhileFrozen(lab: Lab, round: number): Promise<void> {
 }
 
 async function recoverTable(lab: Lab): Promise<void> {
-  await waitForCommits(lab);
+  await waitForLoad(lab);
   const owner = await lab.owner();
   const rows = await committed(lab);
   await owner.must("bascule snapshot create data intact");
@@ -91,16 +112,24 @@ async function recoverTable(lab: Lab): Promise<void> {
 }
 
 async function backUpAndRestore(lab: Lab): Promise<void> {
-  await waitForCommits(lab);
+  await waitForLoad(lab);
   const owner = await lab.owner();
   const heir = lab.other(owner);
+  const earlier = await committed(lab);
   await heir.must("mkdir /vault && mount -t tmpfs none /vault && bascule backup run data");
   await owner.powerCut();
-  await waitForCommits(lab);
+  await waitForLoad(lab);
   const rows = await committed(lab);
-  assert.doesNotMatch(await heir.must("bascule backup run data"), /read 128 MiB/);
+  assert.doesNotMatch(await heir.must("bascule backup run data"), /read 192 MiB/);
   owner.powerOn();
   await lab.waitInSync();
+  for (const [index, expected] of [earlier, rows].entries()) {
+    await heir.must(
+      `bascule backup restore data ${index + 1} --config /none --from /vault --to /vault/image`,
+    );
+    await checkImage(heir, "/vault/image", expected);
+    await heir.must("rm /vault/image");
+  }
   await lab.witness.must(`${PSQL} -c 'drop table rows'`);
   await heir.must("bascule stop web && bascule backup restore data 2 --yes");
   await checkImage(heir, "/run/bascule/data.dev", rows);
@@ -129,7 +158,7 @@ export const SNAPSHOTS: readonly Trial[] = [{
   play: recoverTable,
 }, {
   name: "backup",
-  about: "an incremental backup after a failover is restored, passes all checks and has all rows",
+  about: "backups before and after a failover under pgbench pass all checks and have all rows",
   plan: WITH_STORES,
   play: backUpAndRestore,
 }];

@@ -5,7 +5,7 @@ import { closeQuietly } from "../../../os/libc.ts";
 import { listenUnix } from "../../../os/net/sockets.ts";
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
 import { SnapshotLayer } from "../../../snapshot/layer.ts";
-import { BACKUP, CHANGED_CONTEXT } from "../../../snapshot/names.ts";
+import { CHANGED_CONTEXT, isCopyKind } from "../../../snapshot/names.ts";
 import type { VolumeIo } from "../../../volume/types.ts";
 import type { openVolume } from "../../../volume/volume.ts";
 import type { WorkerInit } from "../control/messages.ts";
@@ -78,7 +78,7 @@ export class SnapshotService implements ExportTable {
 
   list(): NbdExport[] {
     const { snapshots } = this.#layer!;
-    const contexts = snapshots.filter(({ kind }) => kind === BACKUP).slice(-MAX_CONTEXTS)
+    const contexts = snapshots.filter(({ kind }) => isCopyKind(kind)).slice(-MAX_CONTEXTS)
       .map(({ id }) => CHANGED_CONTEXT + id);
     return snapshots.map(({ id, name, size }) => (
       { ...READ_ONLY, name: `${this.#init.volume}@${name}`, description: id, size, contexts }

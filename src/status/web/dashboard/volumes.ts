@@ -1,5 +1,6 @@
 /** Each volume with its replicas, and the progress of a resync or a verification. */
 import { formatBytes, formatDuration } from "../../amounts.ts";
+import { protectionLines } from "../../protection.ts";
 import { type Element, element } from "../tree.ts";
 import { type Dashboard, replicaOn, type Replication } from "./model.ts";
 import { badge, quiet } from "./parts.ts";
@@ -30,6 +31,11 @@ export function volumeItem(dashboard: Dashboard, replication: Replication): Elem
       badge(state, tone),
     ),
     ...replicas.map((text) => quiet(text)),
+    ...nodes.flatMap((node) =>
+      protectionLines(replicaOn(dashboard, node, name)?.protection, dashboard.now).map((line) =>
+        quiet(`${node}: ${line}`)
+      )
+    ),
     walk && progress(walk),
   );
 }

@@ -1,0 +1,70 @@
+/** Reads and writes the images between which backups and the off-site copy move data. */
+import { BackupError, type Extent, RANGE_BYTES } from "./patch.ts";
+
+/** The ranges that are in progress at once, which hides the latency of the network. */
+const PARALLEL = 3;
+
+/** A volume or a file. Calls may overlap. */
+export interface Image {
+  /** Reads exactly these bytes. */
+  read(offset: number, length: number): Promise<Uint8Array>;
+  /** Writes all of the data. */
+  write(offset: number, data: Uint8Array): Promise<void>;
+}
+
+/** A snapshot that is being copied. */
+export interface Source extends Pick<Image, "read"> {
+  /** Reads what has changed in a range since the previous copy. Null if that is unknown. */
+  readonly readChanges: ((offset: number, length: number) => Promise<Extent[]>) | null;
+}
+
+/** Receives the bytes of the image that have been processed. */
+export type Progress = (doneBytes: number) => void;
+
+/** After a failure, the ranges in progress finish before the promise is rejected. */
+export async function forEachRange(
+  size: number,
+  progress: Progress,
+  work: (offset: number, length: number) => Promise<void>,
+): Promise<void> {
+  const errors: unknown[] = [];
+  let [next, doneBytes] = [0, 0];
+  await Promise.all(Array.from({ length: PARALLEL }, async () => {
+    while (next < size && errors.length === 0) {
+      const [offset, length] = [next, Math.min(RANGE_BYTES, size - next)];
+      next += length;
+      await work(offset, length).catch((error) => errors.push(error));
+      progress(doneBytes += length);
+    }
+  }));
+  if (errors.length > 0) throw errors[0];
+}
+
+/** Reads exactly these bytes. It is synchronous, because all calls share the file's position. */
+export function readFrom(file: Deno.FsFile, offset: number, length: number): Uint8Array {
+  const data = new Uint8Array(length);
+  file.seekSync(offset, Deno.SeekMode.Start);
+  for (let at = 0; at < length;) {
+    const count = file.readSync(data.subarray(at));
+    if (!count) throw new BackupError(`the image ends at byte ${offset + at}`);
+    at += count;
+  }
+  return data;
+}
+
+/** Writes all of the data. */
+export function writeTo(file: Deno.FsFile, offset: number, data: Uint8Array): void {
+  file.seekSync(offset, Deno.SeekMode.Start);
+  for (let at = 0; at < data.length;) at += file.writeSync(data.subarray(at));
+}
+
+/** Whether a path exists. Any other error is thrown, so that it is not mistaken for absence. */
+export function exists(path: string): boolean {
+  try {
+    Deno.statSync(path);
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+}

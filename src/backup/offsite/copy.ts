@@ -1,0 +1,223 @@
+/**
+ * The off-site copy of a volume: a plain image that, together with its journal, is always one whole
+ * snapshot. An update goes to the journal, is committed by replacing the state, and only then reaches
+ * the image. The first copy has nothing to protect, and is written directly.
+ *
+ * @module
+ */
+import { contentOf } from "../../agent/disk/disk_content.ts";
+import { closeDisk, diskSize, openDisk, syncDirectory } from "../../os/disk/files.ts";
+import { ERRNO } from "../../os/errno.ts";
+import { lastErrno, libc, throwErrno } from "../../os/libc.ts";
+import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
+import { exists, readFrom, writeTo } from "../image.ts";
+import { BackupError, pieceSums, RANGE_BYTES, unpack } from "../patch.ts";
+import { appendRecord, readRecords } from "./journal.ts";
+import { EMPTY, type OffsiteState, readState, writeState } from "./state.ts";
+
+const RESET = 'To OVERWRITE it with the next update, run "bascule offsite reset" on its machine';
+
+interface Update {
+  readonly snapshot: SnapshotLabel;
+  readonly journal: Deno.FsFile | null;
+  records: number;
+}
+
+/** A locked copy. Its methods must be called one at a time. */
+export class OffsiteCopy implements Disposable {
+  /** The path of the image. */
+  readonly path: string;
+  readonly #root: string;
+  readonly #statePath: string;
+  readonly #journalPath: string;
+  readonly #image: Deno.FsFile;
+  /** Keeps a block device from being mounted. */
+  readonly #fd: number;
+  readonly #held: DisposableStack;
+  #update: Update | null = null;
+
+  /** The root is never created, because it may be on a file system that is not mounted. */
+  constructor(root: string, volume: string, mayCreate: boolean) {
+    const path = this.path = `${root}/${volume}.img`;
+    this.#root = root;
+    this.#statePath = `${root}/${volume}.state`;
+    this.#journalPath = `${root}/${volume}.journal`;
+    if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
+    if (!exists(path)) {
+      if (!mayCreate || exists(this.#statePath)) {
+        throw new BackupError(
+          `${path} does not exist${
+            mayCreate ? `. To start a new copy, delete ${this.#statePath}` : ""
+          }`,
+        );
+      }
+      Deno.openSync(path, { write: true, createNew: true, mode: 0o600 }).close();
+    }
+    using held = new DisposableStack();
+    this.#image = held.use(Deno.openSync(path, { read: true, write: true }));
+    if (!this.#image.tryLockSync(true)) {
+      throw new BackupError(
+        `${path} is in use by an agent or by an update. An update whose sender has died ends within a minute`,
+      );
+    }
+    this.#fd = held.adopt(openDisk(path, { exclusive: true }), closeDisk);
+    this.#held = held.move();
+  }
+
+  /** Reads the state without a lock. Returns null if there is no copy. */
+  static stateOf(root: string, volume: string): OffsiteState | null {
+    if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
+    return readState(`${root}/${volume}.state`);
+  }
+
+  [Symbol.dispose](): void {
+    this.#held.dispose();
+  }
+
+  /** Admits a sender, and returns the state from which it must start. */
+  accept(origin: NonNullable<OffsiteState["origin"]>): OffsiteState {
+    if (!exists(this.#statePath)) {
+      const content = contentOf({
+        path: this.path,
+        size: diskSize(this.#fd),
+        block: this.#isDevice,
+      });
+      if (content !== null) throw new BackupError(`${this.path} holds ${content}. ${RESET}`);
+    }
+    const { finished, origin: known } = this.#state;
+    if (finished) throw new BackupError(`the copy has been finished for use. ${RESET}`);
+    if (known !== null && (known.cluster !== origin.cluster || known.lineage !== origin.lineage)) {
+      throw new BackupError(
+        `the copy holds other data of cluster ${known.cluster}, for example from before a ` +
+          `reinstallation or a forced promotion. ${RESET}`,
+      );
+    }
+    this.#applyJournal();
+    if (known === null) this.#save({ origin });
+    // After a change by another program, the sender has to compare everything.
+    return this.isModified ? { ...this.#state, snapshot: null } : this.#state;
+  }
+
+  /** Whether another program seems to have written to the image since the last update. */
+  get isModified(): boolean {
+    return this.#state.modifiedAt !== this.#modifiedAt;
+  }
+
+  /** Begins the update to a snapshot. */
+  begin(snapshot: SnapshotLabel): void {
+    if (this.#update !== null || this.#state.pending > 0) {
+      throw new BackupError("an update has already begun");
+    }
+    if (diskSize(this.#fd) < snapshot.size) this.#enlarge(snapshot.size);
+    const journal = this.#state.snapshot &&
+      Deno.openSync(this.#journalPath, { write: true, create: true, truncate: true, mode: 0o600 });
+    this.#update = { snapshot, journal: this.#held.use(journal), records: 0 };
+  }
+
+  /** The checksums of the range at this offset. */
+  sums(offset: number): Uint8Array {
+    const length = Math.min(RANGE_BYTES, this.#begun.snapshot.size - offset);
+    return pieceSums(readFrom(this.#image, offset, length));
+  }
+
+  /** Adds the compressed patch of the range at `start` to the update. */
+  put(start: number, sum: string, packed: Uint8Array): void {
+    const update = this.#begun;
+    const extents = unpack(sum, packed);
+    if (
+      !extents?.every(({ offset, data }) => start + offset + data.length <= update.snapshot.size)
+    ) {
+      throw new BackupError(`the data for offset ${start} arrived damaged`);
+    }
+    if (update.journal !== null) appendRecord(update.journal, start, sum, packed);
+    else for (const { offset, data } of extents) writeTo(this.#image, start + offset, data);
+    update.records++;
+  }
+
+  /** Completes an update that consists of so many patches. `compared`: it has covered every range. */
+  commit(patches: number, compared: boolean): void {
+    const { snapshot, journal, records } = this.#begun;
+    if (records !== patches) throw new BackupError("the update is incomplete");
+    this.#update = null;
+    (journal ?? this.#image).syncSync();
+    syncDirectory(this.#root);
+    const pending = journal === null ? 0 : records;
+    this.#save({
+      snapshot,
+      pending,
+      modifiedAt: this.#modifiedAt,
+      ...(compared && { comparedAt: snapshot.at }),
+    });
+    this.#applyJournal();
+  }
+
+  /** Makes the image usable, refuses further updates, and returns the snapshot that it holds. */
+  finish(): SnapshotLabel {
+    const { snapshot } = this.#state;
+    if (snapshot === null) {
+      throw new BackupError(`${this.path} is not usable, because its first copy has not finished`);
+    }
+    this.#applyJournal();
+    this.#save({ finished: true });
+    return snapshot;
+  }
+
+  /** Lets any sender overwrite the image. An intact copy stays usable until it has been replaced. */
+  reset(): void {
+    try {
+      this.#applyJournal();
+      if (!this.#state.finished) return this.#save({ origin: null });
+    } catch (error) {
+      if (!(error instanceof BackupError || error instanceof Deno.errors.NotFound)) throw error;
+    }
+    writeState(this.#statePath, EMPTY);
+  }
+
+  get #state(): OffsiteState {
+    return readState(this.#statePath) ?? EMPTY;
+  }
+
+  get #begun(): Update {
+    if (this.#update === null) throw new BackupError("no update has begun");
+    return this.#update;
+  }
+
+  get #isDevice(): boolean {
+    return !this.#image.statSync().isFile;
+  }
+
+  get #modifiedAt(): number {
+    return this.#isDevice ? 0 : this.#image.statSync().mtime!.getTime();
+  }
+
+  #save(change: Partial<OffsiteState>): void {
+    writeState(this.#statePath, { ...this.#state, ...change });
+  }
+
+  /** The space is allocated now, so that a committed update cannot fail for the lack of it. */
+  #enlarge(size: number): void {
+    if (this.#isDevice) {
+      throw new BackupError(`${this.path} is smaller than the volume (${size} bytes)`);
+    }
+    if (libc.fallocate(this.#fd, 0, 0, size) < 0 && lastErrno() !== ERRNO.EOPNOTSUPP) {
+      throwErrno("fallocate", this.path);
+    }
+    this.#image.truncateSync(size);
+    this.#image.syncSync();
+  }
+
+  /** This can be repeated after an interruption. A journal that was not committed is deleted. */
+  #applyJournal(): void {
+    const { pending } = this.#state;
+    if (pending > 0) {
+      // Any damage is found before the image is changed further.
+      for (const _ of readRecords(this.#journalPath, pending));
+      for (const { offset, data } of readRecords(this.#journalPath, pending)) {
+        writeTo(this.#image, offset, data);
+      }
+      this.#image.syncSync();
+      this.#save({ pending: 0, modifiedAt: this.#modifiedAt });
+    }
+    if (exists(this.#journalPath)) Deno.removeSync(this.#journalPath);
+  }
+}

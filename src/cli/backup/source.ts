@@ -1,0 +1,110 @@
+/** Takes the snapshot for a backup or for the off-site copy, and reads it from the local agent. */
+import { randomBytes } from "node:crypto";
+import type { Source } from "../../backup/image.ts";
+import { BackupError, type Extent, RANGE_BYTES } from "../../backup/patch.ts";
+import { snapshotSocket } from "../../config/sections/snapshots.ts";
+import { NbdConnection } from "../../demo/nbd_connection.ts";
+import type { NbdExtent } from "../../nbd/mod.ts";
+import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
+import { formatBytes } from "../../status/amounts.ts";
+import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
+import { printError } from "../base/output.ts";
+import { inventoryOf, localSnapshot, type Subject, tell } from "../snapshot/inventory.ts";
+
+/** The changes of so many bytes are requested at once. */
+const WINDOW_BYTES = 16 * RANGE_BYTES;
+
+/** An open snapshot. */
+export class SnapshotSource implements Source {
+  readonly label: SnapshotLabel;
+  readonly readChanges: Source["readChanges"];
+  readonly #connection: NbdConnection;
+  #readBytes = 0;
+  #window = { start: -1, changes: Promise.resolve<NbdExtent[]>([]) };
+
+  constructor(label: SnapshotLabel, connection: NbdConnection) {
+    this.label = label;
+    this.#connection = connection;
+    this.readChanges = connection.info.contexts.size === 0 ? null : this.#readChanges.bind(this);
+  }
+
+  read(offset: number, length: number): Promise<Uint8Array> {
+    this.#readBytes += length;
+    return this.#connection.read(offset, length).catch(unreadable);
+  }
+
+  /** The amounts that were copied, for people. */
+  summary(sentBytes: number): string {
+    const [read, size, sent] = [this.#readBytes, this.label.size, sentBytes].map(formatBytes);
+    return `read ${read} of ${size} and sent ${sent}`;
+  }
+
+  async #readChanges(offset: number, length: number): Promise<Extent[]> {
+    const start = offset - offset % WINDOW_BYTES;
+    if (this.#window.start !== start) this.#window = { start, changes: this.#changesFrom(start) };
+    const reads = (await this.#window.changes).flatMap((change) => {
+      const from = Math.max(offset, change.offset);
+      const end = Math.min(offset + length, change.offset + change.length);
+      return from >= end
+        ? []
+        : this.read(from, end - from).then((data) => ({ offset: from - offset, data }));
+    });
+    return await Promise.all(reads);
+  }
+
+  async #changesFrom(start: number): Promise<NbdExtent[]> {
+    const end = Math.min(start + WINDOW_BYTES, this.label.size);
+    const changes: NbdExtent[] = [];
+    for (let at = start; at < end;) {
+      for (const extent of await this.#connection.blockStatus(at, end - at).catch(unreadable)) {
+        at = extent.offset + extent.length;
+        if (extent.flags !== 0) changes.push(extent);
+      }
+    }
+    return changes;
+  }
+}
+
+/**
+ * Runs `copy` on a new snapshot. `base` is the snapshot that the destination holds. Unless `full` is
+ * set, the source offers the changes since then. Only the snapshot that was copied last is kept.
+ */
+export async function withNewSnapshot(
+  subject: Subject,
+  { kind, base, full }: {
+    readonly kind: CopyKind;
+    readonly base: SnapshotLabel | undefined;
+    readonly full: boolean;
+  },
+  copy: (source: SnapshotSource) => Promise<void>,
+): Promise<SnapshotLabel> {
+  const { config, volume: { name: volume } } = subject;
+  const deleteOthers = async () => {
+    for (const each of (await inventoryOf(subject)).snapshots) {
+      if (each.kind === kind && each.id !== base?.id) await tell(subject, "delete", each.name);
+    }
+  };
+  await deleteOthers();
+  try {
+    const name = `${kind}-${randomBytes(4).toString("hex")}`;
+    await tell(subject, kind, name);
+    const { id, at, frozen, size } = await localSnapshot(subject, name);
+    const label = { id, name, at, kind, frozen, size };
+    const connection = await NbdConnection.open(
+      snapshotSocket(config.paths.runtime, volume),
+      `${volume}@${name}`,
+      { contexts: base === undefined || full ? [] : [CHANGED_CONTEXT + base.id] },
+    );
+    await copy(new SnapshotSource(label, connection)).finally(() => connection.close());
+    return base = label;
+  } finally {
+    await deleteOthers().catch((error) => printError(`warning: ${error.message}`));
+  }
+}
+
+function unreadable(): never {
+  throw new BackupError(
+    "the snapshot can no longer be read, probably because its store is full or the agent has " +
+      'stopped. "bascule events" shows the cause',
+  );
+}
