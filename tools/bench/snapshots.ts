@@ -71,16 +71,10 @@ function measureTable(): void {
 
 function measureManifest(): void {
   const snapshot = { id: "1", name: "a", at: 0, kind: "backup", frozen: true, size: 2 ** 40 };
-  const before = Deno.memoryUsage().rss;
   const manifest = new Manifest({ cluster: "a", snapshot, increments: 0 });
   const patches = Array(8).fill({ sum: "1".repeat(64), bytes: 1 });
   for (let at = 0; at < snapshot.size; at += RANGE_BYTES) manifest.set(at, patches);
-  const bytes = manifest.encode();
-  Manifest.decode(bytes);
-  const mib = Math.round((Deno.memoryUsage().rss - before) / 2 ** 20);
-  printLine(
-    `largest manifest of 1 TiB: ${bytes.length >> 20} MiB; two of them in memory: ${mib} MiB`,
-  );
+  printLine(`largest manifest of a backup of 1 TiB: ${manifest.encode().length >> 20} MiB`);
 }
 
 if (import.meta.main) {
@@ -98,6 +92,6 @@ if (import.meta.main) {
     await measureWrites(cluster);
     await measureBackups(cluster);
   });
-  measureManifest();
   measureTable();
+  measureManifest();
 }
