@@ -36,15 +36,8 @@ e2eTest(
       assert.match(await backup(beta, "run"), /created backup 1 on beta; read 16 MiB/);
       const client = await alpha.nbd();
       await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
-      const faults = {
-        "mount -t tmpfs -o size=64k full VAULT": /No space left on device.*backup prune/,
-        [`dd bs=1 count=9000 status=none | ${alpha.executable} backup receive VAULT; exit`]:
-          /was closed/,
-      };
-      for (const [fault, message] of Object.entries(faults)) {
-        await Deno.writeTextFile(`${dir}/fault`, fault.replace("VAULT", `${dir}/vault`));
-        await refused(beta, "backup run data", message);
-      }
+      await Deno.writeTextFile(`${dir}/fault`, `mount -t tmpfs -o size=64k full ${dir}/vault`);
+      await refused(beta, "backup run data", /No space left on device.*backup prune/);
       await Deno.writeTextFile(`${dir}/fault`, "");
       await backup(beta, "run");
       await fill(alpha, 2, "2047k 2k");

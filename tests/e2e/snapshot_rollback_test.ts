@@ -71,7 +71,7 @@ e2eTest(
       await store.write(Uint8Array.of(7));
       await refused(alpha, rollback, /is unfinished: the snapshot cannot be read/);
       await waitForProblem(cluster, "rollback-unfinished:data");
-      for (const node of [alpha, beta, witness]) {
+      for (const node of FULL ? [alpha, beta, witness] : [witness]) {
         await refused(node, "start web", /has not finished/);
       }
 

@@ -74,10 +74,12 @@ e2eTest(
         "snapshot create data bad",
         /"before" command on alpha exited with code 1/,
       );
-      await refused(alpha, "snapshot create data one", /already exists/);
-      await refused(alpha, "snapshot create data a/b", /not a valid snapshot name/);
-      await refused(alpha, "snapshot delete data other", /there is no snapshot other/);
-      await refused(witness, "snapshot list data", /Run this command on alpha or beta/);
+      if (FULL) {
+        await refused(alpha, "snapshot create data one", /already exists/);
+        await refused(alpha, "snapshot create data a/b", /not a valid snapshot name/);
+        await refused(alpha, "snapshot delete data other", /there is no snapshot other/);
+        await refused(witness, "snapshot list data", /Run this command on alpha or beta/);
+      }
       assert.equal(
         await Deno.readTextFile(`${directory}/hooks`),
         "before alpha one\nafter alpha one\nbefore alpha bad\nafter alpha bad\n",

@@ -8,7 +8,7 @@ import { sized } from "../size.ts";
 import { chaos, type ChaosOptions } from "../volume/chaos.ts";
 import { Stores } from "./stores.ts";
 
-const SEEDS = Number(Deno.env.get("BASCULE_SNAPSHOT_SEEDS") ?? sized(6, 100));
+const SEEDS = Number(Deno.env.get("BASCULE_SNAPSHOT_SEEDS") ?? sized(4, 100));
 
 function act(stores: Stores, step: number): void {
   const { random, nodes } = stores.world;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { expired, isDue } from "../../src/snapshot/schedule.ts";
+import { sized } from "../size.ts";
 import { Story } from "./story.ts";
 
 function changed(slots = 16, seed = 1): Story {
@@ -45,7 +46,7 @@ Deno.test("a rollback that would overflow the store is refused, but works withou
 
 Deno.test("wherever the Primary dies, a mixture is marked and the survivor can finish", () => {
   let mixtures = 0;
-  for (let steps = 0; steps < 80; steps++) {
+  for (let steps = 0; steps < 80; steps += sized(3, 1)) {
     const story = changed(16, steps);
     const { pair } = story;
     const states = [imageOf(story, 1), story.sites[0].images.get("one")!];
