@@ -27,7 +27,8 @@ const BOOT_MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "virtio_console"
   .concat(["crc32c_generic", "ext4", "af_packet"]);
 /** What `modprobe` finds in a guest. */
 const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300esb", "autofs4"]
-  .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"]);
+  .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"])
+  .concat(["ocfs2", "ocfs2_stack_o2cb", "ocfs2_dlmfs"]);
 /** Nobody reads it in a guest, and it is most of a system. */
 const LEFT_OUT = ["usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info"]
   .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/*-linux-gnu/perl", "usr/lib/udev"])

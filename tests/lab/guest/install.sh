@@ -10,7 +10,7 @@ packages=(
   openssh-server curl wget net-tools iptables lsof
   nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun
-  haproxy fence-agents ipmitool openipmi cryptsetup-bin
+  haproxy fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools
 )
 [ "$codename" = bookworm ] || packages+=(systemd-cryptsetup)
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
