@@ -12,6 +12,7 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "nbd",
     "volume",
     "snapshot",
+    "attachment",
     "resource",
     "status",
     "import",

@@ -12,7 +12,7 @@ const isText = (path: string) => /\.(ts|js|c|h|sh|md|json|toml|html|css|txt)$|\/
 const SOURCES = FILES.filter((path) => /^(src\/.*|main)\.ts$/.test(path));
 const IMPORTS = SOURCES.flatMap(importsOf);
 
-const PURE = ["journal", "cluster", "volume", "snapshot", "nbd", "wire"];
+const PURE = ["journal", "cluster", "volume", "snapshot", "attachment", "nbd", "wire"];
 const isPure = (path: string) =>
   [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
   /^src\/config\/(backup_|resource_|check_|hook_|notify_|power_)?types\.ts$/.test(path);
@@ -26,6 +26,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   cluster: [...PURE, "config"],
   volume: [...PURE, "config"],
   snapshot: PURE,
+  attachment: [...PURE, "config"],
   nbd: [...PURE, "config"],
   wire: [...PURE, "config"],
   config: PURE,

@@ -67,6 +67,7 @@ export function parseConfig(
       claims,
       problems,
       deadtime: written?.deadtime,
+      quorum: written?.quorum,
       sockets: new Map(),
       runtime: pathsConfig.runtime,
     });

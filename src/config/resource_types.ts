@@ -3,6 +3,7 @@
 /** One resource. `id` is unique within the cluster. */
 export type ResourceConfig =
   | VolumeResource
+  | AttachmentResource
   | MountResource
   | IpResource
   | RouteResource
@@ -44,6 +45,12 @@ export interface ContainerResource extends ResourceBase {
 /** `"volume:NAME"`: the volume is Primary and its export served. */
 export interface VolumeResource extends ResourceBase {
   readonly kind: "volume";
+  readonly volume: string;
+}
+
+/** `"volume:NAME"` of a shared volume: the node's export and device forward to the Primary. */
+export interface AttachmentResource extends ResourceBase {
+  readonly kind: "attachment";
   readonly volume: string;
 }
 

@@ -191,6 +191,8 @@ export interface VolumeConfig {
   readonly size: number;
   readonly protocol: ReplicationProtocol;
   readonly export: ExportConfig;
+  /** Present if groups use the volume through attachments, see `ties/shared.ts`. */
+  readonly shared?: { readonly attachTimeout: number };
   /** `/dev/nbdN` or "auto", any free one: the kernel has it where the volume is Primary; absent: none. */
   readonly device?: string;
   /** What a replica whose unflushed writes may be lost does: default `wait`. */

@@ -16,6 +16,13 @@ export interface VolumeControl {
    * waited for. `clean`: drained, and flushed on every member.
    */
   demote(forced: boolean, signal: AbortSignal): Promise<StopResult>;
+  /**
+   * Only for a shared volume: opens the export and the device although the group does not run on this
+   * node. Writes fail until `promote`, which keeps the connections. `demote` closes them.
+   */
+  openReadOnly?(signal: AbortSignal): Promise<void>;
+  /** The clients that an earlier run has left continue after the next `promote`. */
+  inherit?(): void;
   /** How the volume is now. */
   health(): Health;
   /** Null: the kernel is not to have it as a device. */

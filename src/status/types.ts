@@ -27,6 +27,7 @@ import type { SnapshotsReport } from "../volume/layer_types.ts";
 import type { BackupStatus } from "./backup_status.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
+import type { SharedStatus } from "../attachment/types.ts";
 
 /** The cluster as one node sees it. */
 export interface StatusDocument {
@@ -319,6 +320,7 @@ export interface VolumeStatus {
   readonly store?: SnapshotsReport;
   readonly backup?: BackupStatus;
   readonly offsite?: BackupStatus;
+  readonly shared?: SharedStatus;
   /** `/dev/nbdN`, where this node's kernel has the volume. */
   readonly device?: string;
   /** What carries the I/O of the data plane here. */

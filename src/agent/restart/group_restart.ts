@@ -7,6 +7,7 @@ import { runsAt } from "../../cluster/groups/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import type { Groups } from "../groups/groups.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** Between two looks, milliseconds. */
 const LOOK = 50;
@@ -41,7 +42,7 @@ export async function restartGroup(
     return `not all resources of ${name} are running. Check them with "bascule status"`;
   }
   const all = runner.resources();
-  const first = all.findLastIndex(({ kind }) => kind === "volume") + 1;
+  const first = all.findLastIndex(({ kind }) => providesVolume(kind)) + 1;
   if (first === all.length) {
     return `${name} has no resources after its volumes, and volumes cannot be restarted in place`;
   }

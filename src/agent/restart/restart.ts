@@ -124,7 +124,8 @@ function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): bo
     return JSON.stringify([device, disk, metaDisk]);
   };
   return config.resources.every((each) =>
-    each.kind !== "volume" || placeIn(state.config, each.volume) === placeIn(next, each.volume)
+    each.kind !== "volume" && each.kind !== "attachment" ||
+    placeIn(state.config, each.volume) === placeIn(next, each.volume)
   );
 }
 

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import type { Layout } from "./config_hints.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** A configuration never changes, and its layout is needed for every grant. */
 const LAYOUTS = new WeakMap<Config, Layout>();
@@ -25,5 +26,5 @@ export function digestOf(resource: ResourceConfig): string {
 function identityOf({ kind, id }: ResourceConfig): string {
   const name = id.slice(id.indexOf(":") + 1);
   if (kind === "ip") return `ip:${name.split("/")[0]}`;
-  return kind === "mount" || kind === "volume" ? id : `service:${name}`;
+  return kind === "mount" || providesVolume(kind) ? id : `service:${name}`;
 }

@@ -1,6 +1,7 @@
 /** Determines which resources of a running group are affected when its resource list changes. */
 import type { ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
+import { providesVolume } from "../ties/shared.ts";
 
 type Resources = readonly ResourceConfig[];
 
@@ -15,5 +16,5 @@ export function firstChanged(before: Resources, after: Resources): number | null
 /** Whether a running group can go from one list to the other: a volume is Primary only once in an epoch. */
 export function keepsVolumes(before: Resources, after: Resources): boolean {
   const from = firstChanged(before, after) ?? Infinity;
-  return [...before.slice(from), ...after.slice(from)].every(({ kind }) => kind !== "volume");
+  return [...before.slice(from), ...after.slice(from)].every(({ kind }) => !providesVolume(kind));
 }

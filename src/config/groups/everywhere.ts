@@ -5,6 +5,7 @@ import { instanceName } from "../ties/instances.ts";
 import type { GroupConfig, ResourceConfig } from "../types.ts";
 import type { WrittenTie } from "./group_ties.ts";
 import { isBind } from "./bind_mounts.ts";
+import { attachedVolumes } from "../ties/shared.ts";
 
 /** The name of an instance is part of file names, which have at most 255 bytes. */
 const LONGEST_NAME = 128;
@@ -23,11 +24,12 @@ export function checkEverywhere(
   if (checks.some(({ weight }) => weight)) {
     reader.refused("checks", `${NEVER_MOVES}, so a weight has no effect; remove the weight`);
   }
-  for (const { id } of resources.filter(isExclusive)) {
+  const shared = attachedVolumes({ resources });
+  for (const { id, kind } of resources.filter((each) => isExclusive(each, shared))) {
     problems.error(
       at,
       `${id} must not be active on several nodes at once; move it to a group without ` +
-        "everywhere = true",
+        `everywhere = true${kind === "volume" ? ", or set shared = true on the volume" : ""}`,
     );
   }
   const long = candidates.find((node) => instanceName(name, node).length > LONGEST_NAME);
@@ -38,9 +40,9 @@ export function checkEverywhere(
   );
 }
 
-function isExclusive(resource: ResourceConfig): boolean {
+function isExclusive(resource: ResourceConfig, shared: readonly string[]): boolean {
   if (resource.kind !== "mount") return resource.kind === "ip" || resource.kind === "volume";
-  return !isBind(resource);
+  return !isBind(resource) && !shared.includes(resource.volume ?? "");
 }
 
 /** Whether a constraint is allowed. Reports a colocation that involves one of these groups. */

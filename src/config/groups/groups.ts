@@ -18,17 +18,17 @@ import {
   choice,
   type Field,
   placed,
-  type Reader,
   readTable,
   table,
   text,
 } from "../syntax/schema.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
-import type { Failback, GroupConfig, QuorumMode, ResourceConfig } from "../types.ts";
-import { parseDuration } from "../syntax/units.ts";
+import type { GroupConfig, QuorumMode, ResourceConfig } from "../types.ts";
 import { checkDataNode, type VolumeSet } from "../sections/volumes.ts";
 import { checkEverywhere, checkTie, withInstances } from "./everywhere.ts";
 import { type CheckSet, readGroupChecks } from "./checks.ts";
+import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
+import { withPrimaryGroups } from "./primary_groups.ts";
 
 /** What groups are checked against. */
 export interface GroupContext {
@@ -43,38 +43,6 @@ export interface GroupContext {
   readonly hasWatchdog: boolean;
   /** Undefined: `[cluster]` has errors. */
   readonly quorum: QuorumMode | undefined;
-}
-
-const DEFAULT_FAILURE_TIMEOUT = 10 * 60_000;
-
-const failback: Reader<Failback> = (value, problems) => {
-  if (value.kind === "string" && (value.value === "never" || value.value === "now")) {
-    return value.value;
-  }
-  const after = durationOr(value, problems, '"never", "now"');
-  return after === undefined ? undefined : { after };
-};
-
-const failureTimeout: Reader<number> = (value, problems) =>
-  value.kind === "string" && value.value === "never"
-    ? Infinity
-    : durationOr(value, problems, '"never"');
-
-/** A duration where certain words would do as well. */
-function durationOr(
-  value: Parameters<Reader<number>>[0],
-  problems: Problems,
-  words: string,
-): number | undefined {
-  const written = text(value, problems);
-  if (written === undefined) return undefined;
-  const parsed = parseDuration(written);
-  if ("value" in parsed && parsed.value > 0) return parsed.value;
-  problems.error(
-    value.at,
-    `${JSON.stringify(written)} is not a valid value; write ${words} or a duration such as "10m"`,
-  );
-  return undefined;
 }
 
 /** Reads all groups and checks them against nodes, volumes and each other. */
@@ -96,7 +64,10 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
   }
   const allowed = ties.filter((tie) => checkTie(tie, everywhere, context.problems));
   const tied = tieGroups(good, [...groups?.entries.keys() ?? []], allowed, context.problems);
-  return withInstances(tied, everywhere);
+  return withPrimaryGroups(
+    withInstances(tied, everywhere),
+    (volume) => context.volumes.declared.get(volume)!.shared!,
+  );
 }
 
 function readGroup(

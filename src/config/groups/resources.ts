@@ -26,9 +26,9 @@ import { isServiceKind, type ServiceKind, SERVICES } from "./service_resources.t
 import { stopSignal } from "../values/stop_signal.ts";
 import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
-import type { CommandResource, ProcessResource, ResourceConfig, VolumeResource } from "../types.ts";
+import type { CommandResource, ProcessResource, ResourceConfig } from "../types.ts";
 
-type Kind = ResourceConfig["kind"];
+type Kind = Exclude<ResourceConfig["kind"], "attachment">;
 
 const KINDS: readonly Kind[] = [
   "volume",
@@ -167,7 +167,7 @@ function checkKind(
   return undefined;
 }
 
-function readVolume(reader: TableReader, context: ResourceContext): VolumeResource | undefined {
+function readVolume(reader: TableReader, context: ResourceContext): ResourceConfig | undefined {
   const volume = reader.required("volume", text, `"data"`);
   const base = readTimes(reader, false);
   return volume && volumeResource(volume, base, context);
@@ -177,7 +177,7 @@ function volumeResource(
   name: Field<string>,
   base: Times,
   { volumes, claims, problems, before }: ResourceContext,
-): VolumeResource | undefined {
+): ResourceConfig | undefined {
   before.push(name.value);
   if (!volumes.has(name.value)) {
     const known = [...volumes.keys()];
@@ -187,7 +187,8 @@ function volumeResource(
     return undefined;
   }
   claims.claim(`volume ${name.value}`, name.at, problems);
-  return { kind: "volume", id: `volume:${name.value}`, ...base, volume: name.value };
+  const kind = volumes.get(name.value)!.shared ? "attachment" : "volume";
+  return { kind, id: `${kind}:${name.value}`, ...base, volume: name.value };
 }
 
 function readProcess(reader: TableReader, context: ResourceContext): ProcessResource | undefined {

@@ -32,6 +32,12 @@ import { didYouMean } from "../syntax/suggest.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
 import { DEFAULT_DISK_TIMEOUT, type ReplicaConfig, type VolumeConfig } from "../types.ts";
 import { formatSize } from "../syntax/units.ts";
+import {
+  checkSharing,
+  type PrimaryPlacement,
+  readSharing,
+  type SharingContext,
+} from "./sharing.ts";
 
 /** Bytes of one bit in the dirty bitmap, hence the unit of a volume's size. */
 const BLOCK = 4096;
@@ -59,10 +65,12 @@ export interface VolumeDeclaration {
   readonly device: string;
   /** The file says `device = "auto"`. */
   readonly anyDevice?: boolean;
+  /** Present if the volume is shared. */
+  readonly shared?: PrimaryPlacement | undefined;
 }
 
 /** What volumes are checked against. */
-export interface VolumeContext extends ExportContext {
+export interface VolumeContext extends ExportContext, SharingContext {
   readonly nodes: NodeSet;
   /** Milliseconds; nothing if the file has no usable deadtime. */
   readonly deadtime: number | undefined;
@@ -85,6 +93,7 @@ export function readVolumes(volumes: TomlTable | undefined, context: VolumeConte
     declared.set(name, declaration);
     if (volume !== undefined) good.push(volume);
   }
+  for (const each of good) checkSharing(each, good, declared.get(each.name)!.at, context);
   return { declared, volumes: good };
 }
 
@@ -109,8 +118,7 @@ function readVolume(
     const io = readIo(reader);
     const timeout = reader.optional("timeout", duration());
     const freezeLimit = reader.optional("freeze_limit", duration(2 * (context.deadtime ?? 0)));
-    const encrypt = reader.optional("encrypt", boolean);
-    const authenticate = reader.optional("authenticate", boolean);
+    const protection = readProtection(reader);
     const onIoError = reader.optional("on_io_error", choice(["detach", "hand-over"]));
     const timeoutOfDisk = reader.optional("disk_timeout", silence)?.value ?? DEFAULT_DISK_TIMEOUT;
     if (freezeLimit !== undefined) checkFreezeLimit(freezeLimit, timeoutOfDisk, problems);
@@ -123,12 +131,14 @@ function readVolume(
     const section = reader.section("replicas");
     const replicas = section === undefined ? undefined : readReplicas(section, context);
     const snapshots = snapshotTables(reader);
+    const sharing = readSharing(reader, replicas?.nodes ?? [], context);
     const declaration = {
       at: entry.at,
       replicaNodes: replicas?.nodes ?? [],
       defaultExport,
       device: device === undefined || device.value === "auto" ? link : device.value,
       anyDevice: device?.value === "auto",
+      shared: sharing?.placement,
     };
     if (!bytes || !socket || !replicas) return { declaration, volume: undefined };
     const volume: VolumeConfig = {
@@ -136,14 +146,14 @@ function readVolume(
       size: bytes.value,
       protocol: protocol?.value ?? "C",
       export: socket,
+      ...(sharing && { shared: { attachTimeout: sharing.attachTimeout } }),
       ...(device !== undefined && { device: device.value }),
       afterPowerLoss: afterPowerLoss?.value ?? "wait",
       soleBoot: soleBoot?.value ?? false,
       ...io,
       timeout: timeout?.value ?? 2 * (context.deadtime ?? 0),
       freezeLimit: freezeLimit?.value ?? Math.max(FREEZE_LIMIT, 10 * (context.deadtime ?? 0)),
-      ...(encrypt?.value === true ? { encrypt: true } : {}),
-      ...(authenticate?.value === true ? { authenticate: true } : {}),
+      ...protection,
       onIoError: onIoError?.value ?? "detach",
       // Left out, so that nodes with an older program have the same configuration.
       ...(timeoutOfDisk === DEFAULT_DISK_TIMEOUT ? {} : { diskTimeout: timeoutOfDisk }),
@@ -161,6 +171,13 @@ function readVolume(
 function readIo(reader: TableReader): Pick<VolumeConfig, "io" | "ownThread"> {
   const io = reader.optional("io", choice(["buffered", "direct"]))?.value ?? "buffered";
   return { io, ...(reader.optional("own_thread", boolean)?.value && { ownThread: true }) };
+}
+
+function readProtection(reader: TableReader): Pick<VolumeConfig, "encrypt" | "authenticate"> {
+  return {
+    ...(reader.optional("encrypt", boolean)?.value && { encrypt: true }),
+    ...(reader.optional("authenticate", boolean)?.value && { authenticate: true }),
+  };
 }
 
 function readVerify(reader: TableReader): VolumeConfig["verify"] {

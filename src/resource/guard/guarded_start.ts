@@ -5,10 +5,11 @@ import { boottimeMs } from "../../os/clock.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { GroupGuard } from "./group_guard.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** Whether what it starts is frozen and ended by the guard. */
 export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
-  return kind !== "volume" && kind !== "mount" && kind !== "ip" && kind !== "route";
+  return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
 /** Starts a resource under a guard. `excuse` is called when it fails, and may have for being frozen. */

@@ -9,6 +9,7 @@ import { agentPath } from "../kinds/ocf.ts";
 import { pause, within } from "../process/process_group.ts";
 import { locateProgram } from "../process/program.ts";
 import { showUnit } from "../systemd/systemctl.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** How long systemd may take to answer, in milliseconds. */
 const PATIENCE = 10_000;
@@ -66,7 +67,7 @@ async function checkResource(
 
 /** A service may mount, or make an interface, for those after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
-  return kind !== "volume" && kind !== "mount" && kind !== "ip" && kind !== "route";
+  return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
 /** Programs of these commands that are not here, and that the resources `before` do not bring. */

@@ -2,18 +2,19 @@
  * The `volume` resource. Starting it makes the replica Primary and serves it, and stopping it makes
  * the replica Secondary.
  */
-import type { VolumeResource } from "../../config/types.ts";
+import type { AttachmentResource, VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
 
 /** `"volume:NAME"`. */
 export class VolumeKind implements ResourceKind {
   readonly #control: VolumeControl;
 
-  constructor(config: VolumeResource, context: ResourceContext) {
+  constructor(config: VolumeResource | AttachmentResource, context: ResourceContext) {
     this.#control = context.volumes(config.volume);
   }
 
   inherit(): void {
+    this.#control.inherit?.();
     this.#control.device?.()?.inherit?.();
   }
 

@@ -21,6 +21,7 @@ import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.t
 import { readOn } from "../process/output/outlet.ts";
 import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** States in which a resource was started, and nothing is under way. */
 const UP = ["running", "suspended", "failed"];
@@ -168,7 +169,7 @@ export class GroupRunner {
     this.#retry.reset();
     // What is left waits for devices that nobody has connected yet.
     const isCutOff = this.#adopts &&
-      this.resources().some(({ kind, state }) => kind === "volume" && state !== "running");
+      this.resources().some(({ kind, state }) => providesVolume(kind) && state !== "running");
     this.#adopts = false;
     if (options.forced || isCutOff) this.#resources.forEach((resource) => resource.fail?.());
     this.#feed({ type: "stop", forced: options.forced });
@@ -222,7 +223,7 @@ export class GroupRunner {
   /** Whether what is left waits for volumes that are not served yet. */
   get adopts(): boolean {
     return this.#adopts &&
-      this.resources().some(({ kind, state }) => kind === "volume" && state === "starting");
+      this.resources().some(({ kind, state }) => providesVolume(kind) && state === "starting");
   }
 
   /** Nothing of the group runs, starts or stops here, as far as this run knows. */
@@ -321,7 +322,7 @@ export class GroupRunner {
       config,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
       lacks: this.#lacks,
-      onlyAdopts: left === true && config.kind !== "volume",
+      onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
       extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
     };

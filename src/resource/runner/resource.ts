@@ -36,6 +36,7 @@ import { RouteKind } from "../kinds/route.ts";
 export function createResource(config: ResourceConfig, context: ResourceContext): ResourceKind {
   switch (config.kind) {
     case "volume":
+    case "attachment":
       return new VolumeKind(config, context);
     case "mount":
       return isBind(config) ? new BindMountKind(config, context) : new MountKind(config, context);

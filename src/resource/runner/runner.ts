@@ -27,6 +27,7 @@ import {
 } from "./runner_types.ts";
 import { beginCounting, countFailure, countSuccess, markFailed } from "./check_counts.ts";
 import { Orders } from "./runner_orders.ts";
+import { providesVolume } from "../../config/ties/shared.ts";
 
 /** Drives the resources of one group. */
 export class Runner {
@@ -268,7 +269,7 @@ export class Runner {
       }
       return;
     }
-    const hasRun = slot.state === "left" && slot.config.kind !== "volume";
+    const hasRun = slot.state === "left" && !providesVolume(slot.config.kind);
     slot.state = "failed";
     if (this.#goal === "down" || this.#rewind <= resource) return;
     if (hasRun) return this.#fail(now, resource, why);

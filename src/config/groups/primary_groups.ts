@@ -1,0 +1,27 @@
+/** Generates the group that runs the Primary of each shared volume. */
+import type { PrimaryPlacement } from "../sections/sharing.ts";
+import { attachedVolumes, primaryGroupName } from "../ties/shared.ts";
+import type { GroupConfig } from "../types.ts";
+
+/** Appends a group for each shared volume that is in use, and orders its users after it. */
+export function withPrimaryGroups(
+  groups: readonly GroupConfig[],
+  placementOf: (volume: string) => PrimaryPlacement,
+): GroupConfig[] {
+  const primaries = new Map<string, GroupConfig>();
+  const users = groups.map((group) => {
+    for (const resource of group.resources.filter((each) => each.kind === "attachment")) {
+      const { volume } = resource;
+      primaries.set(volume, {
+        name: primaryGroupName(volume),
+        ...placementOf(volume),
+        failureTimeout: group.failureTimeout,
+        ping: [],
+        resources: [{ ...resource, kind: "volume", id: `volume:${volume}` }],
+      });
+    }
+    const earlier = attachedVolumes(group).map(primaryGroupName);
+    return earlier.length === 0 ? group : { ...group, after: [...group.after ?? [], ...earlier] };
+  });
+  return [...users, ...primaries.values()];
+}

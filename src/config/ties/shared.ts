@@ -1,0 +1,30 @@
+/**
+ * The groups of a shared volume. The generated group `@VOLUME` runs its Primary. The groups that list
+ * the volume are its users, and have an attachment in its place.
+ */
+import type { GroupConfig, ResourceConfig } from "../types.ts";
+
+/** The name of the group that runs the Primary of a shared volume. */
+export function primaryGroupName(volume: string): string {
+  return `@${volume}`;
+}
+
+/** Whether this is the name of a group that runs the Primary of a shared volume. */
+export function isPrimaryGroup(name: string): boolean {
+  return name.startsWith("@");
+}
+
+/** The names of the shared volumes that a group uses. */
+export function attachedVolumes({ resources }: Pick<GroupConfig, "resources">): string[] {
+  return resources.flatMap((each) => each.kind === "attachment" ? [each.volume] : []);
+}
+
+/** The group, or the instances of the group, that use a shared volume. */
+export function usersOf(groups: readonly GroupConfig[], volume: string): GroupConfig[] {
+  return groups.filter((group) => attachedVolumes(group).includes(volume));
+}
+
+/** Whether resources of this kind provide a volume's export and device, which the agent serves. */
+export function providesVolume(kind: ResourceConfig["kind"]): boolean {
+  return kind === "volume" || kind === "attachment";
+}
