@@ -327,6 +327,7 @@ export class Agent {
       sweep: (group, reason) => this.#groups.giveUp(group, reason),
       search: (group) => void this.#groups.search(group),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),
+      migration: (effect) => this.#groups.migration(effect),
       persist: (records) => this.#store.append(...records),
       voted: () => this.#alarm.set(this.#shell.wakeAt),
       failed: (error) => this.#fail(error),

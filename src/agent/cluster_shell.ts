@@ -11,6 +11,7 @@ import { EventQueue } from "../cluster/event_queue.ts";
 import { runsAt } from "../cluster/groups/facts.ts";
 import { isAlive } from "../cluster/state/peer_state.ts";
 import type { ClusterEffect, ClusterEvent } from "../cluster/protocol/events.ts";
+import type { MigrationEffect } from "../cluster/protocol/migration.ts";
 import type {
   Frame,
   GroupRecord,
@@ -44,6 +45,8 @@ export interface ClusterPorts {
   search(group: string): void;
   /** While this is on, no resource of the group is started or restarted. */
   deferStarts(group: string, on: boolean): void;
+  /** Performs a step of a live migration. */
+  migration(effect: MigrationEffect): void;
   /** Moves the voter's state away, and throws: the next run has another id. */
   forget(reason: string): void;
   /** To one node or to all (`*`), over every link. */
@@ -215,6 +218,8 @@ export class ClusterShell {
         return ports.search(effect.group);
       case "deferStarts":
         return ports.deferStarts(effect.group, effect.on);
+      case "migration":
+        return ports.migration(effect);
       case "forget":
         return ports.forget(effect.reason);
       case "send":

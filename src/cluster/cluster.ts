@@ -49,6 +49,7 @@ import type { Frame, Message, RegisterName } from "./protocol/messages.ts";
 import { createRandom, nextBetween } from "./protocol/random.ts";
 import { SPOKEN, unfitFor, UnfitProgram } from "./protocol/versions.ts";
 import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
+import { handleMigration } from "./groups/migration_target.ts";
 import { listen } from "./register/listening.ts";
 import { acceptedCluster } from "./register/own_voter.ts";
 import {
@@ -269,6 +270,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleSwept(state, event.group);
     case "searched":
       return handleSearched(state, event.group);
+    case "migration":
+      return handleMigration(state, event);
     case "crashLoop":
       return handleCrashLoop(state, event.group, event.deaths);
     case "shutdown":

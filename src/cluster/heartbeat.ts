@@ -13,6 +13,7 @@ import { statedPush } from "./groups/missed_push.ts";
 import { statedVolumeUses } from "./groups/volume_uses.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
 import type { Ballot, Heartbeat, NodeRun, RegisterName } from "./protocol/messages.ts";
+import { statedMigrations } from "./groups/migration_hints.ts";
 import { nextBetween } from "./protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
 import { statedClaims } from "./register/claims.ts";
@@ -72,6 +73,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...statedClaims(state),
     failed: statedFailures(state),
     ...statedSearches(state),
+    ...statedMigrations(state),
     reach: state.reach,
     ...(power && { power }),
     ...statedVotes(state),

@@ -22,7 +22,9 @@ export function driveShutdown(state: ClusterState): void {
   if (now < state.acceptor.hold.until) return;
   if (awaitsFollowers(state)) return;
   const groups = [...state.groups.values()];
-  const busy = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
+  const busy = groups.filter(({ phase, left, arrival }) =>
+    phase !== "idle" || left !== null || arrival !== null
+  );
   if (busy.length === 0 && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isCounted(state);

@@ -23,6 +23,7 @@ import type {
   ProtocolRange,
   ReplicaHealth,
 } from "./protocol/messages.ts";
+import { departureOf, describeDeparture } from "./groups/migration_hints.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {
@@ -328,6 +329,8 @@ function decisionNow(state: ClusterState, group: Group, now: number): Decision {
     const text = `The group is suspended on ${state.self.node}, because its lease has expired`;
     return { ...decision, why: { rule: "frozen", text, known: decision.why.known } };
   }
+  const departure = decision.why.rule === "owned" && departureOf(state, group);
+  if (departure) return describeDeparture(departure);
   if (hasQuorum(state) || isLeaving(group)) return decision;
   // Nothing is decided while a register awaits its read, so a decision can outlast the quorum.
   if (group.phase === "idle" && isUnread(state, group)) {

@@ -3,7 +3,7 @@
  * delay, so this file lists only the few deadlines that cannot wait for the next regular tick.
  */
 import { ownerLostAt } from "./groups/lease.ts";
-import { WARM_UP_AHEAD } from "./groups/lifecycle.ts";
+import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import { refusalEnds } from "./register/windows.ts";
 import { hasListened, silenceEnds } from "./register/listening.ts";

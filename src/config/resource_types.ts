@@ -13,7 +13,8 @@ export type ResourceConfig =
   | LsbResource
   | HeartbeatResource
   | OcfResource
-  | ContainerResource;
+  | ContainerResource
+  | VmResource;
 
 /** Common to all kinds. Durations in milliseconds. */
 export interface ResourceBase {
@@ -40,6 +41,24 @@ export interface ContainerResource extends ResourceBase {
   readonly name: string;
   /** A name or a path; default: podman where that is installed, else docker. */
   readonly engine?: string;
+}
+
+/** `"vm:NAME"`: a libvirt domain. */
+export interface VmResource extends ResourceBase {
+  readonly kind: "vm";
+  readonly name: string;
+  /** The path of the domain's XML file. */
+  readonly xml: string;
+  /** Absent if the guest moves by a shutdown and a boot. */
+  readonly migration?: MigrationSettings;
+}
+
+/** How a virtual machine migrates. In `uri` and `options`, `{node}` stands for the target. */
+export interface MigrationSettings {
+  readonly uri: string;
+  readonly timeout: number;
+  /** Further options of `virsh migrate`. */
+  readonly options: readonly string[];
 }
 
 /** `"volume:NAME"`: the volume is Primary and its export served. */

@@ -88,6 +88,16 @@ export const DECISION_RULES = {
     "The group has `requires_fence`, and is waiting until its last active node has been fenced.",
   ),
   "standby": news("The node is in standby mode, so its groups move to other nodes."),
+  "migrating": news("A virtual machine is being copied to another node while it keeps running."),
+  "migrated": news("A virtual machine has been copied to another node, which will resume it."),
+  "migration-failed": soon(
+    "A live migration has failed or was cancelled.",
+    "Fix the reported cause and repeat the command, or run `bascule move GROUP --cold`.",
+  ),
+  "migration-postponed": news("A virtual machine stays on its node after a failed live migration."),
+  "migration-discarded": news(
+    "The target of a live migration is removing its paused copy of the virtual machine.",
+  ),
   "failback": news("The group is moving back to a preferred node."),
   "failback-soon": news(
     "A preferred node is available again. The group will move back to it after a delay.",

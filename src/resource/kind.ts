@@ -43,6 +43,16 @@ export interface VolumeDevice {
   fail(): Promise<void>;
 }
 
+/** The live migrations of a group, as its virtual machine sees them. */
+export interface MigrationControl {
+  /** Whether the guest is being sent to another node, or has been since its last start. */
+  readonly isLeaving: boolean;
+  /** Called by each start. Returns true, once, if a paused copy on this node is to be resumed. */
+  claimArrival(): boolean;
+  /** Resolves when the guest is not being sent any more. */
+  cancel(): Promise<void>;
+}
+
 /** What a monitor found. `failed` and `stopped` come with a reason for the log. */
 export interface Health {
   readonly state: "running" | "stopped" | "failed";
@@ -141,6 +151,7 @@ export interface ResourceContext {
   readonly epoch?: () => number;
   /** To be told of all that a start leaves running. */
   readonly guard?: Reach | undefined;
+  readonly migration?: MigrationControl;
   /** The resource ended by itself, or cannot be kept up. */
   readonly died?: (reason: string) => void;
 }

@@ -10,6 +10,7 @@ import { RegisterClients } from "./checks/register_clients.ts";
 import type { RegisterWatch } from "./checks/register_watch.ts";
 import { ReplicaWatch } from "./checks/replica_watch.ts";
 import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
+import type { Guest } from "./machine/guests.ts";
 import type { Survivors } from "./checks/survivors.ts";
 import { Chance } from "./ground/chance.ts";
 import { fileOf, variantsOf } from "./ground/configuration.ts";
@@ -66,6 +67,8 @@ export class World {
   starts = 0;
   /** How often that was with what an earlier run had left. */
   adoptions = 0;
+  /** The virtual machines, by group. */
+  readonly guests = new Map<string, Guest>();
   /** The nodes whose services or disks have had a fault. */
   readonly harmed = new Set<string>();
   /** The journal rules under which something was noted. */

@@ -301,6 +301,8 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
   }
 }
 
+const MOVE = { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) };
+
 /** Checks what an operator asks for. Throws {@linkcode ShapeError}. */
 export function checkCommand(value: unknown): AgentCommand {
   const types = oneOf(
@@ -326,10 +328,7 @@ export function checkCommand(value: unknown): AgentCommand {
     case "standby":
       return object({ type: oneOf("standby"), node: name, on: flag }, "refuse")(value, "command");
     case "move":
-      return object({ type: oneOf("move"), group: name, to: optional(name) }, "refuse")(
-        value,
-        "command",
-      );
+      return object(MOVE, "refuse")(value, "command");
     case "maintenance":
       return object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse")(
         value,

@@ -26,6 +26,7 @@ import type {
   VoterLogRecord,
 } from "../cluster/protocol/messages.ts";
 import { SUPPLIES } from "../cluster/protocol/power.ts";
+import { DEPARTURE_STEPS } from "../cluster/protocol/migration.ts";
 import { BATTERY_ENDINGS, SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
 import {
   count,
@@ -155,6 +156,20 @@ const upsReport = object({
   warning: optional(text(0, TEXT_MAX)),
 }, "drop");
 
+const phrase = text(0, TEXT_MAX);
+const departure = object({
+  id,
+  epoch: count,
+  to: name,
+  step: oneOf(...DEPARTURE_STEPS),
+  reason: optional(phrase),
+  answers: optional(list(phrase)),
+}, "drop");
+const moveRequest = object(
+  { id: phrase, group: optional(name), node: optional(name), coldTo: optional(name) },
+  "drop",
+);
+
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -211,6 +226,9 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   volumeUses: optional(list(object({ volume: name, group: name, epoch: count }, "drop"))),
   claims: optional(map(name, claim)),
   lostEpochs: optional(map(name, count)),
+  departures: optional(map(name, departure)),
+  arrivals: optional(map(name, object({ id, refusal: optional(phrase) }, "drop"))),
+  moveRequests: optional(list(moveRequest)),
   failed: map(name, groupFailure),
   reach: map(name, flag),
   unfit: optional(text(0, TEXT_MAX)),

@@ -21,7 +21,7 @@ export function withAddresses(config: Config): Config {
   const groups = config.groups.map((group) => ({
     ...group,
     resources: group.resources.map((each) =>
-      each.kind === "volume" || each.kind === "ip" ? each : { ...each, ...address }
+      ["volume", "ip", "vm"].includes(each.kind) ? each : { ...each, ...address }
     ),
   }));
   return { ...config, groups };

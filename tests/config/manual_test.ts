@@ -86,6 +86,7 @@ const RESOURCES: Readonly<Record<string, Value>> = {
   heartbeat: { script: '"Filesystem"' },
   ocf: { agent: '"heartbeat:Dummy"' },
   container: { name: '"site"' },
+  vm: { name: '"guest"', migrate: "true" },
 };
 
 const EXPORT = { address: '"tcp://192.0.2.3:10809"', tls: '"none"', allow: '["192.0.2.0/24"]' };
@@ -133,7 +134,7 @@ function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value
   const whole = resource === undefined
     ? merge(merge(BASE, at, needs), heading === "tls" ? [...at, "tls"] : at, change)
     : merge(BASE, ["groups", "web"], {
-      resources: `[${path === "volume" ? "" : '"volume:data", '}${
+      resources: `[${path === "volume" || path === "vm" ? "" : '"volume:data", '}${
         toToml(merge({ kind: `"${path}"`, ...resource as object }, [], change))
       }]`,
     });

@@ -4,6 +4,7 @@ import { DISK_MUTATIONS } from "./disk_mutations.ts";
 import { LASTING_FAULT_MUTATIONS } from "./lasting_fault_mutations.ts";
 import { LEASE_MUTATIONS } from "./lease_mutations.ts";
 import { MAINTENANCE_MUTATIONS } from "./maintenance_mutations.ts";
+import { MIGRATION_MUTATIONS } from "./migration_mutations.ts";
 import { MODE_MUTATIONS } from "./mode_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { ORDER_MUTATIONS } from "./order_mutations.ts";
@@ -24,6 +25,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESYNC_MUTATIONS,
   ...REGISTER_MUTATIONS,
   ...LEASE_MUTATIONS,
+  ...MIGRATION_MUTATIONS,
   ...MODE_MUTATIONS,
   ...OWN_MUTATIONS,
   ...OUTAGE_MUTATIONS,

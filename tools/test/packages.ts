@@ -34,6 +34,8 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "libc6-dev": ["cc"],
   "libnbd-bin": ["nbdcopy", "nbdinfo", "nbdfuse"],
   "libpam-systemd": ["/usr/share/pam-configs/systemd"],
+  "libvirt-clients": ["virsh"],
+  "libvirt-daemon": ["libvirtd"],
   "lvm2": ["lvm", "pvcreate"],
   "nbd-client": ["nbd-client"],
   "nbdkit": ["nbdkit"],

@@ -15,6 +15,8 @@ import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import { instanceOf } from "../../resource/process/marked.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
 import { RestartCounts } from "./restart_counts.ts";
+import { Migrations } from "./migrations.ts";
+import type { MigrationEffect } from "../../cluster/protocol/migration.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
@@ -55,6 +57,7 @@ export interface RunningGroup {
 
 interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
+  readonly migration: Migrations;
   /** The record under which the group was started last. */
   started: GroupRecord | null;
   /** Newest known-chosen record. */
@@ -177,13 +180,20 @@ export class Groups {
 
   /** Stops stray copies of a group's resources; answered by a `searched` event. */
   async search(group: string): Promise<void> {
-    await this.#managed.get(group)?.leftovers.search();
+    const managed = this.#managed.get(group);
+    if (!managed?.migration.isReceiving) await managed?.leftovers.search();
     this.#ports.event({ type: "searched", group });
   }
 
   /** While this is on, no resource of the group is started or restarted. */
   deferStarts(group: string, on: boolean): void {
     this.#managed.get(group)?.runner.deferStarts(on);
+  }
+
+  /** Performs a step of a live migration. */
+  migration(effect: MigrationEffect): void {
+    const managed = this.#expect(effect.group);
+    managed.migration.carryOut(effect, managed);
   }
 
   /** Stop in reverse; answered by a `stopped` event. */
@@ -290,7 +300,9 @@ export class Groups {
     const ran = found && list.read(configured());
     const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
     const first = inheritance === null ? config : { ...config, resources: ran! };
-    const runner = new GroupRunner(first, { ...this.#contextOf(group), guard }, {
+    const context = this.#contextOf(group);
+    const migration = new Migrations({ volumes: context.volumes, event: this.#ports.event });
+    const runner = new GroupRunner(first, { ...context, guard, migration }, {
       ...this.#callbacks(group),
       steady: (epoch, resources) =>
         guard?.bequeath(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
@@ -309,7 +321,7 @@ export class Groups {
         this.#ports.note({ level, rule, group, node: this.#node, text, known: {} }),
     });
     const unknown = { started: null, known: null, leaseUntil: 0 };
-    const managed: Managed = { config, runner, guard, leftovers, ...unknown };
+    const managed: Managed = { config, runner, guard, leftovers, migration, ...unknown };
     this.#managed.set(group, managed);
     return managed;
   }

@@ -109,7 +109,8 @@ async function services(config: Config, node: string): Promise<string[]> {
   for (const { name, candidates, resources } of config.groups) {
     if (!candidates.includes(node)) continue;
     for (const [index, resource] of resources.entries()) {
-      for (const text of await findingsOf(resource, resources.slice(0, index), node)) {
+      const before = resources.slice(0, index);
+      for (const text of await findingsOf(resource, before, node, config)) {
         found.push(`groups.${name}: ${resource.id}: on ${node}, ${text}`);
       }
     }

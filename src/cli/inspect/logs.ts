@@ -166,6 +166,9 @@ function formatLogLine({ time, resource, text }: LogLine): string {
 function keptElsewhere(resource: ResourceConfig): string[] {
   const what = `The output of ${resource.id} is stored by`;
   if (resource.kind === "systemd") return [`${what} systemd. Run "journalctl -u ${resource.unit}"`];
+  if (resource.kind === "vm") {
+    return [`${what} libvirt, in /var/log/libvirt/qemu/${resource.name}.log`];
+  }
   return resource.kind === "container"
     ? [`${what} the container engine. Use "podman logs" or "docker logs"`]
     : [];

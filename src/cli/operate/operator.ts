@@ -7,10 +7,11 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
-import { argument } from "@optique/core/primitives";
+import { argument, option } from "@optique/core/primitives";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { awaitMove } from "./long_move.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
@@ -50,6 +51,10 @@ export const moveCommand = defineCommand(
     to: optional(argument(nodeName, {
       description: message`The target node. Default: the best of the other candidate nodes.`,
     })),
+    cold: option("--cold", {
+      description:
+        message`Shut a virtual machine down and boot it on the target, instead of migrating it.`,
+    }),
   }),
   runMove,
 );
@@ -103,7 +108,7 @@ export async function runStandby(
 ): Promise<number> {
   const node = options.target ?? await ownName(options);
   const before = on ? await groups(options) : [];
-  await tell(options, { type: "standby", node, on });
+  await awaitMove(runtimeDirectory(options), { type: "standby", node, on });
   printLine(
     on ? `${node} is in standby mode` : `${node} has left standby mode and can run groups again`,
   );
@@ -124,10 +129,15 @@ export async function runStandby(
 
 /** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runMove(
-  options: GlobalOptions & { readonly group: string; readonly to: string | undefined },
+  options: GlobalOptions & {
+    readonly group: string;
+    readonly to: string | undefined;
+    readonly cold?: boolean;
+  },
 ): Promise<number> {
-  const { group, to } = options;
-  await tell(options, { type: "move", group, ...(to !== undefined && { to }) });
+  const { group, to, cold } = options;
+  const how = { ...(to !== undefined && { to }), ...(cold && { cold }) };
+  await awaitMove(runtimeDirectory(options), { type: "move", group, ...how });
   const owner = to ?? (await groups(options)).find(({ name }) => name === group)?.owner;
   printLine(owner ? `${group} has moved to ${owner}` : `${group} has moved`);
   return EXIT.done;

@@ -11,7 +11,7 @@ import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { parseDuration } from "../../config/syntax/units.ts";
 import { pause } from "../../resource/process/process_group.ts";
-import { AgentRefused } from "../../status/client.ts";
+import { awaitMove, isStillRunning } from "../operate/long_move.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
@@ -164,10 +164,10 @@ function portsOf(
     status: () =>
       askAgent(runtime, "GET", "/v1/status").catch(() => null) as Promise<StatusDocument | null>,
     async standby(node, on) {
-      await askAgent(runtime, "POST", "/v1/command", { type: "standby", node, on }).catch(
+      await awaitMove(runtime, { type: "standby", node, on }).catch(
         (error) => {
           // A long switchover continues after the answer, and the next step waits for it.
-          if (!(error.cause instanceof AgentRefused && error.cause.status === 504)) throw error;
+          if (!isStillRunning(error)) throw error;
         },
       );
     },

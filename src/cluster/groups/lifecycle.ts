@@ -24,6 +24,9 @@ import { watchNodes } from "./calm.ts";
 import { mustGiveWay } from "./conflicts.ts";
 import { endWithoutDisk } from "./failed_disk.ts";
 import { clearFailure, markFailed } from "./failures.ts";
+import { abandonedMove, driveDeparture, withMigration } from "./migration_source.ts";
+import { admitStart, driveArrival } from "./migration_target.ts";
+import { warmUp, warmUpAhead } from "./warm_up.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, clearVotes, holdsLease, isSole, updateLease } from "./lease.ts";
 import { holdFailure } from "./maintenance.ts";
@@ -61,6 +64,8 @@ export function driveGroup(state: ClusterState, group: Group): void {
   updateLease(state, group);
   if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
   if (mustGiveWay(state, group)) yieldToConflict(state, group);
+  driveDeparture(state, group);
+  driveArrival(state, group);
   if (group.phase === "taken" && holdsLease(state, group)) startTaken(state, group);
   if (isShutDown(state, group)) leave(state, group, "the agent is shutting down");
   const register = state.registers.get(group.register)!;
@@ -80,31 +85,11 @@ export function driveGroup(state: ClusterState, group: Group): void {
   if (change.purpose === "take") warmUp(state, group);
 }
 
-/** How long before a silent owner's lease is surely over what can be prepared is, milliseconds. */
-export const WARM_UP_AHEAD = 50;
-
-/** Asks for what a start will need, once for each time that it comes near. */
-function warmUp(state: ClusterState, group: Group): void {
-  if (state.now - group.warmedUpAt < state.timing.deadtime / 2) return;
-  group.warmedUpAt = state.now;
-  emit(state, { type: "warmUp", group: group.config.name });
-}
-
-/** The owner is silent and the group may have to be taken in a moment: nothing is decided by that. */
-function warmUpAhead(state: ClusterState, group: Group): void {
-  const owner = knownGroup(state, group)?.owner ?? null;
-  if (owner === null || group.phase !== "idle") return;
-  if (!group.config.candidates.includes(state.self.node)) return;
-  const peer = state.membership.peers.get(owner.node);
-  if (peer?.liveness !== "late" || peer.lastHeard === null) return;
-  const silence = state.now - peer.lastHeard;
-  if (silence >= state.timing.deadtime - WARM_UP_AHEAD) warmUp(state, group);
-}
-
 function decideNow(state: ClusterState, group: Group): Decision {
   // Until the stop has come to its end the group's way is settled.
   if (isLeaving(group) || state.restart === "parked") return group.decision;
-  const decision = afterFence(state, group, decideWithTies(state, group));
+  const placed = withMigration(state, group, decideWithTies(state, group));
+  const decision = afterFence(state, group, placed);
   const before = group.decision;
   group.decision = decision;
   const first = decision.waitsFor;
@@ -184,7 +169,9 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   }
   if (isServing(group) && !group.underMark) {
     if (record === null) return null;
-    if (!needsLaterEpoch(state, group)) return nextMemberChange(state, group, record);
+    if (!needsLaterEpoch(state, group)) {
+      return nextMemberChange(state, group, record) ?? abandonedMove(state, group, record);
+    }
     if (state.shutdown || state.restart !== null) return null;
     if (canMoveOn(group, record)) return takeChange(state, group, record);
     if (holdsLease(state, group)) {
@@ -295,6 +282,7 @@ function startTaken(state: ClusterState, group: Group): void {
   }
   if (group.part === null && !isAdoptable(group)) {
     if (hasRivalHere(state, group)) return;
+    if (!admitStart(state, group)) return;
     noteStartWithout(state, group);
   }
   beginStart(state, group);

@@ -52,7 +52,7 @@ export function driveSearch(state: ClusterState, group: Group): void {
     note(state, "warning", "search-overdue", text, { nodes: awaited }, { group: name });
   }
   group.search = null;
-  emit(state, { type: "deferStarts", group: name, on: false });
+  emit(state, { type: "deferStarts", group: name, on: group.departure?.step === "sending" });
 }
 
 /** This node's own search has ended, whether or not it could stop everything that it found. */

@@ -5,6 +5,7 @@
 import type { Decision } from "../protocol/decision.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
+import { withMigration } from "./migration_source.ts";
 import { beginStop } from "./ending.ts";
 import { decideWithTies } from "./tied_decision.ts";
 
@@ -26,7 +27,8 @@ export function driveLeaving(state: ClusterState): void {
   if (groups.every(({ leaving }) => leaving === null)) return;
   // Those that go for the same cause may not have been asked yet, or still start.
   for (const group of groups) {
-    if (group.ties.isTied && isStaying(group)) join(state, group, decideWithTies(state, group));
+    if (!group.ties.isTied || !isStaying(group)) continue;
+    join(state, group, withMigration(state, group, decideWithTies(state, group)));
   }
   const due = groups.filter(({ leaving, config: { name } }) =>
     leaving !== null &&

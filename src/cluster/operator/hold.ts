@@ -4,6 +4,7 @@ import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { factsOf, objection } from "../ownership/candidates.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";
+import { isUnderWay } from "../state/migration_state.ts";
 import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
@@ -43,6 +44,9 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
   if (state.shutdown) return "the agent is shutting down";
   if (quorum !== "majority") {
     return `with quorum = "${quorum}", the other node would consider ${state.self.node} dead`;
+  }
+  for (const [name, { departure, arrival }] of state.groups) {
+    if (isUnderWay(departure) || arrival !== null) return `group ${name} is migrating`;
   }
   for (const { phase, part, bare, frozenSince, config: { name } } of own) {
     if (bare) {

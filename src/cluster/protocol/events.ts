@@ -16,6 +16,7 @@ import type {
   SeenVotes,
   VoterLogRecord,
 } from "./messages.ts";
+import type { MigrationEffect, MigrationEvent } from "./migration.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 import type { UpsReport } from "./power.ts";
 
@@ -110,6 +111,7 @@ export type ClusterEvent =
   | { readonly type: "searched"; readonly group: string }
   /** Earlier runs have died so often, one after the other, soon after they had the group running. */
   | { readonly type: "crashLoop"; readonly group: string; readonly deaths: number }
+  | MigrationEvent
   /** SIGTERM: stop and release everything, announce the stop, then `shutdownDone`. */
   | { readonly type: "shutdown" };
 
@@ -191,6 +193,7 @@ export type ClusterEffect =
   | { readonly type: "maintenance"; readonly on: boolean }
   /** Another configuration runs from now on; it differs in nothing that needs a restart. */
   | { readonly type: "config"; readonly config: Config }
+  | MigrationEffect
   | { readonly type: "shutdownDone" }
   /** One decision or observation, with what was known. One line in the log, one entry in the journal. */
   | { readonly type: "note"; readonly note: Note };

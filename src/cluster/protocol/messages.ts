@@ -8,6 +8,7 @@
 import type { ConfigHints } from "./config_hints.ts";
 import type { GroupHints } from "./group_hints.ts";
 import type { StatedPower } from "./power.ts";
+import type { MigrationHints } from "./migration.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -174,7 +175,7 @@ export interface SeenVotes {
 }
 
 /** HEARTBEAT. Sent every keepalive on every link, and at once when something changed. */
-export interface Heartbeat extends ConfigHints, GroupHints {
+export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly type: "HEARTBEAT";
   /** Newest frame heard of each peer. */
   readonly heard: Readonly<Record<string, { readonly incarnation: number; readonly seq: number }>>;

@@ -4,7 +4,8 @@ import type { ShutdownAction } from "./shutdown_plan.ts";
 /** What an operator asks for. Answered by a `commandDone` effect. */
 export type OperatorCommand =
   | { readonly type: "standby"; readonly node: string; readonly on: boolean }
-  | { readonly type: "move"; readonly group: string; readonly to?: string }
+  /** `cold`: a virtual machine is shut down and booted, although it could migrate. */
+  | { readonly type: "move"; readonly group: string; readonly to?: string; readonly cold?: boolean }
   /** What a move asked for ends: from now on the group may go back by itself. */
   | { readonly type: "unmove"; readonly group: string }
   | { readonly type: "cleanup"; readonly group: string }

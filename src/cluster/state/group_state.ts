@@ -3,6 +3,7 @@ import type { Places } from "../../config/ties/placement.ts";
 import type { Ties } from "../../config/ties/ties.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type { GroupRecord, NodeRun, RegisterName } from "../protocol/messages.ts";
+import type { Arrival, Departure } from "./migration_state.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { Granted } from "./acceptor_state.ts";
 
@@ -99,6 +100,10 @@ export interface Group {
   heldFailure: string | null;
   /** The search that starts of its resources wait for; null: none. */
   search: Search | null;
+  /** The live migrations from and to this node, and the number of those that it has offered. */
+  departure: Departure | null;
+  arrival: Arrival | null;
+  departures: number;
   /** By node: since when it has been without trouble, and since when it reaches more than the owner. */
   readonly calmSince: Map<string, number>;
   readonly betterSince: Map<string, number>;
@@ -173,6 +178,9 @@ export function createGroup(
     failuresSince: 0,
     heldFailure: null,
     search: null,
+    departure: null,
+    arrival: null,
+    departures: 0,
     calmSince: new Map(),
     betterSince: new Map(),
     requests: [],

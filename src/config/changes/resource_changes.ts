@@ -8,7 +8,7 @@ type Resources = readonly ResourceConfig[];
 /** Index of the first resource that differs, comes or goes: all behind it stand on it. Null: none does. */
 export function firstChanged(before: Resources, after: Resources): number | null {
   for (let index = 0; index < Math.max(before.length, after.length); index++) {
-    if (canonical(before[index]) !== canonical(after[index])) return index;
+    if (textOf(before[index]) !== textOf(after[index])) return index;
   }
   return null;
 }
@@ -17,4 +17,9 @@ export function firstChanged(before: Resources, after: Resources): number | null
 export function keepsVolumes(before: Resources, after: Resources): boolean {
   const from = firstChanged(before, after) ?? Infinity;
   return [...before.slice(from), ...after.slice(from)].every(({ kind }) => !providesVolume(kind));
+}
+
+/** The settings of a migration are read when it begins, so changing them does not reboot the guest. */
+function textOf(resource: ResourceConfig | undefined): string {
+  return canonical(resource?.kind === "vm" ? { ...resource, migration: null } : resource);
 }

@@ -41,7 +41,7 @@ export function checkEverywhere(
 }
 
 function isExclusive(resource: ResourceConfig, shared: readonly string[]): boolean {
-  if (resource.kind !== "mount") return resource.kind === "ip" || resource.kind === "volume";
+  if (resource.kind !== "mount") return ["ip", "volume", "vm"].includes(resource.kind);
   return !isBind(resource) && !shared.includes(resource.volume ?? "");
 }
 

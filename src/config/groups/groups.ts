@@ -29,6 +29,7 @@ import { checkEverywhere, checkTie, withInstances } from "./everywhere.ts";
 import { type CheckSet, readGroupChecks } from "./checks.ts";
 import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
 import { withPrimaryGroups } from "./primary_groups.ts";
+import { checkMigration } from "./vm_resource.ts";
 
 /** What groups are checked against. */
 export interface GroupContext {
@@ -119,6 +120,7 @@ function readGroup(
     }
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
+    checkMigration(resources, context.quorum, problems);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),

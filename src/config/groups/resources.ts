@@ -42,6 +42,7 @@ const KINDS: readonly Kind[] = [
   "ocf",
   "container",
   "route",
+  "vm",
 ];
 
 /** An unmount writes what memory holds of the files, which are gigabytes at times. */
@@ -256,6 +257,7 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
 
 /** Units and agents have limits of their own, which these leave room for. */
 function serviceTimes(kind: ServiceKind): Times {
+  if (kind === "vm") return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000 };
   if (kind !== "systemd" && kind !== "ocf") return times(true);
   const most = { startTimeout: 300_000, stopTimeout: 120_000 };
   return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };

@@ -9,6 +9,7 @@ import { containerResource, readContainer } from "./container_resource.ts";
 import { isPlainName } from "../values/names.ts";
 import { lineToOcf, readOcf, warnOfAddress } from "./ocf_resource.ts";
 import type { Place } from "../syntax/problem.ts";
+import { readVm, vmResource } from "./vm_resource.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 import {
   absolutePath,
@@ -82,6 +83,10 @@ export const SERVICES = {
   container: {
     line: (words, at, times, context) => containerResource({ value: words, at }, times, context),
     table: readContainer,
+  },
+  vm: {
+    line: (words, at, times, context) => vmResource({ value: words, at }, times, context),
+    table: readVm,
   },
 } as const satisfies Readonly<Record<string, Forms>>;
 

@@ -7,6 +7,7 @@ import type {
   OcfResource,
   ResourceConfig,
   SystemdResource,
+  VmResource,
 } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
@@ -21,6 +22,13 @@ import {
   whyKindsDiffer,
   whyNoBlockDevice,
 } from "../mount/mount_needs.ts";
+import {
+  checkLibvirt,
+  flawsOf,
+  hasLocalFile,
+  readDefinition,
+  type Storage,
+} from "../vm/definition.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
@@ -45,6 +53,7 @@ export async function findingsOf(
   resource: ResourceConfig,
   before: readonly ResourceConfig[] = [],
   node = "",
+  storage?: Storage,
 ): Promise<readonly string[]> {
   try {
     switch (resource.kind) {
@@ -65,6 +74,8 @@ export async function findingsOf(
         );
         return why === null ? [] : [why];
       }
+      case "vm":
+        return await ofVm(resource, before, storage);
       case "mount":
         return await ofMount(resource, before);
       case "ip":
@@ -112,6 +123,19 @@ async function ofMount(mount: MountResource, before: readonly ResourceConfig[]):
   await checkBindPath(device, "source");
   const why = isLocal(path) ? await whyKindsDiffer(device, path) : null;
   return why === null ? [] : [why];
+}
+
+async function ofVm(
+  vm: VmResource,
+  before: readonly ResourceConfig[],
+  storage: Storage | undefined,
+): Promise<string[]> {
+  const flaws = storage && hasLocalFile(vm, before)
+    ? flawsOf(await readDefinition(vm), before, storage)
+    : [];
+  await within(PATIENCE, (signal) => checkLibvirt(vm, signal))
+    .catch(({ message }) => flaws.push(message));
+  return flaws;
 }
 
 /** Where it would go, and whether the network configuration has put it up already. */

@@ -74,6 +74,8 @@ function scriptsOf(resource: ResourceConfig): string[] {
       return [resource.start, resource.stop, resource.status].flatMap((each) => scriptsIn(each));
     case "lsb":
       return [resource.script];
+    case "vm":
+      return [resource.xml];
     case "ocf":
       return [agentPath(resource)];
     case "heartbeat":

@@ -5,6 +5,7 @@ import { findEngine, inspect, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { namedInterface, usableInterface } from "../kinds/ip.ts";
 import { isWithin } from "../mount/mount_table.ts";
+import { checkLibvirt, hasLocalFile, readDefinition } from "../vm/definition.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { pause, within } from "../process/process_group.ts";
 import { locateProgram } from "../process/program.ts";
@@ -62,6 +63,10 @@ async function checkResource(
       return await checkUnit(resource.unit);
     case "container":
       return await checkContainer(resource, before);
+    case "vm":
+      if (hasLocalFile(resource, before)) await readDefinition(resource);
+      if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
+      return await within(PATIENCE, (signal) => checkLibvirt(resource, signal));
   }
 }
 

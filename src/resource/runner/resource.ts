@@ -23,6 +23,7 @@ import type { GroupContext } from "./group_ports.ts";
 import { HeartbeatKind } from "../kinds/heartbeat.ts";
 import { IpKind } from "../kinds/ip.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
+import { VmKind } from "../vm/vm.ts";
 import { LsbKind } from "../kinds/lsb.ts";
 import { MountKind } from "../mount/mount.ts";
 import { OcfKind } from "../kinds/ocf.ts";
@@ -58,6 +59,8 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
       return new OcfKind(config, context);
     case "container":
       return new ContainerKind(config, context);
+    case "vm":
+      return new VmKind(config, context);
   }
 }
 

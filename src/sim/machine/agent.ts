@@ -232,16 +232,12 @@ export class Agent {
         );
       case "deferStarts":
         return this.groups.get(effect.group)?.deferStarts(effect.on);
+      case "migration":
+        return world.guests.get(effect.group)!.carryOut(machine, effect);
       case "forget":
         return machine.forget();
       case "send":
-        world.consensus.sent(effect.frame.body);
-        if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
-        return world.network.send(
-          machine,
-          effect.to,
-          machine.isReleased ? withoutHolds(effect.frame) : effect.frame,
-        );
+        return this.#send(effect);
       case "mint":
       case "disown":
       case "giveWay":
@@ -279,6 +275,18 @@ export class Agent {
       case "note":
         return world.note(machine.name, effect.note);
     }
+  }
+
+  #send(effect: Extract<PromptEffect, { type: "send" }>): void {
+    const { machine } = this;
+    const { world } = machine;
+    world.consensus.sent(effect.frame.body);
+    if (effect.frame.body.type === "PREPARE") world.onPrepare(machine.name);
+    world.network.send(
+      machine,
+      effect.to,
+      machine.isReleased ? withoutHolds(effect.frame) : effect.frame,
+    );
   }
 
   #keepHold(length: number): void {

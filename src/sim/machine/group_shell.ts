@@ -17,6 +17,7 @@ import {
   startOf,
 } from "../../resource/runner/runner_types.ts";
 import { volumesOf } from "../ground/configuration.ts";
+import { Guest } from "./guests.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
 import type { Core } from "./host.ts";
@@ -39,12 +40,15 @@ export interface GroupWorld extends Environment {
   readonly order: OrderObserver;
   /** The journal rules under which something was noted. */
   readonly rules: Set<string>;
+  /** By group. */
+  readonly guests: Map<string, Guest>;
 }
 
 /** What a group needs of its machine. */
 export interface GroupHost extends ServiceHost {
   readonly world: GroupWorld;
   readonly guards: Guards;
+  readonly bootId: string;
 }
 
 /** The agent that a group belongs to. */
@@ -99,8 +103,18 @@ export class GroupShell {
         return { run: (action, finish) => this.#volume(resource.volume, action, finish) };
       }
       const died = (reason: string) => this.#feed({ type: "died", resource: index, reason });
+      if (resource.kind === "vm" && resource.migration) return this.#guest(died);
       return new Service(this.#agent.machine, resource.id, resource.kind === "ip", died);
     });
+  }
+
+  #guest(died: (reason: string) => void): Part {
+    const [{ machine }, { name }] = [this.#agent, this.#config];
+    const guest = machine.world.guests.get(name) ?? new Guest(name);
+    machine.world.guests.set(name, guest);
+    // A new agent destroys a copy that it cannot adopt.
+    if (!(name in machine.guards.left)) guest.destroy(machine.name);
+    return guest.partOn(machine, died);
   }
 
   #use(config: GroupConfig, parts: Part[]): void {

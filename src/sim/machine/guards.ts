@@ -4,6 +4,7 @@
 import { CRASH_LOOP, PROVEN } from "../../resource/guard/crash_loop.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";
+import type { Guest } from "./guests.ts";
 import type { Core, Host } from "./host.ts";
 
 /** What the guards of all machines keep together. */
@@ -12,6 +13,8 @@ export interface GuardWorld extends Environment {
   readonly newestStarts: Map<string, { readonly node: string; readonly epoch: number }>;
   /** How often a group was started with what an earlier run had left. */
   adoptions: number;
+  /** By group. */
+  readonly guests: Map<string, Guest>;
 }
 
 /** What guards need of their machine. */
@@ -56,6 +59,12 @@ export class Guards {
   runsOn(group: string): boolean {
     const cell = this.#cells.get(group);
     return cell !== undefined && cell.state !== "tended" && this.#machine.now < cell.until;
+  }
+
+  /** Whether the processes of the group are neither frozen nor killed. */
+  permits(group: string): boolean {
+    if (this.#cells.get(group)?.state !== "tended") return this.runsOn(group);
+    return this.#machine.now < (this.#leases.get(group)?.until ?? 0);
   }
 
   /** The lease of a group has changed. */
@@ -107,6 +116,7 @@ export class Guards {
     this.#waiting.set(group, waiting);
     this.#later(agent, SWEEP * agent.state.timing.deadtime, () => {
       this.#cells.delete(group);
+      this.#machine.world.guests.get(group)?.destroy(this.#machine.name);
       this.#waiting.delete(group);
       for (const then of waiting) then();
       agent.dispatch({ type: "swept", group });

@@ -1,0 +1,120 @@
+/** Carries out the core's orders for the live migrations of one group. */
+import type { MigrationEffect, MigrationEvent } from "../../cluster/protocol/migration.ts";
+import type { GroupConfig, VmResource } from "../../config/types.ts";
+import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
+import { LOOK_INTERVAL, pause } from "../../resource/process/process_group.ts";
+import type { Reach } from "../../resource/reach.ts";
+import { attachedVolumes } from "../../config/ties/shared.ts";
+import type { GroupRunner } from "../../resource/runner/group_runner.ts";
+import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
+import { destroy } from "../../resource/vm/domain.ts";
+import { transfer } from "../../resource/vm/transfer.ts";
+
+/** What migrations need of the agent. */
+export interface MigrationPorts {
+  /** The attachment of a shared volume on this node. */
+  volumes(name: string): VolumeControl;
+  /** Reports to the cluster core. */
+  event(event: MigrationEvent): void;
+}
+
+/** The group as it is configured now. */
+export interface MigratingGroup {
+  readonly config: GroupConfig;
+  readonly runner: GroupRunner;
+  readonly guard: Reach | undefined;
+}
+
+/** The migrations of one group, to and from this node. */
+export class Migrations implements MigrationControl {
+  readonly #ports: MigrationPorts;
+  #order = new AbortController();
+  #sending: Promise<void> = Promise.resolve();
+  #isLeaving = false;
+  #isAccepted = false;
+  /** The configuration under which a guest is expected. A push may change the group meanwhile. */
+  #expected: GroupConfig | null = null;
+
+  constructor(ports: MigrationPorts) {
+    this.#ports = ports;
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** Whether a paused copy on this node is expected, and so is no stray copy. */
+  get isReceiving(): boolean {
+    return this.#expected !== null;
+  }
+
+  claimArrival(): boolean {
+    const isAccepted = this.#isAccepted;
+    this.#isAccepted = this.#isLeaving = false;
+    this.#expected = null;
+    return isAccepted;
+  }
+
+  cancel(): Promise<void> {
+    this.#order.abort("the migration was cancelled");
+    return this.#sending;
+  }
+
+  /** Begins to carry out an order. Each order cancels the previous one. */
+  carryOut(effect: MigrationEffect, group: MigratingGroup): void {
+    void this.cancel();
+    const { signal } = this.#order = new AbortController();
+    this.#isAccepted = effect.action === "accept";
+    const answer = (work: Promise<void>) =>
+      work.then(() => effect, ({ message }: Error) => ({ ...effect, error: message }))
+        .then((event) => this.#ports.event(event));
+    if (effect.action === "send") this.#sending = answer(this.#send(group, effect.to, signal));
+    else if (effect.action === "prepare") void answer(this.#prepare(group, signal));
+    else if (effect.action === "discard") void answer(this.#discard(group, signal));
+  }
+
+  async #send({ config, runner, guard }: MigratingGroup, to: string, cancel: AbortSignal) {
+    const { name, migration: settings } = vmOf(config);
+    if (settings === undefined || runner.resources().some(({ state }) => state !== "running")) {
+      throw new Error("the guest is being restarted");
+    }
+    this.#isLeaving = true;
+    try {
+      await transfer({ name, to, settings, enclosure: guard?.enclosure() }, cancel);
+    } catch (error) {
+      this.#isLeaving = false;
+      throw error;
+    }
+  }
+
+  async #prepare({ config, runner }: MigratingGroup, signal: AbortSignal): Promise<void> {
+    const vm = vmOf(config);
+    this.#expected = config;
+    // A search for stray copies that has already begun would destroy the guest.
+    while (!runner.isIdle && !signal.aborted) await pause(LOOK_INTERVAL, signal);
+    await readDefinition(vm);
+    await checkLibvirt(vm, signal);
+    signal.throwIfAborted();
+    await destroy(vm.name);
+    signal.throwIfAborted();
+    await Promise.all(this.#volumesOf(config).map((volume) => volume.openReadOnly!(signal)));
+  }
+
+  /** The volumes go first, so that QEMU does not wait for them and no further copy can open them. */
+  async #discard(group: MigratingGroup, signal: AbortSignal): Promise<void> {
+    const config = this.#expected ?? group.config;
+    this.#expected = null;
+    await Promise.allSettled(this.#volumesOf(config).map((volume) => volume.demote(true, signal)));
+    await destroy(vmOf(config).name);
+  }
+
+  #volumesOf(config: GroupConfig): VolumeControl[] {
+    return attachedVolumes(config).map((name) => this.#ports.volumes(name));
+  }
+}
+
+function vmOf({ name, resources }: GroupConfig): VmResource {
+  const vm = resources.find((each) => each.kind === "vm");
+  if (vm === undefined) throw new Error(`group ${name} has no virtual machine any more`);
+  return vm;
+}

@@ -1,0 +1,32 @@
+/** Waits for a `move` or `standby` whose live migrations outlast one request to the agent. */
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import { AgentRefused } from "../../status/client.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { printLine } from "../base/output.ts";
+
+/** Whether the agent has answered that a command is still in progress. */
+export function isStillRunning({ cause }: Error): boolean {
+  return cause instanceof AgentRefused && cause.status === 504;
+}
+
+/** Sends the command, and repeats it for as long as one of its groups is migrating. */
+export async function awaitMove(
+  runtime: string,
+  command: Extract<OperatorCommand, { type: "move" | "standby" }>,
+): Promise<void> {
+  try {
+    await askAgent(runtime, "POST", "/v1/command", command);
+  } catch (error) {
+    if (!isStillRunning(error as Error)) throw error;
+    const { groups } = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
+    const group = groups.find(({ name, owner, why }) =>
+      why?.rule === "migrating" &&
+      (command.type === "move" ? name === command.group : owner === command.node)
+    );
+    if (group === undefined) throw error;
+    const to = String(group.why!.known.to);
+    printLine(`${group.name} is still migrating to ${to}`);
+    await awaitMove(runtime, command.type === "move" ? { to, ...command } : command);
+  }
+}

@@ -1,0 +1,24 @@
+/** Prepares the start of a group that this node is likely to take. */
+import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
+import type { Group } from "../state/group_state.ts";
+
+/** How long before a silent owner's lease is surely over what can be prepared is, milliseconds. */
+export const WARM_UP_AHEAD = 50;
+
+/** Asks for what a start will need, once for each time that it comes near. */
+export function warmUp(state: ClusterState, group: Group): void {
+  if (state.now - group.warmedUpAt < state.timing.deadtime / 2) return;
+  group.warmedUpAt = state.now;
+  emit(state, { type: "warmUp", group: group.config.name });
+}
+
+/** The owner is silent and the group may have to be taken in a moment: nothing is decided by that. */
+export function warmUpAhead(state: ClusterState, group: Group): void {
+  const owner = knownGroup(state, group)?.owner ?? null;
+  if (owner === null || group.phase !== "idle") return;
+  if (!group.config.candidates.includes(state.self.node)) return;
+  const peer = state.membership.peers.get(owner.node);
+  if (peer?.liveness !== "late" || peer.lastHeard === null) return;
+  const silence = state.now - peer.lastHeard;
+  if (silence >= state.timing.deadtime - WARM_UP_AHEAD) warmUp(state, group);
+}

@@ -1,0 +1,149 @@
+/** The commands `move` and `unmove`. */
+import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
+import { departureOf, migrationError } from "../groups/migration_hints.ts";
+import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/places.ts";
+import { powerRisk } from "../groups/power_risk.ts";
+import { plainChange } from "../groups/record_changes.ts";
+import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
+import { migrationOf } from "../protocol/migration.ts";
+import { failureText } from "../protocol/wording.ts";
+import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import type { PendingCommand, Progress } from "../state/command_state.ts";
+import type { Group } from "../state/group_state.ts";
+import { isUnderWay } from "../state/migration_state.ts";
+import { isCurrent } from "./progress.ts";
+
+/** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */
+function refuse(state: ClusterState, pending: PendingCommand, error: string): Progress {
+  return isCurrent(state, "cluster", pending) ? { done: true, error } : "waiting";
+}
+
+/** Records the target, and waits until the group runs on it. */
+export function move(
+  state: ClusterState,
+  pending: PendingCommand,
+  group: Group,
+  to: string | undefined,
+): Progress {
+  const { name } = group.config;
+  const record = knownGroup(state, group);
+  if (state.maintenance) {
+    const error = 'groups cannot be moved in maintenance mode. Run "bascule maintenance off" first';
+    return refuse(state, pending, error);
+  }
+  if (record === null || record.stopped && group.volumes.length === 0) {
+    const is = record === null ? "has never been started" : "is stopped";
+    return { done: true, error: `group ${name} ${is}; only a running group can be moved` };
+  }
+  if (pending.target === null) {
+    const ranked = rankTargets(state, group);
+    const owner = record.owner?.node;
+    const chosen = to === undefined
+      ? ranked.find(({ node, against }) => node !== owner && against === null)
+      : ranked.find(({ node }) => node === to);
+    if (chosen === undefined) {
+      const reasons = ranked.map(({ node, against }) =>
+        `${node} ${against ?? "is already the active node"}`
+      );
+      const error = to === undefined
+        ? `no other node can run ${name}: ${reasons.join("; ")}`
+        : `${to} cannot run ${name}; its candidates are ${group.config.candidates.join(", ")}`;
+      return refuse(state, pending, error);
+    }
+    const now = ranked.find(({ node }) => node === owner);
+    const worse = now === undefined ? null : whyWorse(state, group, chosen, now);
+    if (worse !== null) return { done: true, error: worse };
+    // No node holds that against itself, but the owner does, and would never let go.
+    const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
+    if (chosen.node !== owner && against !== null) {
+      return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}`);
+    }
+    pending.target = chosen.node;
+    // The owner learns from a heartbeat whether the move is cold.
+    if (migrationOf(group.config)) state.urgent = true;
+  }
+  const { target } = pending;
+  if (!pending.recorded && record.wanted !== target) {
+    return { register: group.register, change: plainChange("move", record, { wanted: target }) };
+  }
+  pending.recorded = true;
+  return awaitTarget(state, pending, group, record);
+}
+
+function awaitTarget(
+  state: ClusterState,
+  pending: PendingCommand,
+  group: Group,
+  record: GroupRecord,
+): Progress {
+  const [{ name }, target] = [group.config, pending.target!];
+  const { failed = null, phase = null } = factsOf(gatherFacts(state, group), target) ?? {};
+  if (phase === "stopping") {
+    return { done: true, error: `${target} is shutting down, so group ${name} cannot stay on it` };
+  }
+  if (failed !== null) {
+    const error = `group ${name} was moved to ${target} and failed on that node: ` +
+      `${failureText(failed.reason)}. Another node will take over if possible; run "bascule ` +
+      `explain ${name}" for details`;
+    return { done: true, error };
+  }
+  if (record.wanted !== target) {
+    // The reason for a failure may arrive after the record that withdraws the move.
+    const departure = departureOf(state, group);
+    if (departure?.to === target && isUnderWay(departure)) return "waiting";
+    const error = departure?.to === target ? migrationError(state, group, pending) : null;
+    if (error !== null) return { done: true, error };
+    const since = record.wanted === undefined
+      ? `another node has since taken over group ${name}`
+      : `another command has since moved group ${name} to ${record.wanted}`;
+    return { done: true, error: `the switchover to ${target} was abandoned: ${since}` };
+  }
+  return runsAt(state, group) === target ? { done: true } : "waiting";
+}
+
+/** Partners go along and rivals make room, but none of them is left without a node for a move. */
+function rankTargets(state: ClusterState, group: Group): Ranked[] {
+  return rankReceivers(gatherFacts(state, group)).map((ranked) => {
+    if (ranked.against !== null || !isPlaced(state, group)) return ranked;
+    const places = placesAround(state, group, { wanted: ranked.node });
+    const tie = tieAgainst(group, ranked.node, (name) => places.get(name));
+    return { ...ranked, against: tie && `${tie}, and the other group cannot move now` };
+  });
+}
+
+/** Removes the target of the last move from the record. */
+export function unmove(state: ClusterState, pending: PendingCommand, group: Group): Progress {
+  const record = knownGroup(state, group);
+  const { wanted, ...rest }: Partial<GroupRecord> = record ?? {};
+  // Whatever was asked for since counts.
+  if (record === null || wanted === undefined || wanted !== (pending.target ??= wanted)) {
+    return { done: true };
+  }
+  const change = plainChange("unmove", rest as GroupRecord, {});
+  return { register: group.register, change };
+}
+
+/** Why the ranking would not leave a group on `to`, or null if it would. */
+function whyWorse(state: ClusterState, moved: Group, to: Ranked, from: Ranked): string | null {
+  const group = moved.config.name;
+  const leader = to !== from && isPlaced(state, moved)
+    ? failingLeader(state, moved, to.node)
+    : null;
+  const loss = (to.penalty ?? 0) - (from.penalty ?? 0);
+  const lead = (to.reaches ?? 0) - (from.reaches ?? 0) - loss;
+  const failing = lead < 0 && loss > 0 ? group : leader;
+  if (failing !== null) {
+    return `a check of group ${failing} fails on ${to.node}, so the group would move back. Run ` +
+      `"bascule explain ${failing}" for details`;
+  }
+  if (lead < 0) {
+    return `${to.node} reaches ${to.reaches ?? 0} ping targets of group ${group} and ` +
+      `${from.node} reaches ${from.reaches}, so the group would move back. Fix the network of ` +
+      `${to.node} first`;
+  }
+  return lead === 0 && powerRisk(state, to.node) > powerRisk(state, from.node)
+    ? `${to.node} is on battery or has only just regained mains power, so the group stays on ` +
+      `${from.node}. Repeat the command when ${to.node} has steady mains power`
+    : null;
+}

@@ -1,0 +1,71 @@
+/**
+ * A libvirt domain on this machine, controlled with `virsh`.
+ *
+ * Whether a domain exists is decided by its QEMU process, because guests keep running while the
+ * libvirt daemon is stopped or hangs. `vm.ts` is the resource, `definition.ts` checks its XML file,
+ * and `transfer.ts` performs a live migration.
+ *
+ * @module
+ */
+import {
+  identityOf,
+  isRunning,
+  killProcess,
+  type ProcessIdentity,
+} from "../../os/process/process.ts";
+import { runCommand } from "../process/child.ts";
+import { endAll, within } from "../process/process_group.ts";
+import type { Enclosure } from "../reach.ts";
+
+/** Where libvirt's system daemon keeps the pid files of QEMU. */
+const PID_FILES = "/run/libvirt/qemu";
+/** How long libvirt may take to remove a domain before QEMU is sent SIGKILL, in milliseconds. */
+const DESTROY_PATIENCE = 3_000;
+
+/** Runs a command of `virsh` and returns its output. Rejects with libvirt's error messages. */
+export async function virsh(
+  args: readonly string[],
+  signal: AbortSignal,
+  enclosure?: Enclosure,
+): Promise<string> {
+  const lines = { stdout: [] as string[], stderr: [] as string[] };
+  const title = `virsh ${args[0]}`;
+  const { code, text } = await runCommand({
+    command: ["virsh", "--quiet", "--connect", "qemu:///system", ...args],
+    title,
+    // The names of the states are translated in other locales.
+    environment: { LC_ALL: "C" },
+    directory: "/",
+    // The guard finds the command by its mark. Its list of processes is limited, and is kept for QEMU.
+    enclosure: enclosure && { ...enclosure, started() {} },
+    onLine: (line, from) => void lines[from].push(line.replace(/^error: /, "").trim()),
+  }, signal);
+  if (code === 0) return lines.stdout.join("\n").trim();
+  const errors = lines.stderr.filter((line) => line !== "").join(": ");
+  throw new Error(errors === "" ? text : `${title}: ${errors}`);
+}
+
+/** The QEMU process of a domain, or undefined if it has none. */
+export function qemuOf(name: string): ProcessIdentity | undefined {
+  try {
+    const pid = Number(Deno.readTextFileSync(`${PID_FILES}/${name}.pid`));
+    const identity = identityOf(pid);
+    // A pid file outlives its process while the daemon is down, and the pid may have been reused.
+    const isDomain = Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes(`\0guest=${name},`);
+    return isDomain && identity !== undefined && isRunning(identity) ? identity : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The state of a domain with its reason, such as `running (booted)` or `paused (I/O error)`. */
+export function stateOf(name: string, signal: AbortSignal): Promise<string> {
+  return virsh(["domstate", name, "--reason"], signal);
+}
+
+/** Powers a domain off, with or without the help of libvirt. Rejects if QEMU survives. */
+export async function destroy(name: string, qemu = qemuOf(name)): Promise<void> {
+  await within(DESTROY_PATIENCE, (limit) => virsh(["destroy", name], limit)).catch(() => {});
+  if (qemu === undefined) return;
+  await endAll(() => [qemu].filter(isRunning), () => killProcess(qemu, "SIGKILL"), () => qemu.pid);
+}

@@ -1,0 +1,174 @@
+/**
+ * The `vm` resource: a transient libvirt domain.
+ *
+ * libvirt starts QEMU outside the group's cgroup. The domain is therefore created paused, and is
+ * resumed only when the guard knows its process. A guest that has migrated is resumed in the same way.
+ */
+import type { VmResource } from "../../config/types.ts";
+import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { isWithin } from "../mount/mount_table.ts";
+import { EndWatch } from "../process/end_watch.ts";
+import { Lacking } from "../process/lacking.ts";
+import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
+import { checkLibvirt, readDefinition } from "./definition.ts";
+import { destroy, qemuOf, stateOf, virsh } from "./domain.ts";
+
+/** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
+const SHUTDOWN_INTERVAL = 5_000;
+/** The time in which a repeated disk request fails again, in milliseconds. */
+const RETRY_TIME = 300;
+/** QEMU begins to reconnect to an NBD export at the first retry, which therefore still fails. */
+const RETRIES = 3;
+/** How long I/O errors may persist, in milliseconds. QEMU waits up to 16 s between its connections. */
+const IO_PATIENCE = 30_000;
+const IO_ERROR = "paused (I/O error)";
+const BROKEN = /^crashed|^paused \((I\/O error|crashed|watchdog)\)/;
+/** A migration has ended without a result, because the agent or the libvirt daemon was restarted. */
+const STRANDED = /^paused \((migrating|unknown)\)/;
+
+/** `"vm:NAME"`. */
+export class VmKind implements ResourceKind {
+  readonly #config: VmResource;
+  readonly #context: ResourceContext;
+  readonly #watch: EndWatch;
+  /** The process of the group's guest. Any other paused domain has stale memory, and is never resumed. */
+  #own: ProcessIdentity | undefined;
+  /** Since when every health check has found the guest paused by an I/O error. */
+  #stalledSince: number | null = null;
+  /** libvirt continues to create a domain after `virsh` has been killed. */
+  #isCreating = false;
+
+  constructor(config: VmResource, context: ResourceContext) {
+    this.#config = config;
+    this.#context = context;
+    this.#watch = new EndWatch(this, config, context);
+  }
+
+  inherit(): void {
+    this.#own = qemuOf(this.#config.name);
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    const { name } = this.#config;
+    const { guard, migration } = this.#context;
+    if (this.#guest === undefined) {
+      const qemu = migration?.claimArrival() && qemuOf(name) || await this.#create(signal);
+      await guard?.admit(signal);
+      this.#enclose(qemu);
+      await this.#resume(signal);
+    }
+    this.#watch.begin(this.#own!.pid);
+  }
+
+  async ready(signal: AbortSignal): Promise<void> {
+    const isOnMount = this.#context.mounts?.some((path) => isWithin(this.#config.xml, path));
+    if (!isOnMount) await readDefinition(this.#config);
+    await checkLibvirt(this.#config, signal);
+  }
+
+  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const { name } = this.#config;
+    this.#watch.end();
+    if (!forced) await this.#context.migration?.cancel();
+    const qemu = this.#guest ?? qemuOf(name);
+    if (qemu !== undefined && !forced) await this.#shutDown(qemu, signal);
+    if (qemu !== undefined || this.#isCreating) await destroy(name, qemu);
+    this.#isCreating = false;
+    this.#own = undefined;
+    this.#stalledSince = null;
+    return { clean: true };
+  }
+
+  async monitor(signal: AbortSignal): Promise<Health> {
+    const { name, monitorTimeout } = this.#config;
+    const isLeaving = () => this.#context.migration?.isLeaving === true;
+    // A daemon that is being upgraded, or that hangs, is no reason to reboot its guests.
+    const state = isLeaving() ? "" : await within(
+      0.8 * monitorTimeout,
+      (limit) => this.#tend(AbortSignal.any([signal, limit])),
+    ).catch(() => "");
+    if (isLeaving()) return { state: "running" };
+    const details = `For details, see /var/log/libvirt/qemu/${name}.log`;
+    const qemu = this.#guest ?? qemuOf(name);
+    if (qemu === undefined) {
+      return { state: "stopped", reason: `the guest has powered off or crashed. ${details}` };
+    }
+    this.#watch.follow(qemu.pid);
+    const now = performance.now();
+    this.#stalledSince = state === IO_ERROR ? this.#stalledSince ?? now : null;
+    const mayRecover = this.#stalledSince !== null && now - this.#stalledSince < IO_PATIENCE;
+    return BROKEN.test(state) && !mayRecover
+      ? { state: "failed", reason: `the guest is ${state}. ${details}` }
+      : { state: "running" };
+  }
+
+  leftover(): Promise<Health> {
+    return Promise.resolve({ state: qemuOf(this.#config.name) ? "running" : "stopped" });
+  }
+
+  get #guest(): ProcessIdentity | undefined {
+    return this.#own !== undefined && isRunning(this.#own) ? this.#own : undefined;
+  }
+
+  async #create(signal: AbortSignal): Promise<ProcessIdentity> {
+    const { name, xml } = this.#config;
+    // At boot, the libvirt daemon may start later than the agent.
+    await this.ready(signal).catch((error) => {
+      throw signal.aborted ? error : new Lacking(error.message);
+    });
+    await readDefinition(this.#config);
+    await this.stop(signal, false);
+    this.#isCreating = true;
+    await virsh(["create", xml, "--paused"], signal);
+    const qemu = qemuOf(name);
+    this.#isCreating = qemu === undefined;
+    if (qemu !== undefined) return qemu;
+    throw new Error("its QEMU process cannot be found, so the guard could not stop it");
+  }
+
+  #enclose(qemu: ProcessIdentity): void {
+    this.#own = qemu;
+    this.#context.guard?.enclosure()?.started(qemu.pid);
+  }
+
+  /** The enclosure refuses to run the command after the guard has fired. */
+  async #resume(signal: AbortSignal): Promise<void> {
+    await virsh(["resume", this.#config.name], signal, this.#context.guard?.enclosure());
+  }
+
+  /** Returns the state of the domain, after resuming a guest that no administrator has paused. */
+  async #tend(signal: AbortSignal): Promise<string> {
+    const { id, name } = this.#config;
+    let state = await stateOf(name, signal);
+    if (this.#guest === undefined) {
+      // In maintenance mode, an administrator may have started it again.
+      const qemu = qemuOf(name);
+      if (qemu !== undefined && state.startsWith("running")) this.#enclose(qemu);
+      return state;
+    }
+    for (let tries = 0; tries < RETRIES && (state === IO_ERROR || STRANDED.test(state)); tries++) {
+      if (this.#context.migration?.isLeaving) break;
+      if (tries === 0) this.#context.log("info", `${id} is ${state} and is being resumed`);
+      await this.#resume(signal);
+      await pause(RETRY_TIME, signal);
+      state = await stateOf(name, signal);
+    }
+    return state;
+  }
+
+  /** Returns when the guest has powered off, or cannot react to the power button. */
+  async #shutDown(qemu: ProcessIdentity, signal: AbortSignal): Promise<void> {
+    const { name } = this.#config;
+    for (let pressAt = 0; isRunning(qemu); await pause(LOOK_INTERVAL, signal)) {
+      if (signal.aborted) throw new Error("the guest has not shut down");
+      if (performance.now() < pressAt) continue;
+      pressAt = performance.now() + SHUTDOWN_INTERVAL;
+      const state = await stateOf(name, signal).catch(() => "");
+      const isPaused = state.startsWith("paused");
+      if (BROKEN.test(state) || isPaused && qemu !== this.#own) return;
+      if (isPaused) await this.#resume(signal).catch(() => {});
+      await virsh(["shutdown", name], signal).catch(() => {});
+    }
+  }
+}
