@@ -302,6 +302,7 @@ export class Agent {
       demote: (volume, forced) => this.#volumes.demote(volume, forced),
       health: (volume) => this.#volumes.health(volume),
       device: (volume) => this.#volumes.device(volume),
+      attachment: (volume, epoch) => this.#volumes.attachments.of(volume)!.control(epoch),
       sweepDevices: (spared) => this.#volumes.sweepDevices(spared),
       vacate: (address) => this.#volumes.vacate(address),
       runsElsewhere: (group) => this.#shell.runsElsewhere(group),
@@ -358,8 +359,10 @@ export class Agent {
         for (const volume of this.#groups.volumesOf(group)) {
           this.#volumes.lease(volume, epoch, forVolumes);
         }
+        this.#volumes.attachments.lease(group, epoch, until);
         this.#groups.lease(group, until, kept);
       },
+      share: (effect) => this.#volumes.attachments.share(effect),
       suspend: (group) => this.#groups.suspend(group),
       resume: (group) => this.#groups.resume(group),
       fence: (node, attempt) => this.#fences.fence(node, attempt),

@@ -24,6 +24,7 @@ import type { Config } from "../config/types.ts";
 import type { FileMemory } from "../cluster/protocol/config_hints.ts";
 import { FailoverObserver, moveNote } from "../status/failovers/observer.ts";
 import { AgentError } from "./agent_error.ts";
+import type { SharingEffect } from "../cluster/protocol/shared.ts";
 
 /** What carries out the effects. Every call returns at once; answers come back as events. */
 export interface ClusterPorts {
@@ -69,6 +70,8 @@ export interface ClusterPorts {
   suspend(group: string): void;
   /** The lease of the own epoch is back. */
   resume(group: string): void;
+  /** Informs the relay or the Primary of a shared volume. */
+  share(effect: SharingEffect): void;
   /** Switches a node off; answered by `fenced`. */
   fence(node: string, attempt: number): void;
   /** Answers an operator; `error` is null when it is done. */
@@ -249,6 +252,9 @@ export class ClusterShell {
         return ports.suspend(effect.group);
       case "resume":
         return ports.resume(effect.group);
+      case "assign":
+      case "roster":
+        return ports.share(effect);
       case "fence":
         return ports.fence(effect.node, effect.attempt);
       case "commandDone":

@@ -24,6 +24,7 @@ import { groupMeantOn } from "../config/ties/instances.ts";
 import { checksOn } from "../config/ties/check_results.ts";
 import { lackOfCheck } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
+import { withSharedVolumes } from "./groups/shared_commands.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
@@ -98,7 +99,8 @@ export class Requests {
           `${state.self.node}: ${lack}`;
       }
     }
-    return await askForInstances(state, command, (each) => this.#askCore(each));
+    const proceed = () => askForInstances(state, command, (each) => this.#askCore(each));
+    return await withSharedVolumes(state, command, (each) => this.command(each), proceed);
   }
 
   /** The core has answered. */

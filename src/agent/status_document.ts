@@ -49,7 +49,7 @@ export function statusDocument(
   now: number,
   volumes:
     & Pick<Volumes, "report" | "failure">
-    & Partial<Pick<Volumes, "stats" | "engine" | "device" | "snapshots">>,
+    & Partial<Pick<Volumes, "stats" | "engine" | "device" | "snapshots" | "attachments">>,
   groups: GroupFacts,
   own: Pick<Links, "bound" | "isNarrow">,
   file: FileState = UNCHANGED,
@@ -75,6 +75,12 @@ export function statusDocument(
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
+        ...(volume.shared && {
+          shared: {
+            primary: recordOf(name, config, seen)?.owner?.node ?? null,
+            attachments: volumes.attachments?.status(name) ?? [],
+          },
+        }),
         ...volumes.snapshots?.copiesOf(name),
         ...storedMembers(state, volume),
         ...ioStatus(volumes.stats?.(name) ?? null),

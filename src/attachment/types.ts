@@ -94,7 +94,7 @@ export function changesData(kind: RequestKind): boolean {
 
 /** An entry for the event log about a shared volume. */
 export function noteAbout(
-  { volume, node }: AttachmentSettings,
+  { volume, node }: Pick<AttachmentSettings, "volume" | "node">,
   level: Note["level"],
   rule: Note["rule"],
   text: string,

@@ -85,6 +85,8 @@ import { askNowAndThen, votesOf } from "./voters/seen_votes.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
 import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
 import { forgetHold, handleHoldKept } from "./register/windows.ts";
+import { driveSharedVolumes, handleAttachment } from "./groups/shared_volumes.ts";
+import { noteEviction } from "./groups/eviction.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
@@ -158,6 +160,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     unfit: null,
     power: createPower(),
     voters: createVoters(),
+    sharing: new Map(),
     inbox: [],
     effects: firstEffects(init, maintenance),
   };
@@ -236,6 +239,9 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return runnerAnswered(state, event);
     case "mended":
       return failureMended(state, event.group);
+    case "attachmentFailed":
+    case "primaryReached":
+      return handleAttachment(state, event);
     case "fenced":
       return handleFenced(state, event);
     case "command":
@@ -335,6 +341,7 @@ function settle(state: ClusterState): void {
 }
 
 function handleOutcome(state: ClusterState, outcome: Outcome): void {
+  noteEviction(state, outcome);
   if (outcome.register === "cluster") {
     if (chosenPurpose(outcome) === "change-voter") fillVoters(state);
     if (outcome.failure === null) return spreadFirstReads(state);
@@ -390,6 +397,7 @@ function drive(state: ClusterState): void {
     driveGroup(state, group);
   }
   driveLeaving(state);
+  driveSharedVolumes(state);
   driveFencing(state);
   driveCommands(state);
   forgetHold(state);

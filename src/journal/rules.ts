@@ -11,6 +11,7 @@ import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
 import { POWER_RULES } from "./power_rules.ts";
 import { SNAPSHOT_RULES } from "./snapshot_rules.ts";
 import { CLIENT_RULES, DISK_RULES, REPLICA_RULES } from "./volume_rules.ts";
+import { ATTACHMENT_RULES } from "./attachment_rules.ts";
 
 /** The rules by subject, in the order of the manual. */
 export const CHAPTERS = {
@@ -23,6 +24,7 @@ export const CHAPTERS = {
   "Disks": DISK_RULES,
   "Snapshots and backups": SNAPSHOT_RULES,
   "Clients of volumes": CLIENT_RULES,
+  "Shared volumes": ATTACHMENT_RULES,
   "Agents": AGENT_RULES,
   "Guards": GUARD_RULES,
   "Watchdogs": WATCHDOG_RULES,

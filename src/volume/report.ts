@@ -68,6 +68,7 @@ export function volumeReport(
     ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
     ...(context.parting.givesWay && { givesWay: true }),
     ...(own.changed !== undefined && { changed: own.changed }),
+    ...(own.continuity !== undefined && { continuity: own.continuity }),
     role: context.role,
     sole: soleValid ? own.sole!.epoch : null,
     pending: own.pending,

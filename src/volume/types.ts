@@ -151,6 +151,8 @@ export interface VolumeReport extends ReplicaReport {
   /** Memory that it takes, bytes. */
   readonly memory: { readonly bitmap: number; readonly log: number };
   readonly frozen: boolean;
+  /** See the superblock. A Primary has one only if it serves attachments. */
+  readonly continuity?: string;
   /** Why there is no connection, and none is tried. */
   readonly standAlone?: string;
   /** Both replicas have data of their own. */
@@ -279,6 +281,8 @@ export type VolumeOrder =
     readonly version: number;
     /** null: no quorum told it; then only the replica's own `sole` mark makes it Primary again. */
     readonly lineage: string | null;
+    /** In this epoch, the clients are attachments. */
+    readonly shared?: boolean;
     readonly record: VolumeRecord;
   }
   | { readonly type: "demote"; readonly forced: boolean }

@@ -58,6 +58,7 @@ import {
   uint16,
   uint32,
 } from "./link_messages.ts";
+import { RELAY_PREFIX } from "./attachment_frames.ts";
 
 export { LINK_VERSIONS };
 export type { LinkRefusal };
@@ -77,6 +78,8 @@ export interface LinkNames {
   readonly node: string;
   /** Nodes that may be at the other end. */
   readonly peers: readonly string[];
+  /** The relay of any node may connect as well. */
+  readonly relays?: boolean;
   /** Initiator: the one volume that it wants. Acceptor: the volumes served here. */
   readonly volumes: readonly string[];
   /** What follows is to be encrypted; both ends must want the same. */
@@ -390,7 +393,7 @@ function agree(names: LinkNames, peer: string, flags: number, version: number): 
 
 function admit(peer: string, names: LinkNames): void {
   if (peer === names.node) throw new Refusal("self", `both ends of the link are named ${peer}`);
-  if (!names.peers.includes(peer)) {
+  if (!names.peers.includes(peer) && !(names.relays && peer.startsWith(RELAY_PREFIX))) {
     throw new Refusal("node", `${names.node} does not expect a connection from ${peer}`);
   }
 }

@@ -1,6 +1,7 @@
 /** The types of the messages that two replicas exchange on a replication link. */
 import type { ReplicationProtocol } from "../config/types.ts";
 import type { SnapshotMessage } from "./snapshot_frames.ts";
+import type { AttachmentMessage } from "./attachment_frames.ts";
 
 /** Data frames of the replication link. The codec is `wire/replication.ts`. */
 export const enum FrameKind {
@@ -64,6 +65,8 @@ export type ControlMessage =
     readonly lastWrite?: number;
     readonly primarySince?: number;
     readonly protocol: ReplicationProtocol;
+    /** Only for a shared volume, see the superblock. */
+    readonly continuity?: string;
     /** Minted by the Primary for this session. */
     readonly session: number;
   }
@@ -161,4 +164,5 @@ export type ControlMessage =
   | { readonly type: "NO_HOLES" }
   /** Primary → replica, from one data plane to the other: its clients over TCP. */
   | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] }
+  | AttachmentMessage
   | SnapshotMessage;

@@ -41,6 +41,7 @@ import {
   TEXT_MAX,
 } from "./shape.ts";
 import { SNAPSHOT_SHAPES } from "./snapshot_frames.ts";
+import { ATTACHMENT_SHAPES } from "./attachment_frames.ts";
 
 /** Bytes of a header. */
 export const REPLICATION_HEADER_BYTES = 64;
@@ -313,6 +314,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     lastWrite: optional(count),
     primarySince: optional(count),
     protocol: oneOf("A", "B", "C"),
+    continuity: optional(hexId),
     session: count,
   }, "drop"),
   WELCOME: object({
@@ -376,6 +378,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
   PING: object({ type: oneOf("PING"), session: count }, "drop"),
   PONG: object({ type: oneOf("PONG"), session: count }, "drop"),
   ...SNAPSHOT_SHAPES,
+  ...ATTACHMENT_SHAPES,
   NO_HOLES: object({ type: oneOf("NO_HOLES") }, "drop"),
   CLIENTS: object({
     type: oneOf("CLIENTS"),

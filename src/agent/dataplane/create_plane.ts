@@ -6,9 +6,6 @@ import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import type { WorkerInit, WorkerMessage } from "./control/messages.ts";
 import { DataPlane } from "./data_plane.ts";
 
-/** A data plane that has stopped waits this many milliseconds for its pending operations. */
-export const DRAIN_PATIENCE = 2000;
-
 /** Returns a data plane that is ready to start, or throws. */
 export function createPlane<Kind extends Engine>(
   init: WorkerInit,

@@ -41,6 +41,8 @@ import {
   opened,
   volumeInit,
 } from "./volume_init.ts";
+import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
+import { FIRST_ATTACHED_REQUEST } from "../../attachment/admission_types.ts";
 
 /** Opens a volume; tests put their own in. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -67,6 +69,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #orders: OrderInlet;
   readonly #timer: TurnTimer;
   readonly #snapshots: SnapshotService | null;
+  readonly #attachments: AttachmentServer | undefined;
+  /** The current epoch serves attachments instead of the export. */
+  #isShared = false;
   #volume!: Volume;
   readonly #engineReason: string;
   #now = boottimeMs();
@@ -101,9 +106,11 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.engine = engine;
     this.#engineReason = reason;
     this.operations = new Operations();
-    this.pool = payloadPool(init.export.connections);
+    this.pool = payloadPool(init.export.connections, init.sharing && ATTACHMENT_BYTES);
     this.pool.onFree = () => void (this.#buffersFreed = true);
-    this.#links = new Replication(this, linkSettings(init, listeners), this.#now);
+    this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
+    const relay = this.#attachments?.accept;
+    this.#links = new Replication(this, { ...linkSettings(init, listeners), relay }, this.#now);
     const places = diskPlaces(replica, init.io);
     const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
     this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
@@ -143,6 +150,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#links.attend(this.#now);
     if (this.#buffersFreed) this.#shareBuffers();
     this.#exports.turn();
+    this.#attachments?.turn();
     // Last, so that what clients asked for in this turn leaves in this turn.
     this.#links.flush();
     this.stats.giveSign();
@@ -176,6 +184,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.#volume.lease(epoch, until);
     }
     this.#volume.tick(this.#now);
+    this.#attachments?.admission.tick(this.#now);
   }
 
   #shareBuffers(): void {
@@ -209,7 +218,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
         return this.#links.useKeys(message.active, message.keys);
       case "peer":
         return this.#links.usePeer(0, message.peer);
+      case "roster":
+        return this.#attachments?.admission.roster(message.roster);
       case "order":
+        if (message.order.type === "promote") this.#isShared = message.order.shared === true;
         if (message.order.type === "demote") this.#exports.leave();
         return this.#volume.order(message.order);
       case "end":
@@ -322,9 +334,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
-    const { pool } = this;
-    const at = pool.offset(from) + fromOffset;
-    pool.slab.bytes.copyWithin(pool.offset(to) + toOffset, at, at + length);
+    this.pool.copy(from, fromOffset, to, toOffset, length);
   }
 
   // VolumeIo: clients and cluster.
@@ -334,12 +344,16 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   renew(request: number): number {
-    return this.#exports.renew(request);
+    return this.#serverOf(request).renew(request);
   }
 
   answer(request: number, errno: number): void {
     this.#timer.answered(this.#now);
-    this.#exports.answer(request, errno);
+    this.#serverOf(request).answer(request, errno);
+  }
+
+  #serverOf(request: number): ExportServer | AttachmentServer {
+    return request < FIRST_ATTACHED_REQUEST ? this.#exports : this.#attachments!;
   }
 
   report(report: VolumeReport): void {
@@ -351,9 +365,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     else if (before === null && report.disk !== "Diskless") this.#remember("opened");
     else if (before !== null && before.size !== report.size) this.#remember("grown");
     if (report.disk === "Diskless") this.#disk.lose();
+    this.#attachments?.admission.follow(report);
     this.#exports.resize(report.size);
     if (report.role !== "Primary") this.#exports.leave();
-    this.#exports.state(report.role === "Primary" && report.frozen, report.full === true);
+    this.#exports.state(report.frozen && !this.#isShared, report.full === true);
     this.#post({ type: "report", report: this.#links.described(report) });
   }
 
@@ -371,7 +386,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   ask(ask: VolumeAsk): void {
-    if (ask.type === "promoted" && this.#endBy === null) this.#exports.serve();
+    if (ask.type === "promoted" && this.#endBy === null && !this.#isShared) this.#exports.serve();
     if (ask.type === "demoted") this.#exports.leave();
     if (ask.type === "closed") {
       this.isOver = true;

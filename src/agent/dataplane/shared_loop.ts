@@ -13,9 +13,10 @@ import { createSharingEngine } from "../../os/io/io_uring_engine.ts";
 import { OsError } from "../../os/libc.ts";
 import { type DiskRelease, useReplica } from "../disk/replica_disk.ts";
 import type { SharedMessage, SharedStart, WorkerMessage } from "./control/messages.ts";
-import { createPlane, DRAIN_PATIENCE } from "./create_plane.ts";
+import { createPlane } from "./create_plane.ts";
 import type { DataPlane, OpenVolume } from "./data_plane.ts";
 import { reasonOf, recordsOf } from "./volume_init.ts";
+import { DRAIN_PATIENCE } from "./memory/operations.ts";
 
 /** Starting a volume takes a while, so the others are served for this many milliseconds in between. */
 const SERVICE_BETWEEN_STARTS = 20;

@@ -15,14 +15,17 @@ import {
   type WorkerInit,
   type WorkerMessage,
 } from "./control/messages.ts";
-import { createPlane, DRAIN_PATIENCE } from "./create_plane.ts";
+import { createPlane } from "./create_plane.ts";
 import type { OpenVolume } from "./data_plane.ts";
 import { SharedLoop } from "./shared_loop.ts";
 import { reasonOf, recordsOf } from "./volume_init.ts";
+import type { RelayInit } from "./attachments/messages.ts";
+import { serveRelay } from "./attachments/relay_plane.ts";
+import { DRAIN_PATIENCE } from "./memory/operations.ts";
 
 /** The part of a Worker's global scope that is used here. */
 interface WorkerScope {
-  onmessage: (event: { readonly data: WorkerInit | SharedStart | DiskJob }) => void;
+  onmessage: (event: { readonly data: WorkerInit | SharedStart | DiskJob | RelayInit }) => void;
   postMessage(message: unknown): void;
 }
 
@@ -34,6 +37,7 @@ export function serveDataPlane(open: OpenVolume = openVolume): void {
   scope.onmessage = ({ data }) => {
     if (data.type === "share") return (loop ??= new SharedLoop(data.event, open, post)).run(data);
     try {
+      if (data.type === "relay") return serveRelay(data, post);
       post(data.type === "bascule-data-plane" ? serveAlone(data, open, post) : carryOut(data));
     } catch (error) {
       post({ type: "fatal", reason: reasonOf(error) });

@@ -6,11 +6,10 @@
  */
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
-import { replicaWait, stopTimeOf } from "../../cluster/groups/stop_time.ts";
+import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";
-import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts";
 import type { GroupGuard } from "../../resource/guard/group_guard.ts";
 import { instanceOf } from "../../resource/process/marked.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
@@ -23,17 +22,10 @@ import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
 import { guardOf } from "./guard_of_group.ts";
 import { Leftovers } from "./leftovers.ts";
+import { deviceVolumes, volumeControl, type VolumePorts } from "./volume_control.ts";
 
 /** What groups need of the agent. */
-export interface GroupsPorts {
-  /** Makes a volume Primary in the epoch of this record; rejects with the reason. */
-  promote(volume: string, record: GroupRecord): Promise<void>;
-  /** Makes it Secondary; `clean`: drained, and flushed on every member. */
-  demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
-  /** How the volume is now. */
-  health(volume: string): Health;
-  /** Its device of the kernel, if it is to have one. */
-  device?(volume: string): VolumeDevice | null;
+export interface GroupsPorts extends VolumePorts {
   /** Disconnects kernel devices of an earlier run, but those of these volumes. */
   sweepDevices(spared: readonly string[]): Promise<void>;
   /** See `ResourceContext.vacate`. */
@@ -314,7 +306,9 @@ export class Groups {
       instance: this.#instance,
       isHeld: () => this.#held,
       sweepDevices: () =>
-        this.#ports.sweepDevices(others().flatMap((name) => this.volumesOf(name))),
+        this.#ports.sweepDevices(
+          others().flatMap((name) => deviceVolumes(this.#expect(name).config)),
+        ),
       givenUp: () => runner.follow(managed.config),
       event: this.#ports.event,
       note: (level, rule, text) =>
@@ -340,26 +334,16 @@ export class Groups {
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),
       output: (text, id) =>
         note({ level: "info", rule: "output", text, ...about(id), fleeting: true }),
-      volumes: (volume) => this.#control(group, volume),
+      volumes: (volume) =>
+        volumeControl(
+          this.#ports,
+          this.#volumes,
+          { group, volume, node },
+          () => this.#expect(group).started,
+        ),
       stopTime: (resource) => stopTimeOf(resource, this.#volumes),
       runsElsewhere: () => this.#ports.runsElsewhere?.(group) ?? false,
       vacate,
-    };
-  }
-
-  #control(group: string, volume: string): VolumeControl {
-    return {
-      promote: () => {
-        const { started } = this.#expect(group);
-        if (started === null) {
-          throw new Error(`group ${group} has not been assigned to ${this.#node}`);
-        }
-        return this.#ports.promote(volume, started);
-      },
-      demote: (forced) => this.#ports.demote(volume, forced),
-      health: () => this.#ports.health(volume),
-      device: () => this.#ports.device?.(volume) ?? null,
-      replicaWait: replicaWait(this.#volumes, volume),
     };
   }
 

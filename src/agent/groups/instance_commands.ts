@@ -4,6 +4,7 @@ import { type ClusterState, knownCluster, knownGroup } from "../../cluster/state
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import { groupsMeant, isInstance, writtenName } from "../../config/ties/instances.ts";
 import type { GroupConfig } from "../../config/types.ts";
+import { attachedVolumes } from "../../config/ties/shared.ts";
 
 /** Passes a command to the core with `ask`, once for each instance. Resolves to an error or null. */
 export async function askForInstances(
@@ -24,7 +25,8 @@ export async function askForInstances(
   const answers = await Promise.all(instances.map(({ name }) => ask({ ...command, group: name })));
   const hasStarted = command.type === "start" && answers.includes(null);
   const errors = answers.filter((error, index) =>
-    error !== null && !(hasStarted && startsLater(state, instances[index]!))
+    error !== null && !(hasStarted && startsLater(state, instances[index]!)) &&
+    !(command.type === "stop" && answers.includes(null) && awaitsVolume(state, instances[index]!))
   );
   if (errors.length === 0) return null;
   const done = instances.filter((_, index) => answers[index] === null).map(({ name }) => name);
@@ -38,4 +40,10 @@ function startsLater(state: ClusterState, { name, candidates: [node = ""] }: Gro
   const peer = state.membership.peers.get(node);
   return peer !== undefined && !isAlive(peer) ||
     knownCluster(state)?.standby.includes(node) === true;
+}
+
+/** An instance that has never run cannot record a stop, but it waits for its stopped shared volume. */
+function awaitsVolume(state: ClusterState, instance: GroupConfig): boolean {
+  return attachedVolumes(instance).length > 0 &&
+    knownGroup(state, state.groups.get(instance.name)!) === null;
 }

@@ -58,9 +58,10 @@ export class Snapshots {
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
-    for (const { name, replicas, snapshots, backup, offsite } of config.volumes) {
+    for (const { name, replicas, snapshots, backup, offsite, shared } of config.volumes) {
       if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
-      this.#settings.set(name, snapshots);
+      // The file system of a shared volume may be mounted on other nodes, so it cannot be frozen.
+      this.#settings.set(name, shared ? { ...snapshots, freeze: false } : snapshots);
       void thawLeftover(this.#marker(name));
       if (backup?.every !== undefined) {
         this.#scheduleCopies(name, {

@@ -2,6 +2,7 @@
 import { deviceLink } from "../../config/sections/volumes.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { DeviceIdentity } from "./device_owner.ts";
+import type { VolumeWorker } from "../dataplane/control/handle.ts";
 
 /** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
 const RECONNECT = 10_000;
@@ -16,13 +17,15 @@ export interface KernelDeviceSettings extends DeviceIdentity {
   readonly link: string;
   /** How long the kernel lets requests wait for a connection in place of a broken one, milliseconds. */
   readonly reconnect: number;
+  /** The volume is shared, so its sectors must have the same size on every node. */
+  readonly shared?: true;
 }
 
 /** What a configuration says of the device of a volume on a node; null: it has none. */
 export function deviceSettings(
   { cluster, paths, volumes }: Config,
   node: string,
-  { name, device }: VolumeConfig,
+  { name, device, shared }: VolumeConfig,
 ): KernelDeviceSettings | null {
   if (device === undefined) return null;
   return {
@@ -34,5 +37,9 @@ export function deviceSettings(
     reserved: volumes.flatMap((each) => each.device ?? []).filter((each) => each !== "auto"),
     link: deviceLink(paths.runtime, name),
     reconnect: Math.max(RECONNECT, cluster.deadtime),
+    ...(shared && { shared: true }),
   };
 }
+
+/** The Worker that serves a device: that of a replica, or that of a relay. */
+export type DeviceServer = Pick<VolumeWorker, "adopt"> & Partial<Pick<VolumeWorker, "ready">>;

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import type { VolumeWorker } from "../dataplane/control/handle.ts";
 import { readAttribute } from "../disk/block_device.ts";
 import { BUSY_PATIENCE, openedBy, whenUnused } from "../disk/device_users.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
@@ -25,7 +24,7 @@ import { pause } from "../../resource/process/process_group.ts";
 import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
-import type { KernelDeviceSettings } from "./device_settings.ts";
+import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
 
 /** Smallest sector that the kernel knows, bytes. */
 const SECTOR = 512;
@@ -52,7 +51,7 @@ export class KernelDevice {
   /** Of the device that was used last; -1: none yet. */
   #index = -1;
   /** Who serves the volume now. */
-  #served: { readonly worker: VolumeWorker; readonly entry: NbdExport } | null = null;
+  #served: { readonly worker: DeviceServer; readonly entry: NbdExport } | null = null;
   /** The kernel's end of the connection; -1: there is none. */
   #socket = -1;
   #wanted = false;
@@ -90,7 +89,7 @@ export class KernelDevice {
    * The Worker serves the volume, or has let it grow; without `entry` it serves it no more. Whoever still has
    * the device open then gets errors: nobody would ever answer.
    */
-  serving(worker: VolumeWorker, entry: NbdExport | null): void {
+  serving(worker: DeviceServer, entry: NbdExport | null): void {
     const before = this.#served?.entry.size;
     this.#served = entry && { worker, entry };
     if (this.#socket < 0 || entry?.size === before) return;
@@ -258,7 +257,7 @@ export class KernelDevice {
         fd,
         size: entry.size,
         // Partition tables count in these: the disk's own, as ever.
-        blockSize: Math.max(SECTOR, worker.ready?.sector ?? 1),
+        blockSize: this.#settings.shared ? SECTOR : Math.max(SECTOR, worker.ready?.sector ?? 1),
         flags: transmissionFlags(entry, HeaderStyle.Simple, []),
         reconnect: Math.ceil(this.#settings.reconnect / 1000),
       })

@@ -2,12 +2,17 @@
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import type { VolumeWorker } from "../dataplane/control/handle.ts";
-import type { KernelDevice } from "./kernel_device.ts";
+import { KernelDevice } from "./kernel_device.ts";
+import type { VolumesInit } from "./volume_ports.ts";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import { deviceSettings } from "./device_settings.ts";
 
 /** A volume with its data plane, which is null while the disk is not open. */
 export interface Managed {
   config: VolumeConfig;
   readonly device: KernelDevice | null;
+  /** The replica itself serves the export and the device. A shared one does so only while stopped. */
+  isDirect: boolean;
   worker: VolumeWorker | null;
   report: VolumeReport | null;
   failure: string | null;
@@ -23,4 +28,37 @@ export interface Managed {
 interface Waiter<T> {
   resolve(value: T): void;
   reject(reason: Error): void;
+}
+
+/** A disk that has failed is tried again after this many milliseconds at first. */
+export const REATTACH_FIRST = 5000;
+
+/** A replica whose disk is not open yet. */
+export function createManaged(config: VolumeConfig, device: KernelDevice | null): Managed {
+  return {
+    config,
+    device,
+    isDirect: config.shared === undefined,
+    worker: null,
+    report: null,
+    failure: null,
+    timer: null,
+    reattachAfter: REATTACH_FIRST,
+    promotion: null,
+    demotion: null,
+    record: null,
+  };
+}
+
+/** The kernel's device for a volume, or null if the configuration gives it none. */
+export function createDevice(
+  { config, node }: VolumesInit,
+  volume: VolumeConfig,
+  note: (note: Note) => void,
+): KernelDevice | null {
+  const { name } = volume;
+  const settings = deviceSettings(config, node, volume);
+  return settings && new KernelDevice(settings, (level, rule, text) => {
+    note({ level, rule, node, text: `volume ${name}: ${text}`, known: { volume: name } });
+  });
 }

@@ -5,6 +5,8 @@ import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { whenUnused } from "../disk/device_users.ts";
 import type { Volumes } from "./volumes.ts";
+import { writtenName } from "../../config/ties/instances.ts";
+import { usersOf } from "../../config/ties/shared.ts";
 
 /** Why a volume cannot be rolled back now, or null. */
 export async function againstRollback(
@@ -14,7 +16,7 @@ export async function againstRollback(
 ): Promise<string | null> {
   const group = [...state.groups.values()].find(({ config }) => volumesOf(config).includes(volume));
   if (group === undefined) return `volume ${volume} is not part of any group`;
-  const { name } = group.config;
+  const name = writtenName((usersOf(state.config.groups, volume)[0] ?? group.config).name);
   const isStopped = () => knownGroup(state, group)?.stopped && knownGroup(state, group)?.bare;
   const device = volumes.device(volume)?.path;
   try {

@@ -4,6 +4,7 @@ import type { Note } from "../../cluster/protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import type { AttachmentEvent } from "../../cluster/protocol/shared.ts";
 
 /** What the volumes tell the agent. */
 export interface VolumeEvents {
@@ -11,6 +12,8 @@ export interface VolumeEvents {
   report(volume: string, report: VolumeReport): void;
   /** `shrink`, `grow` and `minted` go to the cluster core. */
   ask(volume: string, ask: VolumeAsk): void;
+  /** A relay reports to the cluster core. */
+  attachment(event: AttachmentEvent): void;
   /** One line for the log and the journal. */
   note(note: Note): void;
 }
@@ -36,6 +39,7 @@ export function volumeEvents(
         dispatch({ ...ask, volume });
       }
     },
+    attachment: dispatch,
     note,
   };
 }

@@ -14,7 +14,7 @@ import { Snapshots } from "../snapshots/snapshots.ts";
 import { TlsRelay } from "../tls/tls_relay.ts";
 import type { GroupRecord, Note, VolumeRecord } from "../../cluster/protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
-import type { Config, VolumeConfig } from "../../config/types.ts";
+import type { Config } from "../../config/types.ts";
 import { formatIp, parseIp } from "../../os/net/address.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
@@ -23,23 +23,23 @@ import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
-import { deviceSettings } from "./device_settings.ts";
-import { KernelDevice } from "./kernel_device.ts";
-import type { Managed } from "./managed.ts";
+import type { KernelDevice } from "./kernel_device.ts";
+import { createDevice, createManaged, type Managed, REATTACH_FIRST } from "./managed.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { type Operation, VolumeOperations } from "./volume_operations.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
+import { Attachments } from "./attachments.ts";
 
 /** How often a volume that could not be opened is tried again, in milliseconds. */
 const REOPEN_INTERVAL = 2000;
-/** A disk that has failed is taken again after so long at first, and at most; milliseconds. */
-const REATTACH_FIRST = 5000;
+/** A disk that has failed is taken again after at most this many milliseconds. */
 const REATTACH_LAST = 300_000;
 
 /** All volumes with a replica on this node. */
 export class Volumes {
   readonly snapshots: Snapshots;
+  readonly attachments: Attachments;
   readonly #init: VolumesInit;
   readonly #events: VolumeEvents;
   readonly #managed = new Map<string, Managed>();
@@ -72,26 +72,17 @@ export class Volumes {
     });
     this.#threads = threadsFor(own);
     for (const config of own) {
-      const managed: Managed = {
-        config,
-        device: this.#deviceOf(config),
-        worker: null,
-        report: null,
-        failure: null,
-        timer: null,
-        reattachAfter: REATTACH_FIRST,
-        promotion: null,
-        demotion: null,
-        record: null,
-      };
+      const managed = createManaged(config, createDevice(init, config, (it) => this.#tell(it)));
       this.#managed.set(config.name, managed);
       this.#open(managed);
     }
+    this.attachments = new Attachments(init, events, this.#managed);
   }
 
   /** Another configuration runs: volumes grow to their size in it, and turn to its replicas. */
   follow(config: Config): void {
     this.followPeers(config, true);
+    this.attachments.follow(config);
     for (const { name, size } of config.volumes) {
       const managed = this.#managed.get(name);
       if (managed === undefined || managed.config.size === size) continue;
@@ -115,6 +106,7 @@ export class Volumes {
 
   /** The cluster's keys have changed. */
   rekey(): void {
+    this.attachments.rekey();
     for (const managed of this.#managed.values()) managed.worker?.useKeys(this.#keysOf(managed));
   }
 
@@ -130,7 +122,7 @@ export class Volumes {
 
   /** Counters and latencies of a volume's I/O here since its Worker started; null without one. */
   stats(volume: string): IoSnapshot | null {
-    return this.#managed.get(volume)?.worker?.stats() ?? null;
+    return this.attachments.of(volume)?.stats ?? this.#managed.get(volume)?.worker?.stats() ?? null;
   }
 
   /** What carries a volume's I/O here, and why; null without a Worker. */
@@ -165,11 +157,12 @@ export class Volumes {
     for (const [name, { device }] of this.#managed) {
       if (!spared.includes(name)) await device?.sweep();
     }
+    await this.attachments.sweepDevices(spared);
   }
 
   /** The kernel's device of a volume; null if the configuration gives it none. */
   device(volume: string): KernelDevice | null {
-    return this.#managed.get(volume)?.device ?? null;
+    return (this.#managed.get(volume) ?? this.attachments.of(volume))?.device ?? null;
   }
 
   /**
@@ -183,14 +176,15 @@ export class Volumes {
     record: VolumeRecord,
   ): Promise<void> {
     await this.#promote(volume, group, lineage, record);
-    const { config, device } = this.#managed.get(volume)!;
+    const { config, device, isDirect } = this.#managed.get(volume)!;
+    if (!isDirect) return;
     await device?.attach();
     await grantAccess(config.export);
   }
 
   #promote(
     volume: string,
-    { epoch, version }: GroupRecord,
+    { epoch, version, bare }: GroupRecord,
     lineage: string | null,
     record: VolumeRecord,
   ): Promise<void> {
@@ -199,9 +193,13 @@ export class Volumes {
     if (!managed || !worker) {
       return Promise.reject(new Error(`volume ${volume}: ${this.#whyClosed(managed)}`));
     }
+    if (bare && this.attachments.of(volume)?.isInUse) {
+      return Promise.reject(new Error(`volume ${volume} is still attached on ${this.#init.node}`));
+    }
+    managed.isDirect = !managed.config.shared || bare === true;
     return new Promise((resolve, reject) => {
       managed.promotion = { resolve, reject };
-      worker.order({ type: "promote", epoch, version, lineage, record });
+      worker.order({ type: "promote", epoch, version, lineage, record, shared: !managed.isDirect });
     });
   }
 
@@ -211,7 +209,8 @@ export class Volumes {
    */
   async demote(volume: string, forced: boolean): Promise<{ clean: boolean }> {
     const managed = this.#managed.get(volume);
-    if (managed?.device) await managed.device.detach(forced);
+    if (managed?.device && managed.isDirect) await managed.device.detach(forced);
+    if (managed?.config.shared) managed.isDirect = false;
     const worker = managed?.worker;
     if (!managed || !worker) return { clean: false };
     return await new Promise((resolve, reject) => {
@@ -253,6 +252,7 @@ export class Volumes {
   async park(): Promise<void> {
     this.#closing = true;
     this.snapshots.close();
+    await this.attachments.end("park");
     await Promise.all([...this.#managed].map(async ([name, managed]) => {
       await managed.device?.park();
       // Left as by a crash: a Secondary has no `sole` mark to go on under, should the majority be gone.
@@ -268,6 +268,7 @@ export class Volumes {
   async close(): Promise<void> {
     this.#closing = true;
     this.snapshots.close();
+    await this.attachments.end("close");
     await Promise.all([...this.#managed.values()].map(async (managed) => {
       if (managed.timer !== null) clearTimeout(managed.timer);
       await managed.device?.close();
@@ -280,14 +281,6 @@ export class Volumes {
 
   #whyClosed(managed: Managed | undefined): string {
     return managed?.failure ?? `${this.#init.node} has no open replica`;
-  }
-
-  #deviceOf(volume: VolumeConfig): KernelDevice | null {
-    const [{ config, node }, { name }] = [this.#init, volume];
-    const settings = deviceSettings(config, node, volume);
-    return settings && new KernelDevice(settings, (level, rule, text) => {
-      this.#tell({ level, rule, node, text: `volume ${name}: ${text}`, known: { volume: name } });
-    });
   }
 
   #keysOf({ config: { replicas } }: Managed): ClusterKeys {
@@ -377,7 +370,7 @@ export class Volumes {
   }
 
   #failed(managed: Managed, reason: string): void {
-    if (managed.worker !== null) {
+    if (managed.worker !== null && managed.isDirect) {
       this.#sockets.serving(managed.config.name, managed.worker, null);
       managed.device?.serving(managed.worker, null);
     }

@@ -18,6 +18,7 @@ import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { groupsMeant, isInstance } from "../../config/ties/instances.ts";
+import { primaryGroupName } from "../../config/ties/shared.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,
@@ -165,7 +166,18 @@ async function runStop(options: GlobalOptions & { readonly group: string }): Pro
   const { group } = options;
   await tell(options, { type: "stop", group });
   printLine(`${group} is stopped. To start it again, run "bascule start ${group}"`);
-  const { owner, why, resources } = (await groups(options)).find(({ name }) => name === group) ??
+  const all = await groups(options);
+  for (
+    const { id }
+      of groupsMeant(all, group)[0]?.resources.filter(({ kind }) => kind === "attachment") ?? []
+  ) {
+    const volume = id.slice(id.indexOf(":") + 1);
+    const { owner, why } = all.find(({ name }) => name === primaryGroupName(volume)) ?? {};
+    if (owner && why?.rule === "operator-stop") {
+      printLine(`Volume ${volume} remains available on ${owner}`);
+    }
+  }
+  const { owner, why, resources } = all.find(({ name }) => name === group) ??
     {};
   if (!resources?.some(({ kind }) => kind === "volume")) return EXIT.done;
   if (owner) printLine(`The volumes of ${group} remain available on ${owner}`);

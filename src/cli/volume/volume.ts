@@ -28,6 +28,7 @@ import { formatTable, printError, printLine } from "../base/output.ts";
 import { splitLines } from "./split_lines.ts";
 import { problemLines } from "../inspect/problem_lines.ts";
 import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
+import { attachmentLines } from "./attachment_lines.ts";
 
 /** The command `volume create`. */
 export const volumeCreateCommand = defineCommand(
@@ -263,6 +264,7 @@ export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocu
     ...volumes.flatMap(({ name, device }) =>
       device ? [`volume ${name} is ${device} on ${node}`] : []
     ),
+    ...volumes.flatMap((each) => attachmentLines(each, node)),
     ...volumes.flatMap(sizeLines),
     ...volumes.flatMap(ioLines),
   ];

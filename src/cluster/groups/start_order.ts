@@ -14,6 +14,7 @@ import { failureMended } from "./failures.ts";
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./whereabouts.ts";
 import { isForeignInstance } from "../../config/ties/instances.ts";
+import { attachedVolumes, primaryGroupName } from "../../config/ties/shared.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
 export function isUp(state: ClusterState, group: Group): boolean {
@@ -53,6 +54,15 @@ function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node)
 /** The wait of a group that `node` could take now; null: it is its turn. */
 export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
   const { now, timing: { deadtime } } = state;
+  const unserved = attachedVolumes(group.config).find((volume) =>
+    !isUp(state, state.groups.get(primaryGroupName(volume))!)
+  );
+  if (unserved !== undefined) {
+    const text = `The group is waiting for the Primary of shared volume ${unserved} (group ${
+      primaryGroupName(unserved)
+    })`;
+    return wait("awaits-primary", text, { volume: unserved });
+  }
   const earlier = earlierOn(state, group, node);
   const missing = earlier.filter((each) =>
     !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))

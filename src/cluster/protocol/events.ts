@@ -19,11 +19,13 @@ import type {
 import type { MigrationEffect, MigrationEvent } from "./migration.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 import type { UpsReport } from "./power.ts";
+import type { AttachmentEvent, SharingEffect } from "./shared.ts";
 
 /** Everything that can happen to the core. */
 export type ClusterEvent =
   /** Time passed. Several times a keepalive; what is due is done at the next one. */
   | { readonly type: "tick" }
+  | AttachmentEvent
   | { readonly type: "frame"; readonly link: number; readonly frame: Frame }
   | { readonly type: "replica"; readonly volume: string; readonly report: ReplicaReport }
   /** The pending generation is durable in the superblock: the answer to a `mint` effect. */
@@ -195,6 +197,7 @@ export type ClusterEffect =
   | { readonly type: "config"; readonly config: Config }
   | MigrationEffect
   | { readonly type: "shutdownDone" }
+  | SharingEffect
   /** One decision or observation, with what was known. One line in the log, one entry in the journal. */
   | { readonly type: "note"; readonly note: Note };
 

@@ -148,6 +148,8 @@ export interface ClusterState {
   /** Why this node may run no group; null: it may. */
   unfit: string | null;
   power: PowerState;
+  /** The last effects about shared volumes, see `groups/shared_volumes.ts`. */
+  readonly sharing: Map<string, string>;
   /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
   readonly inbox: Message[];
   effects: ClusterEffect[];

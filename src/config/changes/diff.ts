@@ -10,7 +10,7 @@
 
 import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
-import { firstChanged, keepsVolumes } from "./resource_changes.ts";
+import { changesSharing, firstChanged, keepsVolumes } from "./resource_changes.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
 
@@ -67,6 +67,9 @@ const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
   'and run "bascule config push", then add it to the new group and push again';
 
+const SHARING = "shared cannot change while a group uses the volume; remove the group or its " +
+  'volume, run "bascule config push" and restart the agents, then add it again with the new setting';
+
 const SHRINKS =
   "a volume cannot shrink; correct the size in the configuration file. If the volume has not " +
   "yet grown to the larger size, restart the agents one at a time with the new configuration " +
@@ -90,6 +93,9 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     volumes.find((volume) => volume.name === name)?.size ?? 0;
   named("volumes", running.volumes, next.volumes, (name, part, text) => {
     if (part === "replicas") return add(wayOfReplicas(running, next, name, node), text);
+    if (part === "shared" && changesSharing(running, next, name)) {
+      return add({ refused: SHARING }, text);
+    }
     if (part !== "size") return add("restart", text);
     const grows = sizeIn(next, name) > sizeIn(running, name);
     add(grows ? "live" : { refused: SHRINKS }, text);

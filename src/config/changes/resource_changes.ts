@@ -1,7 +1,7 @@
 /** Determines which resources of a running group are affected when its resource list changes. */
-import type { ResourceConfig } from "../types.ts";
+import type { Config, ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
-import { providesVolume } from "../ties/shared.ts";
+import { isPrimaryGroup, providesVolume } from "../ties/shared.ts";
 
 type Resources = readonly ResourceConfig[];
 
@@ -22,4 +22,13 @@ export function keepsVolumes(before: Resources, after: Resources): boolean {
 /** The settings of a migration are read when it begins, so changing them does not reboot the guest. */
 function textOf(resource: ResourceConfig | undefined): string {
   return canonical(resource?.kind === "vm" ? { ...resource, migration: null } : resource);
+}
+
+/** Whether a volume that both configurations use is shared in only one of them. */
+export function changesSharing(before: Config, after: Config, volume: string): boolean {
+  const [was, is] = [before, after].map(({ groups }) =>
+    groups.find(({ resources }) => resources.some(({ id }) => id === `volume:${volume}`))
+  );
+  return was !== undefined && is !== undefined &&
+    isPrimaryGroup(was.name) !== isPrimaryGroup(is.name);
 }

@@ -36,7 +36,7 @@ export class VolumeKind implements ResourceKind {
 }
 
 /** The promise, or a rejection as soon as the signal is aborted, whatever the promise does. */
-function orAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
+export function orAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(new Error(`aborted: ${signal.reason}`));
     if (signal.aborted) abort();

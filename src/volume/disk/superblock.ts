@@ -100,6 +100,8 @@ export interface Superblock {
   readonly store?: string | undefined;
   /** The snapshot to which a rollback has begun but not finished. */
   readonly rollback?: string | undefined;
+  /** Of a shared volume: stays the same as long as no acknowledged write can have been lost. */
+  readonly continuity?: string | undefined;
 }
 
 /** Most characters in {@linkcode Superblock.changed}. */
@@ -168,14 +170,16 @@ const additionsShape = object({
   watch: optional(id),
   store: optional(id),
   rollback: optional(id),
+  continuity: optional(id),
 }, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, unwrittenSince, changed, watch, store, rollback, ...first } = superblock;
+  const { node, unwrittenSince, changed, watch, store, rollback, continuity, ...first } =
+    superblock;
   const content = new TextEncoder().encode(JSON.stringify(first));
   const additions = new TextEncoder().encode(
-    JSON.stringify({ node, unwrittenSince, changed, watch, store, rollback }),
+    JSON.stringify({ node, unwrittenSince, changed, watch, store, rollback, continuity }),
   );
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {

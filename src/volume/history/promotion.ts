@@ -2,6 +2,7 @@
 
 import type { VolumeContext } from "../context.ts";
 import type { VolumeOrder } from "../types.ts";
+import type { Superblock } from "../disk/superblock.ts";
 
 /** The order to become Primary. */
 export type Promote = Extract<VolumeOrder, { type: "promote" }>;
@@ -42,4 +43,19 @@ export function unfitFor(context: VolumeContext, order: Promote): string | null 
 export function lineageAfter({ superblock }: VolumeContext, { epoch, lineage }: Promote): string {
   const own = superblock.value;
   return own.sole?.epoch === epoch ? own.lineage : lineage ?? own.lineage;
+}
+
+/**
+ * The lineage and the continuity of the new epoch. Attached clients outlive a Primary, and a different
+ * continuity tells them that the data may no longer be what they have written or cached.
+ */
+export function historyAfter(
+  context: VolumeContext,
+  order: Promote,
+): Pick<Superblock, "lineage" | "continuity"> {
+  const own = context.superblock.value;
+  const lineage = lineageAfter(context, order);
+  if (!order.shared) return { lineage, continuity: undefined };
+  const kept = own.unclean || lineage !== own.lineage ? undefined : own.continuity;
+  return { lineage, continuity: kept ?? `${context.init.freshStorage}-${order.epoch}` };
 }

@@ -9,7 +9,7 @@ import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
 import { learned, sameList } from "../history/learned.ts";
 import { adoption } from "../history/own_writes.ts";
-import { lineageAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
+import { historyAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { FlushPath } from "../requests/flush.ts";
@@ -211,7 +211,7 @@ export class Roles {
     const resumed = epoch === superblock.value.epoch && epoch !== context.ownRecord?.epoch;
     superblock.update({
       epoch,
-      lineage: lineageAfter(context, order),
+      ...historyAfter(context, order),
       ...adoption(context, record.generation),
       pending: superblock.value.pending === record.generation ? null : superblock.value.pending,
       upToDate: record.upToDate,

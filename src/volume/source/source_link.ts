@@ -185,6 +185,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       dirtyBlocks: bitmap.count,
       storage: own.storage,
       protocol: init.protocol,
+      ...(own.continuity !== undefined && { continuity: own.continuity }),
       session: this.#session,
     });
   }

@@ -328,7 +328,12 @@ export class TargetLink {
       this.#host.yieldRole(`${context.peerNode} has taken over (epoch ${hello.epoch})`, () => {
         context.whenDrained(() => {
           context.superblock.update(
-            { epoch: hello.epoch, lineage: hello.lineage, sole: null },
+            {
+              epoch: hello.epoch,
+              lineage: hello.lineage,
+              sole: null,
+              continuity: hello.continuity,
+            },
             () => {
               if (connection === this.#link && this.#connected) {
                 this.#sourceId = hello.replicaId;

@@ -40,8 +40,8 @@ function ownBytes(clients: number): number {
  * Memory for the payloads of so many clients and of replication: an address range, of which what was used
  * once is resident. Half of it stands in for what a disk that hangs may keep.
  */
-export function payloadPool(clients: number): BufferPool {
-  const bytes = BUDGET + REPLICATION_BYTES + clients * ownBytes(clients);
+export function payloadPool(clients: number, extraBytes = 0): BufferPool {
+  const bytes = BUDGET + REPLICATION_BYTES + clients * ownBytes(clients) + extraBytes;
   const range = Math.ceil(2 * bytes / LARGEST_BUFFER) * LARGEST_BUFFER;
   return new BufferPool(range, LARGEST_BUFFER, bytes);
 }

@@ -8,6 +8,7 @@
  * - `data_plane.ts`, which dispatches the events of one volume; and `disk_io.ts`, its disk I/O;
  * - `clients/`: the export's socket and its clients;
  * - `peers/`: replication over TCP;
+ * - `attachments/`: both ends of the attachments to a shared volume;
  * - `control/`: the messages between the main thread and the Worker;
  * - `memory/`: buffers, completions and counters, without allocation per request.
  *
@@ -36,10 +37,19 @@ import { pause } from "../../../resource/process/process_group.ts";
 import { Silence } from "../../../volume/silence.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";
-import type { PassedClient, WorkerInit, WorkerMessage, WorkerReady } from "./messages.ts";
+import type {
+  ExportInit,
+  PassedClient,
+  WorkerInit,
+  WorkerMessage,
+  WorkerOrder,
+  WorkerReady,
+} from "./messages.ts";
 import { OrderPipe } from "./order_pipe.ts";
 import type { SharedThreads } from "./shared_threads.ts";
 import { startOwnThread } from "./thread.ts";
+import { attachmentSettings, type AttachmentStatus } from "../../../attachment/types.ts";
+import type { Roster } from "../../../cluster/protocol/shared.ts";
 
 /** What {@linkcode VolumeWorker.start} needs. */
 export interface VolumeWorkerOptions {
@@ -92,6 +102,8 @@ export class VolumeWorker {
   onReady: (ready: WorkerReady) => void = () => {};
   /** What the Worker said when it began; null before. */
   ready: WorkerReady | null = null;
+  /** The attachments, while the replica is the Primary of a shared volume. */
+  attachments: readonly AttachmentStatus[] = [];
 
   readonly #abandon: () => void;
   readonly #pipe: OrderPipe;
@@ -143,9 +155,8 @@ export class VolumeWorker {
   }
 
   /** Other keys of the cluster. The removal of a key ends the links. */
-  useKeys({ active, keys }: ClusterKeys): void {
-    const texts = Object.fromEntries([...keys].map(([id, key]) => [id, key.toHex()]));
-    if (!this.#over) this.#pipe.send({ type: "keys", active, keys: texts });
+  useKeys(keys: ClusterKeys): void {
+    if (!this.#over) this.#pipe.send(keysOrder(keys));
   }
 
   /** The other replica is on another node, or has other addresses. */
@@ -177,6 +188,11 @@ export class VolumeWorker {
       pause(VACATE_PATIENCE, patience.signal),
     ]);
     patience.abort();
+  }
+
+  /** Tells a shared volume whom to admit. */
+  roster(roster: Roster): void {
+    if (!this.#over) this.#pipe.send({ type: "roster", roster });
   }
 
   /** Clients may come in again. */
@@ -238,6 +254,8 @@ export class VolumeWorker {
         return this.onNote(message.note);
       case "serving":
         return this.onServing(message.export);
+      case "attachments":
+        return void (this.attachments = message.attachments);
       case "vacated":
         return this.#vacated();
       case "fatal":
@@ -287,7 +305,6 @@ function workerInit(
   stats: SharedArrayBuffer,
 ): WorkerInit {
   const { config, volume, node, keys } = options;
-  const { address, path, tcp, connections } = volume.export;
   const own = volume.replicas.find((replica) => replica.node === node);
   if (own === undefined) {
     throw new Error(`volume ${volume.name} has no replica on node ${node}`);
@@ -317,20 +334,8 @@ function workerInit(
     snapshotBeforeResync: volume.snapshots?.beforeResync,
     state: config.paths.state,
     runtime: config.paths.runtime,
-    export: {
-      address,
-      path,
-      tcp: tcp === undefined ? null : {
-        host: tcp.host,
-        port: tcp.port,
-        allow: tcp.allow,
-        tls: tcp.tls !== null,
-      },
-      // The kernel's comes before those that the configuration speaks of.
-      connections: (connections ?? DEFAULT_CONNECTIONS) + (volume.device === undefined ? 0 : 1),
-      shared: options.shared === true,
-      freezeLimit: volume.freezeLimit,
-    },
+    export: exportInit(volume, options.shared === true),
+    sharing: volume.shared && attachmentSettings(config.cluster, volume, node),
     device: volume.device !== undefined,
     stats,
     listen: addressesOf(own),
@@ -344,4 +349,29 @@ function workerInit(
     orders,
     lease,
   };
+}
+
+/** How a Worker serves the export of a volume. `shared`: other volumes have the same socket. */
+export function exportInit(volume: VolumeConfig, shared: boolean): ExportInit {
+  const { address, path, tcp, connections } = volume.export;
+  return {
+    address,
+    path,
+    tcp: tcp === undefined ? null : {
+      host: tcp.host,
+      port: tcp.port,
+      allow: tcp.allow,
+      tls: tcp.tls !== null,
+    },
+    // The kernel's comes before those that the configuration speaks of.
+    connections: (connections ?? DEFAULT_CONNECTIONS) + (volume.device === undefined ? 0 : 1),
+    shared,
+    freezeLimit: volume.freezeLimit,
+  };
+}
+
+/** The order that gives a Worker these keys. */
+export function keysOrder({ active, keys }: ClusterKeys): WorkerOrder & { type: "keys" } {
+  const texts = Object.fromEntries([...keys].map(([id, key]) => [id, key.toHex()]));
+  return { type: "keys", active, keys: texts };
 }

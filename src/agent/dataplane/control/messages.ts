@@ -22,6 +22,8 @@ import type { OpenedDisk } from "../../../os/disk/open_aside.ts";
 import type { EngineName } from "../../../os/io/engine.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
+import type { AttachmentSettings, AttachmentStatus } from "../../../attachment/types.ts";
+import type { Roster } from "../../../cluster/protocol/shared.ts";
 
 /** Where a peer's replica listens. `peer` arguments of the volume index the list of these. */
 export interface PeerAddress {
@@ -63,6 +65,8 @@ export interface WorkerInit {
   /** The agent's runtime directory. */
   readonly runtime: string;
   readonly export: ExportInit;
+  /** Present if the volume is shared. */
+  readonly sharing?: AttachmentSettings | undefined;
   /** The kernel has the volume as a block device. */
   readonly device: boolean;
   /** Counters and latencies, as `io_stats.ts` lays them out. */
@@ -127,6 +131,7 @@ export interface PassedClient {
 export type WorkerOrder =
   | { readonly type: "order"; readonly order: VolumeOrder }
   | { readonly type: "wake" }
+  | { readonly type: "roster"; readonly roster: Roster }
   /** The snapshot store, which the Worker closes. */
   | { readonly type: "store"; readonly store: OpenedDisk }
   /** A listening socket that several volumes share; the Worker closes it. */
@@ -169,6 +174,7 @@ export type WorkerMessage =
   /** The export is served from now on, or has another size; without one, it is served no more. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }
+  | { readonly type: "attachments"; readonly attachments: readonly AttachmentStatus[] }
   /** For the Worker of another volume. */
   | { readonly type: "pass"; readonly client: PassedClient }
   /** TLS is to begin on `fd`; what it carries goes to and comes from `plain`. Both change hands. */

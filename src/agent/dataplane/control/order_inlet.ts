@@ -7,25 +7,25 @@ import { OrderReader, type WorkerOrder } from "./messages.ts";
 const RECEIVE_BYTES = 64 * 1024;
 
 /** What it calls. */
-export interface OrderHandler {
+export interface OrderHandler<Order> {
   /** The next order, in the order of their sending. */
-  order(order: WorkerOrder): void;
+  order(order: Order): void;
   /** The main thread closed its end. */
   closed(): void;
 }
 
 /** Receives orders for as long as the Worker runs. */
-export class OrderInlet implements Completion {
+export class OrderInlet<Order = WorkerOrder> implements Completion {
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #fd: number;
-  readonly #handler: OrderHandler;
+  readonly #handler: OrderHandler<Order>;
   readonly #slab = Slab.allocate(RECEIVE_BYTES);
-  readonly #reader = new OrderReader();
+  readonly #reader = new OrderReader<Order>();
   #open = true;
 
   /** Takes over the descriptor. */
-  constructor(engine: Engine, operations: Operations, fd: number, handler: OrderHandler) {
+  constructor(engine: Engine, operations: Operations, fd: number, handler: OrderHandler<Order>) {
     this.#engine = engine;
     this.#operations = operations;
     this.#fd = fd;

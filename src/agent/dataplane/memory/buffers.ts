@@ -140,6 +140,12 @@ export class BufferPool {
     return PIECE_BYTES << this.#order[handle]!;
   }
 
+  /** Copies bytes from one piece to another. */
+  copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
+    const at = this.offset(from) + fromOffset;
+    this.slab.bytes.copyWithin(this.offset(to) + toOffset, at, at + length);
+  }
+
   /** Holders of the piece. */
   holders(handle: number): number {
     return this.#holders[handle] ?? 0;

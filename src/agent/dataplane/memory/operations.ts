@@ -60,3 +60,6 @@ export class Operations {
     }
   };
 }
+
+/** A data plane that has stopped waits this many milliseconds for its pending operations. */
+export const DRAIN_PATIENCE = 2000;

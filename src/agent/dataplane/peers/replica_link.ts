@@ -92,6 +92,10 @@ export class ReplicaLink implements Completion {
   readonly initiator: boolean;
   /** Index of the peer; -1 until an accepted connection has proved who it is. */
   peer: number;
+  /** The name that the other end has proved. */
+  name = "";
+  /** Receives the frames and the failure. The link of a relay is given a different one. */
+  listener: Pick<ReplicationHost, "frame" | "control" | "failed">;
   /** Of the link's protocol; 0 until the challenge is over. */
   version = 0;
   /** Monotonic milliseconds by which the challenge must be over. */
@@ -132,7 +136,7 @@ export class ReplicaLink implements Completion {
     peer: number,
     deadline: number,
   ) {
-    this.#host = host;
+    this.#host = this.listener = host;
     this.index = index;
     this.initiator = peer >= 0;
     this.peer = peer;
@@ -399,6 +403,7 @@ export class ReplicaLink implements Completion {
       this.#sender.authenticate(this.#proofs);
     }
     this.version = step.version;
+    this.name = step.peer;
     this.peer = this.#host.names.peers.indexOf(step.peer);
     this.#host.opened(this);
     this.#unseal();
@@ -460,20 +465,20 @@ export class ReplicaLink implements Completion {
     this.#phase = Phase.Header;
     const { message, error } = decodeControl(this.#control, this.#header.payloadCrc);
     if (error !== undefined) return this.#fail(`the peer sent an invalid message (${error})`);
-    this.#host.control(this.peer, message);
+    this.listener.control(this.peer, message);
   }
 
   #deliver(buffer: number): void {
     const head = this.#control;
     this.#control = NO_HEAD;
-    this.#host.frame(this.peer, this.#header, buffer, head);
+    this.listener.frame(this.peer, this.#header, buffer, head);
   }
 
   #fail(why: string): void {
     if (this.#phase === Phase.Closed) return;
     const wasOpen = this.open;
     this.close();
-    this.#host.failed(this, why, wasOpen);
+    this.listener.failed(this, why, wasOpen);
   }
 
   #settle(): void {

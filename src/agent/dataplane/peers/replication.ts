@@ -1,5 +1,5 @@
 /** Manages the outgoing, incoming and established replication links of a volume. */
-import type { ReplicationAddress } from "../../../config/types.ts";
+import { MAX_NODES, type ReplicationAddress } from "../../../config/types.ts";
 import type { Engine } from "../../../os/io/engine.ts";
 import { errnoText } from "../../../os/errno.ts";
 import { Slab } from "../../../os/memory.ts";
@@ -15,6 +15,7 @@ import type { ReplicationEvents } from "./link_events.ts";
 import { PathProbe } from "./path_probe.ts";
 import { createPeer, movePeer, type Peer } from "./peer.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
+import { RELAY_PREFIX } from "../../../wire/attachment_frames.ts";
 
 /** Connections at a time, those that are ending and those that have not proved anything included. */
 const MAX_LINKS = 16;
@@ -40,6 +41,8 @@ export interface ReplicationSettings {
   readonly authenticate: boolean;
   /** Milliseconds without an acknowledgement from the peer's kernel. */
   readonly timeout: number;
+  /** Only for a shared volume: takes over the link of a relay. */
+  readonly relay?: ((link: ReplicaLink) => void) | undefined;
 }
 
 /** All links of one volume. */
@@ -51,8 +54,8 @@ export class Replication implements Completion, ReplicationHost {
   names: LinkNames;
   readonly #events: ReplicationEvents;
   readonly #settings: ReplicationSettings;
-  readonly #slab = Slab.allocate(MAX_LINKS * LINK_BYTES);
-  readonly #links: (ReplicaLink | null)[] = new Array(MAX_LINKS).fill(null);
+  readonly #slab: Slab;
+  readonly #links: (ReplicaLink | null)[];
   readonly #peers: Peer[];
   readonly #starved = new Set<ReplicaLink>();
   readonly #listeners: number[];
@@ -69,10 +72,13 @@ export class Replication implements Completion, ReplicationHost {
     this.operations = plane.operations;
     this.pool = plane.pool;
     this.keys = settings.keys;
+    this.#links = new Array(MAX_LINKS + (settings.relay ? 2 * MAX_NODES : 0)).fill(null);
+    this.#slab = Slab.allocate(this.#links.length * LINK_BYTES);
     this.names = {
       cluster: settings.cluster,
       node: settings.node,
       peers: settings.peers.map((peer) => peer.node),
+      relays: settings.relay !== undefined,
       volumes: [settings.volume],
       encrypt: settings.encrypt,
       authenticate: settings.authenticate,
@@ -100,7 +106,7 @@ export class Replication implements Completion, ReplicationHost {
     for (const link of isRevoked ? this.#links : []) {
       const wasOpen = link?.open ?? false;
       link?.close();
-      if (link) this.failed(link, "a cluster key was removed, so the link reconnects", wasOpen);
+      link?.listener.failed(link, "a cluster key was removed, so the link reconnects", wasOpen);
     }
   }
 
@@ -245,6 +251,7 @@ export class Replication implements Completion, ReplicationHost {
   // What links call.
 
   opened(link: ReplicaLink): void {
+    if (link.name.startsWith(RELAY_PREFIX)) return this.#settings.relay!(link);
     const entry = this.#peers[link.peer]!;
     entry.openedAt = this.#now;
     if (link.initiator) {

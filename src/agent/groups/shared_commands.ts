@@ -1,0 +1,47 @@
+/**
+ * Stops and starts the group of a shared volume together with its users. A stopped shared volume is
+ * served by its Primary alone, like the volume of any stopped group, so it can be checked or restored.
+ */
+import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import {
+  attachedVolumes,
+  isPrimaryGroup,
+  primaryGroupName,
+  usersOf,
+} from "../../config/ties/shared.ts";
+import { groupsMeant, writtenName } from "../../config/ties/instances.ts";
+import { holderOf } from "../../cluster/groups/whereabouts.ts";
+
+/** Carries out a command with `proceed`, and the commands that it implies with `ask`. Resolves to an error or null. */
+export async function withSharedVolumes(
+  state: ClusterState,
+  command: OperatorCommand,
+  ask: (command: { type: "stop" | "start"; group: string }) => Promise<string | null>,
+  proceed: () => Promise<string | null>,
+): Promise<string | null> {
+  if (command.type !== "stop" && command.type !== "start") return await proceed();
+  const { type, group } = command;
+  const user = type === "stop" && isPrimaryGroup(group) && activeUser(state, group.slice(1));
+  if (user) {
+    return `group ${user} is using volume ${
+      group.slice(1)
+    }. Run "bascule stop ${user}", which stops ${group} as well`;
+  }
+  let error = type === "stop" ? await proceed() : null;
+  for (const volume of new Set(groupsMeant(state.config.groups, group).flatMap(attachedVolumes))) {
+    if (type === "stop" && activeUser(state, volume) !== undefined) continue;
+    error ??= await ask({ type, group: primaryGroupName(volume) });
+  }
+  return type === "stop" ? error : error ?? await proceed();
+}
+
+/** The written name of the group that uses a shared volume, unless it is stopped on every node. */
+function activeUser(state: ClusterState, volume: string): string | undefined {
+  const user = usersOf(state.config.groups, volume).find(({ name }) => {
+    const group = state.groups.get(name)!;
+    const record = knownGroup(state, group);
+    return record !== null && (!record.stopped || holderOf(state, group) !== null);
+  });
+  return user && writtenName(user.name);
+}

@@ -1,0 +1,65 @@
+/** Gives the resources of a group access to its volumes and attachments. */
+import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts";
+import type { Config, GroupConfig } from "../../config/types.ts";
+import { replicaWait } from "../../cluster/groups/stop_time.ts";
+import { isPrimaryGroup } from "../../config/ties/shared.ts";
+
+/** What the volumes of the agent offer to groups. */
+export interface VolumePorts {
+  /** Makes a volume Primary in the epoch of this record; rejects with the reason. */
+  promote(volume: string, record: GroupRecord): Promise<void>;
+  /** Makes it Secondary; `clean`: drained, and flushed on every member. */
+  demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
+  /** How the volume is now. */
+  health(volume: string): Health;
+  /** Its device of the kernel, if it is to have one. */
+  device?(volume: string): VolumeDevice | null;
+  /** The node's attachment to a shared volume. `epoch` returns that of the group's start. */
+  attachment?(volume: string, epoch: () => number): VolumeControl;
+}
+
+/** Controls one volume of a group. `started` returns the record of the group's last start. */
+export function volumeControl(
+  ports: VolumePorts,
+  volumes: Config["volumes"],
+  { group, volume, node }: { group: string; volume: string; node: string },
+  started: () => GroupRecord | null,
+): VolumeControl {
+  const record = () => {
+    const found = started();
+    if (found === null) throw new Error(`group ${group} has not been assigned to ${node}`);
+    return found;
+  };
+  const isShared = volumes.some(({ name, shared }) => name === volume && shared);
+  const common = { replicaWait: replicaWait(volumes, volume) };
+  if (!isShared || isPrimaryGroup(group)) {
+    return {
+      ...common,
+      promote: () => ports.promote(volume, record()),
+      demote: (forced) => ports.demote(volume, forced),
+      health: () => ports.health(volume),
+      // The device of a shared volume must outlive the Primary.
+      device: () => isShared ? null : ports.device?.(volume) ?? null,
+    };
+  }
+  // The resources are created before the attachments are.
+  const attachment = () => ports.attachment!(volume, () => record().epoch);
+  return {
+    ...common,
+    promote: (signal) => attachment().promote(signal),
+    openReadOnly: (signal) => attachment().openReadOnly!(signal),
+    inherit: () => attachment().inherit!(),
+    demote: (forced, signal) => attachment().demote(forced, signal),
+    health: () => attachment().health(),
+    device: () => attachment().device!(),
+  };
+}
+
+/** The volumes whose devices a group can adopt. */
+export function deviceVolumes({ name, resources }: GroupConfig): string[] {
+  if (isPrimaryGroup(name)) return [];
+  return resources.flatMap((each) =>
+    each.kind === "volume" || each.kind === "attachment" ? [each.volume] : []
+  );
+}

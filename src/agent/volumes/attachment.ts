@@ -1,0 +1,204 @@
+/** The main thread's side of this node's attachment to one shared volume. */
+import type { RelayMessage } from "../dataplane/attachments/messages.ts";
+import type { RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
+import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
+import type { KernelDevice } from "./kernel_device.ts";
+import type { VolumeConfig } from "../../config/types.ts";
+import { RelayWorker } from "../dataplane/attachments/relay_worker.ts";
+import { type Assignment, FAULT_TEXTS } from "../../cluster/protocol/shared.ts";
+import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
+import type { VolumeControl } from "../../resource/kind.ts";
+import { orAborted } from "../../resource/kinds/volume.ts";
+import { addressesOf, keysOrder } from "../dataplane/control/handle.ts";
+import { primaryGroupName } from "../../config/ties/shared.ts";
+import { grantAccess } from "./export_access.ts";
+import { noteAbout } from "../../attachment/types.ts";
+
+/** What an attachment needs from the agent. */
+export interface AttachmentParts extends VolumesInit {
+  readonly device: KernelDevice | null;
+  readonly events: VolumeEvents;
+  /** Whether the local replica is using the export and the device, because the volume is stopped. */
+  isServedDirectly(): boolean;
+}
+
+/** Controls the Worker of the relay and the kernel's device. */
+export class Attachment {
+  readonly device: KernelDevice | null;
+  status: RelayStatus | null = null;
+  /** The export and the device belong to the attachment, from `inherit` or `open` until `close`. */
+  isInUse = false;
+  readonly #parts: AttachmentParts;
+  /** Has the continuity that the clients have seen, for a run that adopts them. */
+  readonly #file: string;
+  #volume: VolumeConfig;
+  #worker: RelayWorker | null;
+  #assignment: Assignment | null = null;
+  #lease = { epoch: 0, until: 0 };
+  #inherited: string | null = null;
+  #orders = 0;
+  #pending: PromiseWithResolvers<string> | null = null;
+
+  constructor(volume: VolumeConfig, parts: AttachmentParts) {
+    this.#volume = volume;
+    this.#parts = parts;
+    this.device = parts.device;
+    this.#file = `${parts.config.paths.runtime}/${volume.name}.continuity`;
+    this.#worker = this.#startWorker();
+  }
+
+  /** The counters of the local clients, or null while there can be none. */
+  get stats(): IoSnapshot | null {
+    return this.isInUse ? this.#worker?.stats.snapshot() ?? null : null;
+  }
+
+  /** The attachment as a resource. `epoch` returns the epoch in which its group is being started. */
+  control(epoch: () => number): VolumeControl {
+    return {
+      promote: () => this.#open(epoch()),
+      openReadOnly: (signal) => orAborted(signal, this.#open(0)),
+      inherit: () => this.#inherit(),
+      // The end of the epoch excludes the node, so even a forced stop allows a release.
+      demote: (forced) => this.#close(forced).then(() => ({ clean: true })),
+      health: () =>
+        this.status?.state === "failed"
+          ? { state: "failed", reason: this.status.reason! }
+          : { state: this.isInUse ? "running" : "stopped" },
+      device: () => this.device,
+    };
+  }
+
+  /** Passes on what the cluster core has decided. */
+  assign(assignment: Assignment): void {
+    const before = this.#assignment;
+    this.#assignment = assignment;
+    // After a crash, the Worker is replaced for the next epoch.
+    if (this.#worker === null && assignment.ticket?.epoch !== before?.ticket?.epoch) this.#revive();
+    else this.#direct(assignment.primary?.node !== before?.primary?.node);
+  }
+
+  /** The replicas' addresses or the cluster's keys may have changed. */
+  follow(volume = this.#volume): void {
+    this.#volume = { ...this.#volume, replicas: volume.replicas };
+    this.#direct(true);
+  }
+
+  /** Sets the lease of the group that uses the volume. */
+  lease(epoch: number, until: number): void {
+    this.#lease = { epoch, until };
+    this.#worker?.lease(epoch, until);
+  }
+
+  /** Ends the Worker. The device must have been parked or closed. */
+  async end(): Promise<void> {
+    await this.#worker?.close();
+  }
+
+  #startWorker(): RelayWorker {
+    const { config, node } = this.#parts;
+    return new RelayWorker(config.cluster, this.#volume, node, (message) => this.#hear(message));
+  }
+
+  #revive(): void {
+    this.#worker = this.#startWorker();
+    this.#worker.lease(this.#lease.epoch, this.#lease.until);
+    this.#direct(true);
+  }
+
+  #direct(withAddress: boolean): void {
+    const [worker, assignment] = [this.#worker, this.#assignment];
+    if (worker === null || assignment === null) return;
+    const replica = this.#volume.replicas.find(({ node }) => node === assignment.primary?.node);
+    if (replica !== undefined && withAddress) {
+      worker.send(keysOrder(this.#parts.keys(replica.node)));
+      worker.send({ type: "peer", peer: { node: replica.node, addresses: addressesOf(replica) } });
+    }
+    worker.send({
+      type: "assign",
+      assignment: replica ? assignment : { ...assignment, primary: null },
+    });
+  }
+
+  #inherit(): void {
+    this.isInUse = true;
+    try {
+      this.#inherited = Deno.readTextFileSync(this.#file);
+    } catch {
+      // This matches no continuity, so the group is restarted.
+      this.#inherited = "";
+    }
+  }
+
+  async #open(epoch: number): Promise<void> {
+    const { name, export: exported } = this.#volume;
+    if (this.#parts.isServedDirectly()) {
+      throw new Error(`volume ${name} is stopped. Run "bascule start ${primaryGroupName(name)}"`);
+    }
+    this.isInUse = true;
+    if (this.#worker === null) this.#revive();
+    const id = ++this.#orders;
+    const continuity = await this.#ask({ type: "open", id, epoch, continuity: this.#inherited });
+    if (id === this.#orders) await Deno.writeTextFile(this.#file, continuity, { mode: 0o600 });
+    if (id !== this.#orders) throw new Error(`volume ${name} was detached in the meantime`);
+    await this.device?.attach();
+    await grantAccess(exported);
+  }
+
+  async #close(forced: boolean): Promise<void> {
+    if (!this.isInUse) return;
+    const id = ++this.#orders;
+    this.#inherited = null;
+    // A forced close must reach the relay before a later open does, and must not wait for the kernel.
+    const detached = this.device?.detach(forced);
+    if (!forced) await detached;
+    if (id !== this.#orders) return;
+    await Promise.all([detached, this.#worker && this.#ask({ type: "close", id, forced })]);
+    if (id === this.#orders) this.isInUse = false;
+  }
+
+  /** Only the newest order is awaited. An earlier one finds that it has been superseded. */
+  #ask(order: RelayOrder): Promise<string> {
+    this.#pending?.resolve("");
+    this.#pending = Promise.withResolvers();
+    this.#worker!.send(order);
+    return this.#pending.promise;
+  }
+
+  #hear(message: RelayMessage): void {
+    if ("id" in message && message.id !== this.#orders) return;
+    switch (message.type) {
+      case "opened":
+        return this.#pending?.resolve(message.continuity);
+      case "closed":
+        return this.#pending?.resolve("");
+      case "refused":
+        return this.#pending?.reject(new Error(FAULT_TEXTS[message.fault]));
+      case "status":
+        return void (this.status = message.status);
+      case "serving":
+        return this.device?.serving(this.#worker!, message.export);
+      case "note":
+        return this.#parts.events.note(message.note);
+      case "fatal":
+        return this.#crashed(message.reason);
+      case "attachmentFailed":
+      case "primaryReached":
+        return this.#parts.events.attachment(message);
+    }
+  }
+
+  #crashed(reason: string): void {
+    const [{ events, node }, volume] = [this.#parts, this.#volume.name];
+    const epoch = this.#assignment?.ticket?.epoch ?? 0;
+    if (this.isInUse) {
+      this.device?.serving(this.#worker!, null);
+      // The clients have lost their connections, so a later open must not continue with them.
+      this.#inherited = "";
+    }
+    this.#worker = this.status = null;
+    const text = `the attachment on ${node} has failed: ${reason}`;
+    events.note(noteAbout({ volume, node }, "error", "attachment-failed", text));
+    events.attachment({ type: "attachmentFailed", volume, epoch, fault: "crashed" });
+    this.#pending?.reject(new Error(reason));
+  }
+}

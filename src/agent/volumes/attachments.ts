@@ -1,0 +1,97 @@
+/** The shared volumes of this node: its own attachments, and those that its Primaries serve. */
+import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
+import { createDevice, type Managed } from "./managed.ts";
+import { Attachment } from "./attachment.ts";
+import type { VolumeControl } from "../../resource/kind.ts";
+import type { Config } from "../../config/types.ts";
+import { usersOf } from "../../config/ties/shared.ts";
+import type { SharingEffect } from "../../cluster/protocol/shared.ts";
+import type { AttachmentStatus } from "../../attachment/types.ts";
+
+/** Has an attachment for each shared volume that a group can use on this node. */
+export class Attachments {
+  readonly #init: VolumesInit;
+  readonly #events: VolumeEvents;
+  readonly #replicas: ReadonlyMap<string, Managed>;
+  readonly #own = new Map<string, { readonly group: string; readonly attachment: Attachment }>();
+
+  /** A volume has one device on a node, so an attachment uses that of a local replica. */
+  constructor(init: VolumesInit, events: VolumeEvents, replicas: ReadonlyMap<string, Managed>) {
+    this.#init = init;
+    this.#events = events;
+    this.#replicas = replicas;
+    this.follow(init.config);
+  }
+
+  /** The node's attachment to a volume, if it can have one. */
+  of(volume: string): Attachment | undefined {
+    return this.#own.get(volume)?.attachment;
+  }
+
+  /** Controls the attachment outside a group, for read-only use. */
+  control(volume: string): VolumeControl {
+    return this.of(volume)!.control(() => 0);
+  }
+
+  /** Applies a configuration, which may have new groups or new addresses of replicas. */
+  follow({ volumes, groups }: Config): void {
+    const [init, events] = [this.#init, this.#events];
+    for (const volume of volumes.filter(({ shared }) => shared)) {
+      const { name } = volume;
+      const user = usersOf(groups, name).find(({ candidates }) => candidates.includes(init.node));
+      this.of(name)?.follow(volume);
+      if (user === undefined || this.#own.has(name)) continue;
+      const replica = this.#replicas.get(name);
+      const device = replica?.device ?? createDevice(init, volume, (note) => events.note(note));
+      const isServedDirectly = () => replica?.isDirect === true;
+      const attachment = new Attachment(volume, { ...init, device, events, isServedDirectly });
+      this.#own.set(name, { group: user.name, attachment });
+    }
+  }
+
+  /** The cluster's keys have changed. */
+  rekey(): void {
+    for (const { attachment } of this.#own.values()) attachment.follow();
+  }
+
+  /** Carries out an effect of the cluster core. */
+  share(effect: SharingEffect): void {
+    if (effect.type === "assign") this.of(effect.volume)?.assign(effect.assignment);
+    else this.#replicas.get(effect.roster.volume)?.worker?.roster(effect.roster);
+  }
+
+  /** Passes the lease of a group to its attachments. */
+  lease(group: string, epoch: number, until: number): void {
+    for (const own of this.#own.values()) {
+      if (own.group === group) own.attachment.lease(epoch, until);
+    }
+  }
+
+  /** The attachments to a volume that this node knows of. */
+  status(volume: string): AttachmentStatus[] {
+    const { node } = this.#init;
+    const served = this.#replicas.get(volume)?.worker?.attachments ?? [];
+    const { group = "", attachment } = this.#own.get(volume) ?? {};
+    if (!attachment?.status) return [...served];
+    const own = { group, node, ...attachment.status };
+    if (served.every((each) => each.node !== node)) return [...served, own];
+    return served.map((each) => each.node === node && each.state !== "unresponsive" ? own : each);
+  }
+
+  /** Disconnects the devices that an earlier run left of volumes without a local replica. */
+  async sweepDevices(spared: readonly string[]): Promise<void> {
+    for (const [name, { attachment }] of this.#own) {
+      if (!spared.includes(name) && !this.#replicas.has(name)) await attachment.device?.sweep();
+    }
+  }
+
+  /** Ends all Workers. With `park`, the requests of the devices wait for the next run. */
+  async end(devices: "park" | "close"): Promise<void> {
+    await Promise.all(
+      this.#own.values().map(async ({ attachment }) => {
+        await attachment.device?.[devices]();
+        await attachment.end();
+      }),
+    );
+  }
+}

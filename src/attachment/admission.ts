@@ -1,0 +1,282 @@
+/**
+ * The end of all attachments beside the Primary of a shared volume.
+ *
+ * The volume carries out overlapping requests in the order of their submission. To keep an old write
+ * from landing on a newer one, it is therefore enough to submit nothing more from a connection once its
+ * node has connected again or its epoch has ended.
+ */
+import type { Roster, Ticket } from "../cluster/protocol/shared.ts";
+import { ESHUTDOWN } from "../volume/context.ts";
+import { type BufferHandle, RequestKind, type VolumeReport } from "../volume/types.ts";
+import { ATTACHED_SESSION } from "../wire/attachment_frames.ts";
+import type { ControlMessage } from "../wire/link_frames.ts";
+import { type DataHeader, FLAG_FUA, FrameHeader } from "../wire/replication.ts";
+import { type AdmissionIo, FIRST_ATTACHED_REQUEST, judge } from "./admission_types.ts";
+import type { RelayRequest } from "./backlog.ts";
+import { Presence } from "./presence.ts";
+import {
+  answerFrame,
+  type AttachmentSettings,
+  type AttachmentStatus,
+  changesData,
+  noteAbout,
+  REQUEST_FRAMES,
+  WINDOW,
+} from "./types.ts";
+
+interface Connection<Link> {
+  readonly link: Link;
+  readonly node: string;
+  state: "new" | "waiting" | "admitted" | "evicted" | "closed";
+  ticket: Ticket | null;
+  /** The size in its last ATTACHED. */
+  size: number;
+  /** A PING has shown that the requests which it had to resend have arrived. */
+  isProven: boolean;
+  /** Its requests that have no answer yet. */
+  requests: number;
+}
+
+interface Forwarded<Link> extends RelayRequest {
+  readonly from: Connection<Link>;
+  readonly seq: number;
+  id: number;
+  buffer: BufferHandle;
+}
+
+/** The part of a volume's report that matters to attachments. */
+export type ServedState = Pick<VolumeReport, "role" | "epoch" | "size" | "frozen" | "continuity">;
+
+/** Each turn of the data plane calls `tick`, then passes its events, and then calls `turn`. */
+export class Admission<Link> {
+  readonly #io: AdmissionIo<Link>;
+  readonly #settings: AttachmentSettings;
+  readonly #header = new FrameHeader();
+  readonly #connections = new Map<Link, Connection<Link>>();
+  readonly #presence: Presence;
+  #queue: Forwarded<Link>[] = [];
+  readonly #submitted = new Map<number, Forwarded<Link>>();
+  readonly #freeIds: number[] = [];
+  /** Null unless the replica is a Primary that serves attachments. */
+  #volume: ServedState | null = null;
+  /** The last epoch in which the volume has refused a request because it was being demoted. */
+  #endedEpoch = 0;
+  #newest: Roster | null = null;
+  #mustReview = false;
+  #now = 0;
+  /** Since when requests are held, and whether that has been reported. */
+  #pause: { readonly since: number; isReported: boolean } | null = null;
+
+  constructor(io: AdmissionIo<Link>, settings: AttachmentSettings) {
+    this.#io = io;
+    this.#settings = settings;
+    this.#presence = new Presence(settings.unresponsiveAfter);
+  }
+
+  /** Sets the time in milliseconds. */
+  tick(now: number): void {
+    this.#now = now;
+  }
+
+  /** The state of the replica has changed. */
+  follow(state: ServedState): void {
+    const serves = state.role === "Primary" && state.continuity !== undefined &&
+      state.epoch > this.#endedEpoch;
+    if (!serves || state.epoch !== this.#volume?.epoch) this.#endEpoch();
+    this.#volume = serves ? state : null;
+    this.#mustReview = true;
+  }
+
+  /** The cluster core knows newer records. */
+  roster(roster: Roster): void {
+    this.#newest = roster;
+    this.#mustReview = true;
+  }
+
+  /** The relay of a node has connected and authenticated itself. */
+  accepted(link: Link, node: string): void {
+    const unused = { ticket: null, size: 0, isProven: false, requests: 0 };
+    this.#connections.set(link, { link, node, state: "new", ...unused });
+  }
+
+  /** A connection has ended. */
+  disconnected(link: Link): void {
+    const connection = this.#connections.get(link);
+    if (connection !== undefined) this.#close(connection);
+  }
+
+  /** Handles a control message. */
+  control(link: Link, message: ControlMessage): void {
+    const from = this.#connections.get(link)!;
+    if (message.type === "PING") {
+      from.isProven ||= message.session === ATTACHED_SESSION;
+      this.#hear(from);
+      if (this.#volume !== null) this.#io.sendControl(link, { ...message, type: "PONG" });
+    } else if (message.type === "ATTACH" && from.state === "new") {
+      for (const other of this.#connections.values()) {
+        if (other.node === from.node && other.state !== "new") this.#close(other);
+      }
+      from.state = "waiting";
+      from.ticket = message.ticket;
+      this.#mustReview = true;
+    } else this.#close(from);
+  }
+
+  /** Handles a data frame, and takes over its buffer. */
+  frame(link: Link, header: DataHeader, buffer: BufferHandle): void {
+    const from = this.#connections.get(link)!;
+    const { seq, offset, length, flags } = header;
+    const kind: RequestKind = REQUEST_FRAMES.indexOf(header.kind);
+    const isAllowed = kind >= 0 && (from.ticket !== null || !changesData(kind));
+    if (from.state !== "admitted" || !isAllowed || from.requests >= WINDOW.requests) {
+      if (buffer >= 0) this.#io.release(buffer);
+      if (from.state !== "evicted") this.#close(from);
+      return;
+    }
+    this.#hear(from);
+    from.requests++;
+    const fua = (flags & FLAG_FUA) !== 0;
+    this.#queue.push({ id: -1, kind, offset, length, fua, buffer, from, seq });
+  }
+
+  /** The volume answers a request. */
+  answer(id: number, errno: number): void {
+    const { from, kind, seq, offset, length, buffer } = this.#submitted.get(id)!;
+    this.#submitted.delete(id);
+    this.#freeIds.push(id);
+    from.requests--;
+    if (from.state !== "admitted") this.#mustReview = true;
+    else if (errno === ESHUTDOWN) {
+      this.#endedEpoch = this.#volume!.epoch;
+      this.#endEpoch();
+    } else if (errno !== 0) this.#io.sendControl(from.link, { type: "FAILED", seq, errno });
+    else {
+      const bytes = kind === RequestKind.Read ? length : 0;
+      this.#header.of(answerFrame(kind), ATTACHED_SESSION, seq, bytes && offset, bytes);
+      this.#io.sendData(from.link, this.#header, buffer);
+    }
+    if (buffer >= 0) this.#io.release(buffer);
+  }
+
+  /** See `VolumeIo.renew`. `replace` returns the buffer that takes the place of the given one. */
+  renew(id: number, replace: (buffer: BufferHandle) => BufferHandle): BufferHandle {
+    const request = this.#submitted.get(id)!;
+    const buffer = replace(request.buffer);
+    if (buffer < 0) return buffer;
+    this.#io.release(request.buffer);
+    return request.buffer = buffer;
+  }
+
+  /** Acts on everything that has happened since `tick`. The volume must not be the caller. */
+  turn(): void {
+    if (this.#mustReview) this.#review();
+    if (!this.#presence.isComplete(this.#now)) return this.#hold();
+    const wasReported = this.#pause?.isReported;
+    this.#pause = null;
+    if (wasReported) this.#report();
+    while (this.#queue.length > 0) {
+      const request = this.#queue[0]!;
+      if (request.kind === RequestKind.Read) {
+        request.buffer = this.#io.acquire(request.length);
+        if (request.buffer < 0) return;
+      }
+      this.#queue.shift();
+      request.id = this.#freeIds.pop() ?? FIRST_ATTACHED_REQUEST + this.#submitted.size;
+      this.#submitted.set(request.id, request);
+      this.#io.submit(request);
+    }
+  }
+
+  get #roster(): Roster | null {
+    return this.#newest?.epoch === this.#volume?.epoch ? this.#newest : null;
+  }
+
+  #review(): void {
+    const roster = this.#roster;
+    this.#presence.follow(roster?.users ?? []);
+    for (const each of this.#connections.values()) {
+      if (each.state !== "waiting" && each.state !== "admitted") continue;
+      const verdict = roster === null ? "unknown" : judge(roster, each.node, each.ticket);
+      if (verdict === "valid") this.#admit(each, this.#volume!);
+      else if (verdict === "ended") {
+        this.#exclude(each, "evicted");
+        this.#io.sendControl(each.link, { type: "EVICTED" });
+      } else if (each.state === "admitted") this.#close(each);
+    }
+    this.#mustReview = false;
+    this.#report();
+  }
+
+  #admit(connection: Connection<Link>, { size, frozen, continuity }: ServedState): void {
+    const { link, node, ticket, state } = connection;
+    if (state === "waiting") {
+      // Without this wait, each new connection to a stalled volume would occupy another window.
+      if (this.#submitted.values().some(({ from }) => from.node === node)) return;
+      // A frozen Primary may have a successor with a different continuity.
+      if (frozen) return;
+      connection.state = "admitted";
+      if (ticket !== null) this.#presence.admitted(ticket.group, this.#now);
+    }
+    if (size === connection.size) return;
+    connection.size = size;
+    this.#io.sendControl(link, { type: "ATTACHED", size, continuity: continuity! });
+  }
+
+  #hear({ state, isProven, ticket }: Connection<Link>): void {
+    if (state === "admitted" && isProven && ticket) this.#presence.heard(ticket.group, this.#now);
+  }
+
+  /** Every move of the Primary causes a short pause, so only a longer one is reported. */
+  #hold(): void {
+    const pause = this.#pause ??= { since: this.#now, isReported: false };
+    if (pause.isReported || this.#now - pause.since < this.#settings.unresponsiveAfter) return;
+    pause.isReported = true;
+    const names = this.#roster!.users.map(({ group }) => group)
+      .filter((group) => this.#presence.isMissing(group, this.#now)).join(", ");
+    const text =
+      `I/O is paused on all nodes until these instances respond or are evicted: ${names}`;
+    this.#io.note(noteAbout(this.#settings, "warning", "attachment-awaited", text));
+    this.#report();
+  }
+
+  #report(): void {
+    const admitted = [...this.#connections.values()].filter(({ state }) => state === "admitted");
+    const all: AttachmentStatus[] = [];
+    for (const { group, owner, epoch, candidates } of this.#roster?.users ?? []) {
+      if (owner !== null) {
+        const isAwaited = this.#pause?.isReported && this.#presence.isMissing(group, this.#now);
+        const isAdmitted = admitted.some(({ ticket }) => ticket?.group === group);
+        const state = isAwaited ? "unresponsive" : isAdmitted ? "attached" : "connecting";
+        all.push({ group, node: owner.node, epoch, state });
+      }
+      for (const { node, ticket } of admitted) {
+        if (ticket !== null || node === owner?.node || !candidates.includes(node)) continue;
+        all.push({ group, node, epoch: 0, state: "attached" });
+      }
+    }
+    this.#io.report(all);
+  }
+
+  #endEpoch(): void {
+    for (const each of this.#connections.values()) if (each.state === "admitted") this.#close(each);
+    this.#volume = null;
+    this.#presence.follow([]);
+  }
+
+  #close(connection: Connection<Link>): void {
+    this.#exclude(connection, "closed");
+    this.#connections.delete(connection.link);
+    this.#io.hangUp(connection.link);
+  }
+
+  /** Nothing more of this connection reaches the volume. */
+  #exclude(connection: Connection<Link>, next: "evicted" | "closed"): void {
+    const { state, ticket } = connection;
+    if (state === "admitted" && ticket !== null) this.#presence.lost(ticket.group);
+    connection.state = next;
+    this.#mustReview = true;
+    const dropped = this.#queue.filter(({ from }) => from === connection);
+    this.#queue = this.#queue.filter((request) => !dropped.includes(request));
+    for (const { buffer } of dropped) if (buffer >= 0) this.#io.release(buffer);
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Tracks which instances a Primary must wait for. A cluster file system considers a node dead when its
+ * heartbeat on the volume stands still. No other node may observe that while the instance can return.
+ */
+import type { RosterEntry } from "../cluster/protocol/shared.ts";
+import { isInstance } from "../config/ties/instances.ts";
+
+/** The instances that use a volume, during one epoch of its Primary. Times are in milliseconds. */
+export class Presence {
+  readonly #limit: number;
+  /** When each was last heard. Infinity: it has not been attached since it last had no owner. */
+  readonly #heardAt = new Map<string, number>();
+
+  /** An instance is missing after `limit` without a sign of life. */
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  /** Applies the newest records. An owner in the first ones may have used the previous Primary. */
+  follow(users: readonly RosterEntry[]): void {
+    const before = new Map(this.#heardAt);
+    this.#heardAt.clear();
+    for (const { group, owner } of users.filter(({ group }) => isInstance(group))) {
+      this.#heardAt.set(group, owner === null ? Infinity : before.get(group) ?? -Infinity);
+    }
+  }
+
+  /** The group has been admitted. That alone does not show that its requests arrive. */
+  admitted(group: string, now: number): void {
+    if (this.#heardAt.get(group) === Infinity) this.#heardAt.set(group, now);
+  }
+
+  /** The group's requests arrive. */
+  heard(group: string, now: number): void {
+    if (this.#heardAt.has(group)) this.#heardAt.set(group, now);
+  }
+
+  /** The group's connection has ended. */
+  lost(group: string): void {
+    if (Number.isFinite(this.#heardAt.get(group))) this.#heardAt.set(group, -Infinity);
+  }
+
+  /** Whether all requests must wait for this group. */
+  isMissing(group: string, now: number): boolean {
+    return now - (this.#heardAt.get(group) ?? Infinity) >= this.#limit;
+  }
+
+  /** Whether no instance is missing. */
+  isComplete(now: number): boolean {
+    for (const at of this.#heardAt.values()) if (now - at >= this.#limit) return false;
+    return true;
+  }
+}

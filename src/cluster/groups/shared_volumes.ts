@@ -1,0 +1,125 @@
+/**
+ * The cluster core's part in shared volumes. It tells the relay where the Primary is and under which
+ * epoch it may write, and tells the Primary whom to admit.
+ */
+import { isInstance } from "../../config/ties/instances.ts";
+import { primaryGroupName, usersOf } from "../../config/ties/shared.ts";
+import {
+  type Assignment,
+  type AttachmentEvent,
+  type AttachmentFault,
+  FAULT_TEXTS,
+  type RosterEntry,
+  type SharingEffect,
+} from "../protocol/shared.ts";
+import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
+import { type Group, isServing } from "../state/group_state.ts";
+import { endByForce } from "./ending.ts";
+import { evictIfLost } from "./eviction.ts";
+import { failureMended, markFailed } from "./failures.ts";
+import { isUp } from "./start_order.ts";
+import { sameRun } from "../protocol/ballot.ts";
+import { driveRead } from "../voters/voters.ts";
+import { emptyVersion } from "../register/era.ts";
+
+/** Emits what has changed for the attachments of each shared volume. */
+export function driveSharedVolumes(state: ClusterState): void {
+  for (const { name: volume, shared } of state.config.volumes) {
+    const primary = shared && state.groups.get(primaryGroupName(volume));
+    if (primary === undefined) continue;
+    const users = groupsUsing(state, volume);
+    const own = users.find(({ config }) => config.candidates.includes(state.self.node));
+    if (own !== undefined) {
+      const assignment = assignmentOf(state, volume, primary, own);
+      emitChanged(state, volume, { type: "assign", group: own.config.name, volume, assignment });
+    }
+    if (!isServing(primary)) continue;
+    for (const user of users) evictIfLost(state, user);
+    if (!areRead(state, users, primary.since)) continue;
+    const roster = { volume, epoch: primary.epoch, users: users.map((it) => entryOf(state, it)) };
+    emitChanged(state, volume, { type: "roster", roster });
+  }
+}
+
+/** Handles a report of the node's relay. */
+export function handleAttachment(state: ClusterState, event: AttachmentEvent): void {
+  const { node } = state.self;
+  const group = groupsUsing(state, event.volume).find(({ config }) =>
+    config.candidates.includes(node)
+  );
+  if (group === undefined) return;
+  const { name } = group.config;
+  if (event.type === "primaryReached") {
+    if (isCutOff(group, event.volume)) failureMended(state, name);
+    return;
+  }
+  const { volume, epoch, fault } = event;
+  if (epoch !== group.epoch || !isServing(group) || state.restart === "parked") return;
+  const text = `${node} is stopping group ${name} by force: ${reasonOf(volume, fault)}`;
+  note(state, "warning", "attachment-failed", text, { volume, epoch, fault }, { group: name });
+  // The other faults are no reason to avoid this node.
+  if (fault === "unreachable" || fault === "crashed") {
+    markFailed(state, group, reasonOf(volume, fault));
+  }
+  // The lease ends now, so the eviction does not depend on how the stop goes.
+  endByForce(state, group);
+}
+
+function groupsUsing(state: ClusterState, volume: string): Group[] {
+  return usersOf(state.config.groups, volume).map(({ name }) => state.groups.get(name)!);
+}
+
+function reasonOf(volume: string, fault: AttachmentFault): string {
+  return `attachment:${volume}: ${FAULT_TEXTS[fault]}`;
+}
+
+function isCutOff({ failed }: Group, volume: string): boolean {
+  return failed?.reason === reasonOf(volume, "unreachable");
+}
+
+function assignmentOf(
+  state: ClusterState,
+  volume: string,
+  primary: Group,
+  user: Group,
+): Assignment {
+  const [served, own] = [knownGroup(state, primary), knownGroup(state, user)];
+  const { config: { name: group }, epoch } = user;
+  const ticket = isServing(user) && own?.epoch === epoch && sameRun(own.owner, state.self)
+    ? { group, epoch, incarnation: state.self.incarnation, version: own.version }
+    : null;
+  // In maintenance mode, only an instance gives up, because all other instances wait for it.
+  const mayGiveUp = ticket !== null && (!state.maintenance || isInstance(group));
+  return {
+    primary: served?.owner ? { node: served.owner.node, epoch: served.epoch } : null,
+    ticket,
+    mustReach: mayGiveUp && isUp(state, primary),
+    probes: isCutOff(user, volume),
+  };
+}
+
+/**
+ * Whether a quorum has shown each record since the Primary's epoch began. The Primary then knows every
+ * epoch that an earlier Primary has admitted or ended. Requests the missing reads.
+ */
+function areRead(state: ClusterState, users: readonly Group[], since: number): boolean {
+  const unread = users.map(({ register }) => state.registers.get(register)!)
+    .filter(({ known, confirmedAt }) => known === null || confirmedAt < since);
+  for (const register of unread) {
+    register.wantRead = true;
+    driveRead(state, register);
+  }
+  return unread.length === 0;
+}
+
+function entryOf(state: ClusterState, group: Group): RosterEntry {
+  const { version = emptyVersion(state), epoch = 0, owner = null } = knownGroup(state, group) ?? {};
+  return { group: group.config.name, candidates: group.config.candidates, version, epoch, owner };
+}
+
+function emitChanged(state: ClusterState, volume: string, effect: SharingEffect): void {
+  const [key, content] = [`${effect.type} ${volume}`, JSON.stringify(effect)];
+  if (state.sharing.get(key) === content) return;
+  state.sharing.set(key, content);
+  emit(state, effect);
+}

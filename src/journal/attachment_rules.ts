@@ -1,0 +1,24 @@
+/** Event rules about shared volumes. */
+import { news, now, soon } from "./explanation.ts";
+
+/** Attachments and their eviction. */
+export const ATTACHMENT_RULES = {
+  "attached": news("The Primary of a shared volume has admitted the node's attachment."),
+  "attachment-lost": news(
+    "The connection to the Primary has ended, as it does when the Primary moves. Requests wait.",
+  ),
+  "attachment-awaited": now(
+    "An instance is not responding, so the Primary holds the requests of all nodes.",
+    "The pause ends when the instance responds or is evicted. If it lasts, check the quorum and " +
+      "the replication network.",
+  ),
+  "attachment-failed": soon(
+    "An attachment cannot continue, so its group is stopped by force and then started again.",
+    "If the Primary was unreachable, check that the node can connect to the replication addresses.",
+  ),
+  "awaits-primary": news("The group starts when each of its shared volumes has a Primary."),
+  "evicted": soon(
+    "An instance has lost its lease and can no longer write to its shared volumes.",
+    "Check the instance's node. The instance starts again when the node returns.",
+  ),
+} as const;

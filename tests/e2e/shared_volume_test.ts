@@ -1,0 +1,163 @@
+/** Shared volumes with real agents. The third node has no replica, and is not a witness in these tests. */
+import assert from "node:assert/strict";
+import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { FULL } from "../size.ts";
+import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+import {
+  addStores,
+  digest,
+  fill,
+  refused,
+  snapshot,
+  SNAPSHOT_TOOLS,
+  waitForStores,
+} from "./snapshots.ts";
+
+const MIB = 1 << 20;
+const SLEEPER = '{ kind = "process", name = "app", command = ["/bin/sleep", "600"] }';
+
+async function startShared(cluster: Cluster, group: string, volume = ""): Promise<void> {
+  cluster.reconfigure(
+    ["witness = true", ""],
+    ['prefer = ["alpha"]', group],
+    [`"ip:${VIRTUAL_ADDRESS}/24"`, SLEEPER],
+    ["[volumes.data]", `[volumes.data]\nshared = true\nprefer = ["alpha"]\n${volume}`],
+  );
+  await cluster.createVolumes();
+  for (const node of cluster.nodes) node.start();
+  await cluster.waitInSync(cluster.alpha);
+}
+
+function waitForInstance(cluster: Cluster, node: Node): Promise<void> {
+  return cluster.until(`the instance on ${node.name} is running`, async () => {
+    const group = (await node.status())?.groups.find(({ name }) => name === `web@${node.name}`);
+    return group?.resources.every(({ state }) => state === "running") === true;
+  });
+}
+
+/** Each client writes its own range and the next client reads it, until `event` has happened. */
+async function underLoad(
+  clients: readonly NbdConnection[],
+  event: () => Promise<unknown>,
+): Promise<void> {
+  let isOver = false;
+  const load = async (client: NbdConnection, index: number) => {
+    const reader = clients[(index + 1) % clients.length]!;
+    for (let round = 0, isLast = false; !isLast; round++) {
+      isLast = isOver;
+      const data = new Uint8Array(round % 50 === 0 ? 2 * MIB + 512 : 4096).fill(round + 1);
+      await client.write(index * 3 * MIB, data, { fua: round % 3 === 0 });
+      assert.deepEqual(await reader.read(index * 3 * MIB, data.length), data);
+    }
+  };
+  await Promise.all([...clients.map(load), event().finally(() => isOver = true)]);
+}
+
+function hasLogged(node: Node, rule: string): boolean {
+  return node.journal().some((entry) => entry.rule === rule);
+}
+
+e2eTest(
+  "all instances write to a shared volume while its Primary moves and fails over",
+  [],
+  () =>
+    withCluster({ sizeMiB: 16 }, async (cluster) => {
+      const { alpha, beta, witness: diskless, nodes } = cluster;
+      await startShared(cluster, "everywhere = true", "encrypt = true");
+      for (const node of nodes) await waitForInstance(cluster, node);
+      const clients = await Promise.all([alpha, diskless, beta].map((node) => node.nbd()));
+      await underLoad(clients, () => must(diskless.command("move", "@data", "beta")));
+      const status = await must(beta.command("volume", "status", "data"));
+      assert.match(status, /its Primary is on beta\nGROUP.*\n(web@\w+ +\w+ +1 +- +attached\n){3}/);
+
+      await cluster.waitInSync(beta);
+      await clients.pop()!.disconnect();
+      await underLoad(clients, () => beta.powerCut());
+      await cluster.until("the eviction is logged", () => hasLogged(alpha, "evicted"));
+      await underLoad(clients, () => beta.powerOn().then(() => waitForInstance(cluster, beta)));
+      await cluster.waitInSync(alpha);
+      assert.ok(await cluster.sameData());
+      assert.ok(!nodes.some((node) => hasLogged(node, "attachment-failed")));
+      for (const client of clients) await client.disconnect();
+    }),
+);
+
+e2eTest(
+  "a group without a disk keeps its shared volume through restarts, a resize and a rollback",
+  SNAPSHOT_TOOLS,
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      const { alpha, witness: diskless } = cluster;
+      addStores(cluster, 'size = "32MiB"');
+      await startShared(cluster, 'prefer = ["witness"]');
+      await cluster.waitForOwner(diskless);
+      await assert.rejects(alpha.nbd());
+
+      const client = await diskless.nbd();
+      await underLoad([client], () => must(alpha.command("restart")));
+      await refused(diskless, "restart", /NBD clients of data would lose their connections/);
+      await client.disconnect();
+      await must(diskless.command("restart"));
+      await cluster.waitForOwner(diskless);
+      assert.ok(hasLogged(diskless, "adopted") && !hasLogged(diskless, "attachment-failed"));
+
+      await cluster.waitInSync(alpha);
+      cluster.reconfigure(['size = "8MiB"', 'size = "12MiB"']);
+      await must(alpha.command("volume", "resize", "data"));
+      await fill(diskless, 1, "0 12M");
+      const good = await digest(diskless);
+      await waitForStores(cluster, alpha);
+      await snapshot(alpha, "create", "good");
+      await fill(diskless, 2, "1M 2M");
+      await refused(alpha, "snapshot rollback data good --yes", /Run "bascule stop web" first/);
+      await refused(alpha, "stop @data", /group web is using volume data/);
+      assert.match(await must(diskless.command("stop", "web")), /data remains available on alpha/);
+      await snapshot(alpha, "rollback", "good", "--yes");
+      assert.equal(await digest(alpha), good);
+      await must(alpha.command("start", "web"));
+      assert.equal(await digest(diskless), good);
+      await must(alpha.command("move", "web", "alpha"));
+      assert.equal(await digest(alpha), good);
+    }),
+);
+
+if (FULL) {
+  e2eTest(
+    "an instance that is paused or cannot reach the Primary is evicted, and returns automatically",
+    [],
+    () =>
+      withCluster({ sizeMiB: 16 }, async (cluster) => {
+        const { alpha, witness: diskless, nodes, network } = cluster;
+        await startShared(cluster, "everywhere = true", 'attach_timeout = "8s"');
+        for (const node of nodes) await waitForInstance(cluster, node);
+        const evictions = (count: number) =>
+          cluster.until("the instance is evicted", () =>
+            alpha.journal().filter(({ rule }) => rule === "evicted").length >= count);
+        const [client, stale] = [await alpha.nbd(), await diskless.nbd()];
+        diskless.pause();
+        const late = assert.rejects(stale.write(8 * MIB, new Uint8Array(512).fill(1)));
+        await underLoad([client], () =>
+          evictions(1));
+        diskless.resume();
+        await late;
+        await stale.close();
+        await cluster.until("the instance has a new epoch", async () =>
+          (await diskless.volume())?.shared?.attachments[0]?.epoch === 2);
+        await waitForInstance(cluster, diskless);
+        assert.deepEqual(await client.read(8 * MIB, 512), new Uint8Array(512));
+
+        await network.plug(diskless.name, false, [1]);
+        await underLoad([client], () =>
+          evictions(2));
+        assert.ok(hasLogged(alpha, "attachment-awaited"));
+        await network.plug(diskless.name, true, [1]);
+        await waitForInstance(cluster, diskless);
+        await client.disconnect();
+        for (const node of nodes) {
+          assert.equal(await node.stop(), 0);
+        }
+      }),
+  );
+}
