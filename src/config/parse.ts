@@ -17,6 +17,7 @@ import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
 import { heartbeatBytes, slowLine, whyTooLarge } from "./sections/heartbeat_room.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
+import { withOcfs2 } from "./groups/ocfs2.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
 import { type Problem, Problems } from "./syntax/problem.ts";
@@ -74,7 +75,7 @@ export function parseConfig(
     const checksTable = reader.optional("checks", table)?.value;
     const checks = readChecks(checksTable, nodes, problems);
     const groupsTable = reader.optional("groups", table);
-    const groups = readGroups(groupsTable?.value, {
+    const plain = readGroups(groupsTable?.value, {
       nodes,
       volumes,
       checks,
@@ -84,6 +85,8 @@ export function parseConfig(
       hasWatchdog: clusterTable?.entries.has("watchdog") ?? false,
       quorum: written?.quorum,
     });
+    const context = { nodes, volumes: volumes.volumes, groupsTable, claims, problems };
+    const groups = withOcfs2(reader.optional("ocfs2", table)?.value, plain, context);
     reviewChecks(checksTable, checks, groups, problems);
     if (written !== undefined) checkFenceUse(nodes, written.quorum, groups, problems);
     for (const hidden of hiddenFiles(groups, volumes.volumes, pathsConfig)) {

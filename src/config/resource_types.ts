@@ -1,4 +1,5 @@
 /** The types of a group's resources in a validated configuration. */
+import type { O2cbConfig } from "./ocfs2_types.ts";
 
 /** One resource. `id` is unique within the cluster. */
 export type ResourceConfig =
@@ -88,6 +89,8 @@ export interface MountResource extends ResourceBase {
   readonly type?: string;
   /** As for `mount -o`. */
   readonly options?: string;
+  /** Present if several nodes mount the file system at once. */
+  readonly ocfs2?: O2cbConfig;
 }
 
 /** `"ip:ADDRESS/PREFIX"` or a table with `interface`. */

@@ -115,6 +115,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["tls", "volumes data export", { ...EXPORT, tls: TLS }],
   ["tls", "volumes data export", { ...EXPORT, tls: { psk: '"/etc/bascule/nbd.psk"' } }],
   ["resync", "volumes data resync", {}],
+  ["[ocfs2]", "ocfs2", { nodes: "{ node1 = 1 }" }],
   ["[checks.NAME]", "checks haproxy", {}],
   ["[groups.NAME]", "groups web", {}],
   ["Common keys", "process", {}],

@@ -14,7 +14,7 @@ import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
-import type { StatusDocument } from "../../src/status/types.ts";
+import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { writePackage } from "../../tools/package/debian.ts";
 import { executableFor } from "../../tools/package/executable.ts";
 import { ROOT } from "../../tools/source_tree.ts";
@@ -148,7 +148,8 @@ export class Lab {
 
   /** Moves the group, and does not bind it there. */
   async move(to: Guest): Promise<void> {
-    const tell = (what: object) => this.#ask(to, "POST /v1/command", { ...what, group: "web" });
+    const group = this.plan.type === "ocfs2" ? "@data" : "web";
+    const tell = (what: object) => this.#ask(to, "POST /v1/command", { ...what, group });
     let answer = "";
     // A guest that gets no processor for seconds is passed over, rightly.
     await this.until(`the group has moved to ${to.name}`, async () => {
@@ -173,7 +174,7 @@ export class Lab {
   async owner(): Promise<Guest> {
     let owner: Guest | undefined;
     await this.until("a server runs the group", async () => {
-      const group = (await this.status(this.witness))?.groups[0];
+      const group = await this.#group(this.witness);
       owner = this.#guests.find(({ name }) => name === group?.owner);
       return owner !== undefined && await this.#runs(owner);
     });
@@ -296,8 +297,14 @@ export class Lab {
     await this.#guardian.status;
   }
 
+  /** The group that has the Primary. */
+  async #group(guest: Guest): Promise<GroupStatus | undefined> {
+    const groups = (await this.status(guest))?.groups ?? [];
+    return groups.find(({ name }) => name === "@data") ?? groups[0];
+  }
+
   async #runs(guest: Guest): Promise<boolean> {
-    const group = (await this.status(guest))?.groups[0];
+    const group = await this.#group(guest);
     return group?.owner === guest.name && group.state === "running";
   }
 

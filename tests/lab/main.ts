@@ -21,6 +21,7 @@ import { installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
 import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
+import { OCFS2 } from "./trials/ocfs2.ts";
 import { POWER } from "./trials/power.ts";
 import { SNAPSHOTS } from "./trials/snapshots.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
@@ -32,6 +33,7 @@ const trialsOn = (debian: Debian) => [
   ...DATABASE,
   ...RESTARTS,
   ...FILE_SYSTEMS,
+  ...OCFS2,
   ...SNAPSHOTS,
   ...STALE_DATA,
   ...STOPS,

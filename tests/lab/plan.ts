@@ -15,7 +15,8 @@ const MODEST = 'keepalive = "3s"\nrealtime = false';
 
 /** A cluster with one volume, mounted on /srv by group web. */
 export interface Plan {
-  readonly type: "ext4" | "xfs" | "btrfs";
+  /** With OCFS2, the volume is shared, and the group runs on both servers without an address. */
+  readonly type: "ext4" | "xfs" | "btrfs" | "ocfs2";
   readonly sizeMiB: number;
   /** Of each server; default: 512. */
   readonly memoryMiB?: number;
@@ -72,9 +73,10 @@ export const PLAIN: Plan = {
 
 /** The one file of all nodes. */
 export function configuration(
-  { sizeMiB, deadtime, resources, device, ownAddress, installed, store, tables = "" }: Plan,
+  { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store, tables = "" }: Plan,
 ): string {
   const more = store === undefined ? "" : `, store = "${store}"`;
+  const isShared = type === "ocfs2";
   return `
 [cluster]
 name = "lab"
@@ -92,6 +94,7 @@ links = ["udp://10.89.0.3:6940", "udp://10.89.1.3:6940"]
 [volumes.data]
 size = "${sizeMiB}MiB"
 timeout = "30s"
+${isShared ? 'shared = true\nprefer = ["node1"]' : ""}
 ${device === undefined ? "" : `device = "${device}"`}
 resync = { stall = "1m" }
 [volumes.data.replicas]
@@ -99,11 +102,11 @@ node1 = { disk = "/dev/vdc", address = "10.89.1.1:6941"${more} }
 node2 = { disk = "/dev/vdc", address = "10.89.1.2:6941"${more} }
 ${tables}
 [groups.web]
-prefer = ["node1"]
+${isShared ? "everywhere = true" : 'prefer = ["node1"]'}
 resources = [
   "volume:data",
   ${resources.join(",\n  ")},
-  ${ownAddress ? "" : `"ip:${VIRTUAL_ADDRESS}/24",`}
+  ${ownAddress || isShared ? "" : `"ip:${VIRTUAL_ADDRESS}/24",`}
 ]
 `;
 }

@@ -16,6 +16,7 @@ import { askAgent, hasSocket } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printError } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
+import { withUsersStopped } from "./volume_users.ts";
 
 /** How often the agent is asked, how long in silence, and how long at all; milliseconds. */
 const INTERVAL = 250;
@@ -35,6 +36,9 @@ export interface Place {
   /** Nodes whose replicas have the newest data. */
   readonly upToDate: readonly string[];
 }
+
+/** What a command does with the device. */
+export type Work = (device: string, stillOurs: () => Promise<void>) => Promise<void>;
 
 /** Asks the agent where a volume is. */
 export async function placeOf(config: Config, name: string): Promise<Place> {
@@ -62,13 +66,23 @@ export async function placeOf(config: Config, name: string): Promise<Place> {
 export async function withUnmountedDevice(
   config: Config,
   name: string,
-  work: (device: string, stillOurs: () => Promise<void>) => Promise<void>,
+  work: Work,
 ): Promise<void> {
   await checkAskable(config, name);
   using hold = holdMount(config.paths.runtime, name);
   if (hold === null) {
     throw new CommandError(`another command is using volume ${name}. Wait for it to finish`);
   }
+  const act = () => workOnDevice(config, name, hold, work);
+  await (findVolume(config, name).shared ? withUsersStopped(config, name, act) : act());
+}
+
+async function workOnDevice(
+  config: Config,
+  name: string,
+  hold: MountHold,
+  work: Work,
+): Promise<void> {
   const { device, group } = await awaitDevice(config, name, hold);
   await whenUnused(device, printError).catch((error) => {
     throw new CommandError(`nothing was done to volume ${name}: ${error.message}`);
@@ -122,7 +136,8 @@ async function awaitDevice(
   const began = performance.now();
   for (let cleanups = 0, told = "", idle = began;; await pause(INTERVAL)) {
     const { node, group, device, upToDate } = await placeOf(config, name);
-    const runs = group.state === "running";
+    // Other nodes can attach a shared volume until the group of its Primary has stopped.
+    const runs = group.state === "running" && !findVolume(config, name).shared;
     // The configuration file may already name a mount that has not been pushed.
     const mount = group.resources.some(({ id }) => id === configured?.id) ? configured : undefined;
     if (isStoppedByOperator(group) && group.owner !== null) {

@@ -13,6 +13,7 @@ import { choice, string } from "@optique/core/valueparser";
 import { readAttribute } from "../../agent/disk/block_device.ts";
 import { readAt, signaturesOf } from "../../agent/disk/disk_content.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
+import { usersOf } from "../../config/ties/shared.ts";
 import type { Config } from "../../config/types.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import {
@@ -22,6 +23,7 @@ import {
   toolsOf,
 } from "../../resource/mount/file_systems.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
+import { configureO2cb, provideToolLocks, stopHeartbeats } from "../../resource/mount/o2cb.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { defineCommand } from "../base/command.ts";
@@ -36,6 +38,8 @@ import { placeOf, withUnmountedDevice } from "./volume_device.ts";
 const GROWTH_PATIENCE = 60_000;
 /** Every file system has more than its superblock within so many bytes. */
 const BEGINNING = 32 << 20;
+/** OCFS2 gets journals for this many more nodes than its group has. */
+const SPARE_SLOTS = 2;
 
 const volumeArgument = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
@@ -49,7 +53,7 @@ export const volumeFormatCommand = defineCommand(
     volume: volumeArgument,
     type: optional(option("--type", choice(FILE_SYSTEMS), {
       description:
-        message`The file system type: ext4, xfs or btrfs. The default is the type of the volume's mount, or else ext4.`,
+        message`The file system type: ext4, xfs, btrfs or ocfs2. The default is the type of the volume's mount, or else ext4.`,
     })),
     force: optional(option("--force", {
       description:
@@ -67,7 +71,9 @@ export const volumeFsckCommand = defineCommand(
   object({
     volume: volumeArgument,
     yes: optional(
-      option("--yes", { description: message`Answer yes to every question from e2fsck.` }),
+      option("--yes", {
+        description: message`Answer yes to every question from e2fsck or fsck.ocfs2.`,
+      }),
     ),
     program: multiple(argument(string({ metavar: "PROGRAM" }), {
       description:
@@ -94,13 +100,21 @@ async function runVolumeFormat(
     const text = `${config.file}: ${mount?.id} has type = "${mount?.type}". ${fix}`;
     throw new CommandError(text, EXIT.usage);
   }
+  if (type === "ocfs2" && mount?.ocfs2 === undefined) {
+    throw new CommandError(
+      `${config.file}: OCFS2 requires that volume ${name} has shared = true, and that a group ` +
+        'with everywhere = true mounts it with type = "ocfs2"',
+      EXIT.usage,
+    );
+  }
+  const slots = mount?.ocfs2 ? ["-N", `${usersOf(config.groups, name).length + SPARE_SLOTS}`] : [];
   await withUnmountedDevice(config, name, async (device, stillOurs) => {
     if (options.force !== true) await refuseContent(name, device);
     const question = `Format volume ${name} (${formatSize(size)}) as ${type}? This DESTROYS its ` +
       "data on all replicas.";
     confirm(question, options.yes === true);
     await stillOurs();
-    await runTool([...tools.make, device], tools.package);
+    await runTool([...tools.make, ...slots, device], tools.package);
     const where = mount ? `; its mount point is ${mount.path}` : "";
     printLine(`volume ${name}: formatted as ${type}${where}`);
   });
@@ -130,6 +144,7 @@ async function runVolumeFsck(
   const config = openConfig(options);
   const { name } = findVolume(config, options.volume);
   await withUnmountedDevice(config, name, async (device) => {
+    await using _locks = await clusterLocks(config, name, device);
     const [program] = options.program;
     if (program !== undefined) {
       return await runTool([...options.program, device], "it", soundCodeOf(program));
@@ -143,7 +158,7 @@ async function runVolumeFsck(
           `program, for example: "bascule volume fsck ${name} -- e2fsck -f"`,
       );
     }
-    const answers = options.yes === true && tools.preen !== undefined ? ["-y"] : [];
+    const answers = options.yes === true && tools.yes !== undefined ? [tools.yes] : [];
     await runTool([...tools.repair, ...answers, device], tools.package, tools.sound);
     printLine(`volume ${name}: the file system is clean`);
   });
@@ -177,9 +192,33 @@ export async function planGrowth(config: Config, name: string): Promise<() => Pr
           '"bascule events", then run the command again',
       );
     }
+    await using _locks = await clusterLocks(config, name, device);
     await runTool(tools.grow(device, mount.path), tools.package);
     printLine(`volume ${name}: ${mount.type} on ${mount.path} was grown to ${formatSize(size)}`);
   };
+}
+
+/** Lets the tools of OCFS2 join its cluster. A tool that is killed leaves its heartbeat running. */
+async function clusterLocks(
+  config: Config,
+  name: string,
+  device: string,
+): Promise<AsyncDisposable | null> {
+  const settings = mountOf(config.groups, name)?.ocfs2;
+  if (settings === undefined) return null;
+  const { node } = await placeOf(config, name);
+  if (!settings.nodes.some((each) => each.name === node)) {
+    throw new CommandError(
+      `${node} needs a number to run the tools of OCFS2. Add it to nodes in [ocfs2]`,
+    );
+  }
+  const { signal } = new AbortController();
+  await configureO2cb(settings, node, signal).then(() => provideToolLocks(signal)).catch(
+    (error) => {
+      throw new CommandError(`cannot start o2cb on ${node}: ${error.message}`);
+    },
+  );
+  return { [Symbol.asyncDispose]: () => stopHeartbeats(name, device, signal) };
 }
 
 function sizeOf(device: string): number {

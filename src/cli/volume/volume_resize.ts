@@ -36,7 +36,7 @@ export const volumeResizeCommand = defineCommand(
     }),
     filesystem: optional(option("--filesystem", {
       description:
-        message`Also grow the ext4, xfs or btrfs file system. Run this on the node where it is mounted.`,
+        message`Also grow the ext4, xfs, btrfs or ocfs2 file system. Run this on the node where it is mounted.`,
     })),
   }),
   runVolumeResize,

@@ -11,6 +11,7 @@
 import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
 import { changesSharing, firstChanged, keepsVolumes } from "./resource_changes.ts";
+import { renumberings } from "../groups/ocfs2.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
 
@@ -101,6 +102,9 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
     add(grows ? "live" : { refused: SHRINKS }, text);
   });
   groupsDiffer(running, next, node, add);
+  for (const text of renumberings(running.groups, next.groups)) {
+    add({ refused: `two nodes could use the same number for a moment; ${WHOLE}` }, text);
+  }
   const [had, has] = [running.checks ?? [], next.checks ?? []];
   named("checks", had, has, (_name, _part, text) => add("live", text));
   each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));

@@ -30,6 +30,7 @@ import {
   type Storage,
 } from "../vm/definition.ts";
 import { isWithin } from "../mount/mount_table.ts";
+import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
 import { mayBringAnything, missingPrograms, whyNoUnit } from "./prerequisites.ts";
@@ -115,6 +116,7 @@ async function ofMount(mount: MountResource, before: readonly ResourceConfig[]):
     !before.some((one) => one.kind === "mount" && isWithin(each, one.path));
   if (!isBind(mount)) {
     if (isLocal(path)) await checkMountPoint(path);
+    if (mount.ocfs2 !== undefined) return await ocfs2Findings();
     const info = mount.volume === undefined ? await Deno.stat(device).catch(() => null) : null;
     return info?.isBlockDevice === false ? [whyNoBlockDevice(device, info)] : [];
   }

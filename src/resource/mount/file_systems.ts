@@ -1,7 +1,7 @@
 /** The programs that create, check, repair and grow each type of file system. */
 
 /** What `volume format` makes. */
-export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs"] as const;
+export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs", "ocfs2"] as const;
 
 /** Commands for one kind of file system; all but `grow` take the device as their last word. */
 export interface FileSystemTools {
@@ -15,6 +15,8 @@ export interface FileSystemTools {
   readonly check: readonly string[];
   /** For a person at a terminal. */
   readonly repair: readonly string[];
+  /** The option of `repair` that answers all its questions with yes. */
+  readonly yes?: string;
   /** The highest exit code of those three that leaves a sound file system. */
   readonly sound: number;
   /** To the size of its device, while it is mounted. */
@@ -28,6 +30,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     preen: ["e2fsck", "-p", "-C", "1"],
     check: ["e2fsck", "-p", "-f", "-C", "1"],
     repair: ["e2fsck", "-f"],
+    yes: "-y",
     sound: 3,
     grow: (device) => ["resize2fs", device],
   },
@@ -48,6 +51,16 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     sound: 0,
     grow: (_device, path) => ["btrfs", "filesystem", "resize", "max", path],
   },
+  ocfs2: {
+    package: "ocfs2-tools",
+    // Without -x, it asks before it overwrites OCFS2.
+    make: ["mkfs.ocfs2", "-q", "-F", "-x", "-b", "4096"],
+    check: ["fsck.ocfs2", "-f", "-n"],
+    repair: ["fsck.ocfs2", "-f"],
+    yes: "-y",
+    sound: 1,
+    grow: (device) => ["tunefs.ocfs2", "-S", device],
+  },
 };
 
 /** The tools for a type as blkid(8) names it; undefined: none are known. */
@@ -59,7 +72,7 @@ export function toolsOf(type: string | undefined): FileSystemTools | undefined {
 /** The highest exit code with which a program that a person names leaves a sound file system. */
 export function soundCodeOf(program: string): number {
   // These say by 1 and 2 that they have corrected errors: fsck(8).
-  return /(^|\/)(e2fsck|fsck(\.ext[234])?)$/.test(program) ? TOOLS.ext4.sound : 0;
+  return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2)?)$/.test(program) ? TOOLS.ext4.sound : 0;
 }
 
 /** Prints the type of what a device holds, or nothing. */

@@ -40,7 +40,8 @@ export class Mounting {
       this.#config.type ??
         void this.#unchecked(`cannot determine the file system type: ${error.message}`)
     );
-    const tools = toolsOf(type);
+    // Other nodes may have OCFS2 mounted, so a check would report damage where there is none.
+    const tools = type === "ocfs2" ? undefined : toolsOf(type);
     if (fsck === undefined) return tools?.preen && await this.#checkWith(tools.preen, tools);
     if (tools === undefined) {
       if (type) {
@@ -120,7 +121,7 @@ export class Mounting {
 
   /** What is on a device that could not be mounted, and what to do. */
   async #explain(why: string): Promise<string> {
-    const { device, type, volume } = this.#config;
+    const { device, type, volume, ocfs2 } = this.#config;
     let seen: string | undefined;
     try {
       seen = await this.#probe();
@@ -138,6 +139,12 @@ export class Mounting {
         `${make}${repair}`;
     }
     const sees = `${why}; blkid finds ${seen} on ${disk}`;
+    if (ocfs2 !== undefined) {
+      return seen !== type
+        ? `${sees}, but only OCFS2 can be mounted on several nodes at once`
+        : `${sees}. For details, run "dmesg". The nodes must reach each other on TCP port ${ocfs2.port}, ` +
+          "and the file system must be made for the o2cb stack with local heartbeat";
+    }
     if (type !== undefined && type !== seen) return `${sees}. Correct the type setting`;
     const advice = this.#repairAdvice(toolsOf(seen)?.repair ?? [`fsck.${seen}`]);
     return `${sees}. For details, run "dmesg". If the file system is damaged, ${advice}`;

@@ -11,11 +11,12 @@ const LOOKS = 10;
 
 /** For how long the disk of a mount may do nothing: a volume rests while it waits for a silent replica. */
 export function patienceWith(
-  { volume }: Pick<MountResource, "volume">,
+  { volume, ocfs2 }: Pick<MountResource, "volume" | "ocfs2">,
   context: Pick<ResourceContext, "volumes">,
   least = STALL_PATIENCE,
 ): number {
-  return volume === undefined ? least : Math.max(least, context.volumes(volume).replicaWait ?? 0);
+  if (volume === undefined) return least;
+  return Math.max(least, context.volumes(volume).replicaWait ?? 0, ocfs2?.deadAfter ?? 0);
 }
 
 /**

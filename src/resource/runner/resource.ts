@@ -26,6 +26,7 @@ import type { ResourceContext, ResourceKind } from "../kind.ts";
 import { VmKind } from "../vm/vm.ts";
 import { LsbKind } from "../kinds/lsb.ts";
 import { MountKind } from "../mount/mount.ts";
+import { Ocfs2MountKind } from "../mount/ocfs2_mount.ts";
 import { OcfKind } from "../kinds/ocf.ts";
 import { ProcessKind } from "../kinds/process.ts";
 import type { RunnerResource } from "./runner_types.ts";
@@ -40,6 +41,7 @@ export function createResource(config: ResourceConfig, context: ResourceContext)
     case "attachment":
       return new VolumeKind(config, context);
     case "mount":
+      if (config.ocfs2 !== undefined) return new Ocfs2MountKind(config, config.ocfs2, context);
       return isBind(config) ? new BindMountKind(config, context) : new MountKind(config, context);
     case "ip":
       return new IpKind(config, context);

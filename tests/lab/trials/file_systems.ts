@@ -27,7 +27,7 @@ async function grow(lab: Lab): Promise<void> {
 async function breakIt(lab: Lab): Promise<void> {
   const owner = await lab.owner();
   const log = await lab.logFromNow(owner);
-  await owner.must(BREAK[lab.plan.type]);
+  await owner.must(BREAK[lab.plan.type as keyof typeof BREAK]);
   const restart = /mount:\/srv: .*restarting it in place[^]*process:counter started/;
   await lab.until("it is restarted from the mount upwards", async () => restart.test(await log()));
 }

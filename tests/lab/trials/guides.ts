@@ -127,6 +127,16 @@ export const guidesOn = (debian: Debian): Trial[] => [
     await follow(site, guideText("nfs"), PLAIN_DISK);
     await keepsLock(site);
   }),
+  guide(
+    debian,
+    "active-active",
+    started("nginx"),
+    (site) =>
+      follow(site, guideText("active-active"), [...PLAIN_DISK, [
+        'deadtime = "3s"',
+        'deadtime = "15s"',
+      ]]),
+  ),
   guide(debian, "haproxy", started("haproxy"), async (site) => {
     await startWebServers(site);
     await follow(site, guideText("haproxy"));

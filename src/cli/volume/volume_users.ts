@@ -1,0 +1,91 @@
+/** Keeps the group that uses a shared volume stopped while a command works on the volume's device. */
+import { writtenName } from "../../config/ties/instances.ts";
+import { primaryGroupName, usersOf } from "../../config/ties/shared.ts";
+import type { Config } from "../../config/types.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import { isStoppedByOperator } from "../../status/health/survey.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { CommandError } from "../base/exit.ts";
+import { printError } from "../base/output.ts";
+
+/** How often the agent is asked, and for how long, in milliseconds. */
+const INTERVAL = 500;
+const PATIENCE = 300_000;
+/** On other nodes, a start that is about to fail looks like a running group for at most this long. */
+const FAILS_WITHIN = 15_000;
+
+/**
+ * Runs `work` while no node can attach the volume, and then starts what it has stopped. A group that
+ * has failed must be stopped too, because it could be retried in the middle of the work.
+ *
+ * @throws {CommandError} if the group is running on any node
+ */
+export async function withUsersStopped(
+  config: Config,
+  volume: string,
+  work: () => Promise<void>,
+): Promise<void> {
+  const users = await whenNotRunning(config, volume);
+  const tell = (type: string, group: string) =>
+    askAgent(config.paths.runtime, "POST", "/v1/command", { type, group });
+  const group = writtenName(users[0]?.name ?? primaryGroupName(volume));
+  const wanted = users.filter((each) => !isStoppedByOperator(each));
+  if (wanted.length > 0) {
+    printError(
+      `stopping group ${group}. If you interrupt this command, run "bascule start ${group}"`,
+    );
+  }
+  try {
+    await tell("stop", group);
+    await work();
+    if (users.some(hasFailed)) await tell("cleanup", group);
+  } finally {
+    await Promise.all(
+      wanted.map(({ name }) => tell("start", name).catch((error) => printError(error.message))),
+    );
+  }
+}
+
+function hasFailed({ failed = {} }: GroupStatus): boolean {
+  return Object.keys(failed).length > 0;
+}
+
+/** Waits until the volume has a Primary and every start that is in progress has failed. */
+async function whenNotRunning({ groups, paths }: Config, volume: string): Promise<GroupStatus[]> {
+  const names = usersOf(groups, volume).map(({ name }) => name);
+  const began = performance.now();
+  for (let idle = began, told = "";; await pause(INTERVAL)) {
+    const status = await askAgent(paths.runtime, "GET", "/v1/status") as StatusDocument;
+    const users = status.groups.filter(({ name }) => names.includes(name));
+    const running = users.find(({ state, owner, failed }) =>
+      state === "running" && !failed?.[owner ?? ""]
+    );
+    if (running === undefined) idle = performance.now();
+    else if (running.owner === status.node || performance.now() - idle > FAILS_WITHIN) {
+      throw new CommandError(
+        `nothing was done to volume ${volume}, because ${running.name} is running. Run ` +
+          `"bascule stop ${writtenName(running.name)}" first`,
+      );
+    }
+    const isAbsent = ({ candidates = [] }: GroupStatus) =>
+      !candidates.some(({ node }) =>
+        status.nodes.some(({ name, state }) => name === node && state === "online")
+      );
+    const pending = running ??
+      status.groups.find(({ name, owner }) =>
+        name === primaryGroupName(volume) && owner === null
+      ) ??
+      users.find((each) => !hasFailed(each) && !isStoppedByOperator(each) && !isAbsent(each));
+    if (pending === undefined) return users;
+    const reason = `${pending.name} is ${pending.state}${
+      pending.reason ? ` (${pending.reason})` : ""
+    }`;
+    if (performance.now() - began > PATIENCE) {
+      throw new CommandError(
+        `volume ${volume} did not become available within ${PATIENCE / 1000} s: ${reason}`,
+      );
+    }
+    if (reason !== told) printError(`waiting for volume ${volume}: ${told = reason}`);
+  }
+}

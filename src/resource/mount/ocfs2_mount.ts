@@ -1,0 +1,74 @@
+/** The `mount` resource for OCFS2 on a shared volume, which several nodes mount at once. */
+import type { O2cbConfig } from "../../config/ocfs2_types.ts";
+import type { MountResource } from "../../config/types.ts";
+import type { Health, ResourceContext, StopResult } from "../kind.ts";
+import { Lacking } from "../process/lacking.ts";
+import { within } from "../process/process_group.ts";
+import { MountKind } from "./mount.ts";
+import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
+
+/** How long a helper program may take, in milliseconds. */
+const PATIENCE = 20_000;
+
+/** An ordinary mount that configures o2cb first, and leaves no disk heartbeat running afterwards. */
+export class Ocfs2MountKind extends MountKind {
+  readonly #settings: O2cbConfig;
+  readonly #node: string;
+  readonly #volume: string;
+  readonly #device: () => string | null;
+
+  constructor(config: MountResource, settings: O2cbConfig, context: ResourceContext) {
+    // With this option the kernel refuses a file system that was made without cluster locks.
+    const options = ["heartbeat=local", config.options ?? []].flat().join(",");
+    super({ ...config, options, fsck: "never" }, context);
+    this.#settings = settings;
+    this.#node = context.node;
+    this.#volume = config.volume!;
+    this.#device = () => context.volumes(this.#volume).device?.()?.path ?? null;
+  }
+
+  override async start(signal: AbortSignal): Promise<void> {
+    await this.#stopHeartbeats();
+    await configureO2cb(this.#settings, this.#node, signal);
+    await super.start(signal);
+  }
+
+  override async ready(): Promise<void> {
+    await super.ready();
+    await within(PATIENCE, checkO2cb);
+    await checkO2cbFree(this.#settings, this.#node);
+    // A new mount would share the old heartbeat, which the other nodes cannot see.
+    const [old] = await heartbeatsOf(this.#volume, this.#device());
+    if (old === undefined) return;
+    throw new Lacking(
+      `an earlier mount of OCFS2 is still using ${old.device}. If that device is disconnected, ` +
+        `o2cb is about to reset ${this.#node}`,
+    );
+  }
+
+  override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    const result = await super.stop(signal, forced);
+    await this.#stopHeartbeats();
+    return result;
+  }
+
+  override async leftover(): Promise<Health> {
+    await this.#stopHeartbeats();
+    return await super.leftover();
+  }
+
+  #stopHeartbeats(): Promise<void> {
+    return within(PATIENCE, (signal) => stopHeartbeats(this.#volume, this.#device(), signal));
+  }
+}
+
+/** The findings of `check --host` for a mount of OCFS2. */
+export async function ocfs2Findings(): Promise<string[]> {
+  await within(PATIENCE, checkO2cb);
+  const isOff = async (name: string) =>
+    (await Deno.readTextFile(`/proc/sys/kernel/${name}`)).trim() === "0";
+  return !await isOff("panic") && !await isOff("panic_on_oops") ? [] : [
+    "a fatal error of OCFS2 would leave this machine hanging instead of rebooting it. Set " +
+    "kernel.panic = 30 and kernel.panic_on_oops = 1 in /etc/sysctl.d",
+  ];
+}
