@@ -86,7 +86,7 @@ Deno.test("import: each difference in behaviour is listed at the top", () => {
       `${units("s", "x")}clone all s meta globally-unique=true\norder o inf: all x`,
       /left out all: all started before x/,
     ],
-    [`${drbd}clone both d meta promotable=true promoted-max=2`, /two Primaries are not possible/],
+    [`${drbd}clone both d meta promotable=true promoted-max=2`, /one node is Primary/],
     [`${units("x")}location l x rule -inf: not_defined pingd`, /no ping targets; list them/],
     [`${units("x")}location l x rule 5: site eq north`, /"rsc_location l": only rules that/],
     [`${units("x")}location l x rule 5: date lt 2030`, /"rsc_location l": only rules that/],

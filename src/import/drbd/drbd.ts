@@ -8,11 +8,12 @@
 import { formatSize } from "../../config/syntax/units.ts";
 import { volumeSize } from "../result/answers.ts";
 import type { Draft, NodeDraft, VolumeDraft } from "../result/draft.ts";
+import { ONE_PRIMARY } from "../result/shared_volumes.ts";
 import { tomlText } from "../result/toml.ts";
 import { type Dialect, readBlocks } from "../tree/blocks.ts";
 import { effective, type Item, type SourceFile } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
-import { refuseValue, takeTruth } from "../tree/values.ts";
+import { refuseValue, takeTruth, truthOf } from "../tree/values.ts";
 import { connectionsOf, disksOf, type Host, hostsOf } from "./hosts.ts";
 import { REASONS } from "./reasons.ts";
 import { addHandlers } from "./handlers.ts";
@@ -156,6 +157,7 @@ class ResourceReader {
         const disk = disks.get(number)?.disk;
         return disk === undefined ? [] : [{ node, disk, addresses: endpoints[index]! }];
       }),
+      shared: allowsTwoPrimaries(options),
       settings: settingsOf(options),
     };
     draft.volumes.push(volume);
@@ -182,6 +184,13 @@ class ResourceReader {
       return shifted;
     }
   }
+}
+
+function allowsTwoPrimaries(options: readonly Item[]): boolean {
+  const option = effective(options, "allow-two-primaries");
+  if (option === undefined || option.args.length > 0 && !truthOf(option.value)) return false;
+  option.take(1).differs(ONE_PRIMARY);
+  return true;
 }
 
 function settingsOf(options: readonly Item[]): ReadonlyMap<string, string> {

@@ -72,8 +72,8 @@ export const REASONS = [
     "a volume is Primary only on the active node of its group",
   ),
   notCarried(
-    "allow-two-primaries|become-primary-on both",
-    "two Primaries are not possible, so cluster file systems and live migration do not work",
+    "become-primary-on both",
+    "to attach a shared volume on both nodes, put it in a group with everywhere = true",
   ),
   notCarried(
     "become-primary-on|auto-promote",

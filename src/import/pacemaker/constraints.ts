@@ -100,11 +100,19 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
   const rivals: Colocations["rivals"][number][] = [];
   const followers: Colocations["followers"][number][] = [];
   const isCloned = ({ top }: Primitive) => resources.clones.has(top);
+  const storing = new Set(
+    resources.primitives.filter((it) => resources.storage.volumeOf(it.element)).map(({ top }) =>
+      top
+    ),
+  );
   for (const constraint of constraints) {
     const sets = membersOf(constraint, [["rsc", "from"], ["with-rsc", "to"]], "role");
     const found = resolve(constraint, sets.flatMap(({ ids }) => ids), resources, 2);
     if (found === undefined) continue;
     const [first, ...others] = [...found.values()].map(({ primitives }) => primitives[0]!);
+    const members = [first!, ...others];
+    // A cloned service joins the group of its file system, so that it stops before the unmount.
+    const isStack = members.every(isCloned) && members.some(({ top }) => storing.has(top));
     const [set] = constraint.all("resource_set");
     const score = takeScore(constraint.attribute("score") ?? set?.attribute("score"));
     if ((takeAttribute(constraint, "node-attribute") ?? "#uname") !== "#uname") {
@@ -113,19 +121,18 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
       constraint.lose("a group runs where its volumes are Primary, never with a Secondary");
     } else if (sets.length === 1 && !sets[0]!.isSequential) {
       constraint.lose("a single set that is not sequential did not colocate its members either");
-    } else if (score >= INFINITY && set === undefined && isCloned(others[0]!)) {
+    } else if (score >= INFINITY && set === undefined && isCloned(others[0]!) && !isStack) {
       followers.push({ constraint, follower: first!, clone: others[0]! });
     } else if (score >= INFINITY) {
-      const members = [first!, ...others];
       // A clone that had to run with a single resource had only one running instance.
-      const joined = members.filter((each) => set === undefined || !isCloned(each));
+      const joined = members.filter((each) => set === undefined || isStack || !isCloned(each));
       for (const other of joined) {
         if (leaderOf(other) !== leaderOf(joined[0]!)) {
           leaders.set(leaderOf(other), leaderOf(joined[0]!));
         }
       }
       if (joined.length < members.length) constraint.differs(WITH_CLONE);
-    } else if ([first!, ...others].some(isCloned)) {
+    } else if (members.some(isCloned)) {
       constraint.lose(WITH_CLONE);
     } else if (score <= -INFINITY && set === undefined) {
       rivals.push({ constraint, yielding: first!, other: others[0]! });

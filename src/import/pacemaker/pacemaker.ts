@@ -9,6 +9,7 @@
 import { readFencing } from "./stonith.ts";
 import { NEEDS_PACEMAKER } from "../heartbeat/ha_cf.ts";
 import { type Draft, type GroupDraft, plainName } from "../result/draft.ts";
+import { addVolume } from "../result/services.ts";
 import { tomlDuration } from "../result/toml.ts";
 import type { Item } from "../tree/item.ts";
 import { takeDuration, truthOf } from "../tree/values.ts";
@@ -112,6 +113,11 @@ function addGroups(
     const sorted = part.toSorted((a, b) => rankOf(a) - rankOf(b));
     for (const primitive of inStartOrder(sorted, edgesTo)) {
       groupOf.set(primitive, group);
+      const volume = resources.storage.volumeOf(primitive.element);
+      if (volume !== undefined) {
+        volume.shared = true;
+        addVolume(group, volume);
+      }
       if (addPrimitive(primitive, group, defaults, draft)) unmonitored.push(primitive.id);
     }
   }

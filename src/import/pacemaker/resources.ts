@@ -1,11 +1,13 @@
 /** Reads the tree of resources: primitives, groups, clones, bundles and templates. */
 
-import type { Draft } from "../result/draft.ts";
+import type { Draft, VolumeDraft } from "../result/draft.ts";
 import { addPing } from "../result/services.ts";
+import { ONE_PRIMARY } from "../result/shared_volumes.ts";
 import { type Item, OVERRIDDEN } from "../tree/item.ts";
 import { hyphenated } from "../tree/reasons.ts";
 import { takeDuration, takeInteger, truthOf } from "../tree/values.ts";
 import { enter, type Pairs, pairsOf, takeAttribute } from "./cib.ts";
+import { ClusterStorage } from "./cluster_storage.ts";
 
 /** A primitive or a bundle that becomes a resource. */
 export interface Primitive {
@@ -48,9 +50,12 @@ export class Resources {
   readonly clones = new Map<Item, Item | undefined>();
   /** The node attributes that ping resources set. */
   readonly pingAttributes = new Set(["pingd"]);
+  readonly storage: ClusterStorage;
   readonly #templates: ReadonlyMap<string, Item>;
 
   constructor(elements: readonly Item[], defaults: Pairs, readonly draft: Draft) {
+    const cloned = elements.filter(({ name }) => name === "clone").flatMap(leavesOf);
+    this.storage = new ClusterStorage(cloned, draft);
     const templates = elements.filter(({ name }) => name === "template");
     this.#templates = new Map(templates.map((template) => [template.value, template]));
     for (const template of templates) template.dismissAll("no imported resource uses the template");
@@ -65,11 +70,21 @@ export class Resources {
     if (this.references.has(id) && this.references.get(id)!.unneeded === undefined) {
       element.refuse(`two resources have the ID ${JSON.stringify(id)}`);
     }
-    const reference = element.name === "primitive" || element.name === "bundle"
-      ? this.#readPrimitive(element.take(1), top, inherited)
-      : this.#readContainer(element.take(1), top, inherited);
+    const reference = this.#dismissLayer(element) ??
+      (element.name === "primitive" || element.name === "bundle"
+        ? this.#readPrimitive(element.take(1), top, inherited)
+        : this.#readContainer(element.take(1), top, inherited));
     this.references.set(id, reference);
     return reference.primitives;
+  }
+
+  /** Dismisses an element that contains only layers below OCFS2. */
+  #dismissLayer(element: Item): Reference | undefined {
+    const reasons = leavesOf(element).map((leaf) => this.storage.whyUnneeded(leaf));
+    const [unneeded] = reasons;
+    if (unneeded === undefined || reasons.includes(undefined)) return undefined;
+    element.dismissAll(unneeded);
+    return this.#skip(element, { primitives: [], unneeded });
   }
 
   #readContainer(element: Item, top: Item, inherited: Pairs): Reference {
@@ -80,7 +95,10 @@ export class Resources {
       const types = leaves.map((leaf) => this.#agentOf(leaf).type);
       const isFencing = leaves.every((leaf) => this.#agentOf(leaf).kind === "stonith");
       const isBuiltIn = isFencing || types.every((type) => type === "drbd" || isPing(type));
-      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, types.join(", "));
+      const others = types.filter((_, at) =>
+        !this.storage.volumeOf(leaves[at]!) && !this.storage.whyUnneeded(leaves[at]!)
+      );
+      const obstacle = isBuiltIn ? undefined : whyNoClone(element, own, others.join(", "));
       if (obstacle !== undefined) {
         element.lose(obstacle);
         // A group of cloned resources can contain the ping resource.
@@ -89,7 +107,7 @@ export class Resources {
         }
         return this.#skip(element);
       }
-      if (isBuiltIn) readCloneOptions(own);
+      if (isBuiltIn) readCloneOptions(own, leaves.flatMap((it) => this.storage.promotedBy(it)));
       else this.#readClone(element, own);
     }
     const meta = new Map([...inherited, ...own]);
@@ -111,11 +129,11 @@ export class Resources {
   }
 
   /** Lets constraints refer to the contents of an element that is not carried over. */
-  #skip(element: Item): Reference {
+  #skip(element: Item, reference: Reference = { primitives: [] }): Reference {
     for (const member of element.children.filter(isResource)) {
-      this.references.set(member.value, this.#skip(member));
+      this.references.set(member.value, this.#skip(member, reference));
     }
-    return { primitives: [] };
+    return reference;
   }
 
   #sourcesOf(element: Item): readonly Item[] {
@@ -238,10 +256,11 @@ function isPing(type: string): boolean {
 }
 
 /** The options of a clone of DRBD or of ping, both of which are built in. */
-function readCloneOptions(meta: Pairs): void {
+function readCloneOptions(meta: Pairs, volumes: readonly VolumeDraft[]): void {
   for (const [name, pair] of meta) {
     if (/^(master|promoted)-max$/.test(name) && takeInteger(pair) > 1) {
-      pair.lose("two Primaries are not possible, so cluster file systems do not work");
+      for (const volume of volumes) volume.shared = true;
+      pair.differs(ONE_PRIMARY);
     } else if (
       /^(promotable|notify|interleave|ordered|(clone|master|promoted)-(node-)?max)$/.test(name)
     ) {
@@ -257,8 +276,9 @@ function whyNoClone(element: Item, meta: Pairs, types: string): string | undefin
       "a volume and run a single instance in the group that has its virtual IP address; never " +
       "start it on both nodes"
     : /Filesystem|IPaddr|IPv6addr|controld|dlm|o2cb|LVM|lvmlockd|clvm|drbd/.test(types)
-    ? `this clone of ${types} shares storage or an address between nodes, which bascule does not ` +
-      "support. Do not start it at boot; use a single instance in a group instead"
+    ? `this clone of ${types} shares storage or an address between nodes, which bascule supports ` +
+      "only for OCFS2 directly on an imported DRBD resource. Do not start it at boot; use a " +
+      "single instance in a group instead"
     : truthOf(meta.get("globally-unique")?.value) || perNode !== "1"
     ? `the instances of this clone of ${types} differ from each other; write one group for each`
     : undefined;

@@ -77,6 +77,8 @@ export interface VolumeDraft {
   /** Such as `/dev/nbd0`. */
   readonly device: string;
   size: number | undefined;
+  /** Whether several nodes can use it at once. */
+  shared: boolean;
   readonly replicas: readonly ReplicaDraft[];
   /** Further keys and their values in TOML. */
   readonly settings: ReadonlyMap<string, string>;

@@ -3,6 +3,7 @@
 import { assignDevices, chooseFencing } from "./fencing.ts";
 import type { Draft } from "./draft.ts";
 import { findLinks } from "./links.ts";
+import { finishSharedVolumes } from "./shared_volumes.ts";
 
 /** A missing value that the user can supply. */
 export type Gap =
@@ -30,6 +31,7 @@ export function finish(draft: Draft): readonly Gap[] {
   checkGroups(draft);
   assignDevices(draft);
   chooseFencing(draft);
+  finishSharedVolumes(draft);
   for (const [index, { replicas }] of draft.volumes.entries()) {
     for (const { node: { links: [link] }, addresses } of replicas) {
       if (addresses.length > 0 || link === undefined) continue;

@@ -26,12 +26,15 @@ export function addVolumes({ draft, group, source }: Target, resource: string): 
         "the DRBD configuration as well",
     );
   }
-  for (const volume of volumes) {
-    if (group.volumes.has(volume)) continue;
-    group.volumes.add(volume);
-    group.lastVolume = volume;
-    group.resources.push({ toml: tomlText(`volume:${volume.name}`) });
-  }
+  for (const volume of volumes) addVolume(group, volume);
+}
+
+/** Adds a volume unless the group already has it. */
+export function addVolume(group: GroupDraft, volume: VolumeDraft): void {
+  if (group.volumes.has(volume)) return;
+  group.volumes.add(volume);
+  group.lastVolume = volume;
+  group.resources.push({ toml: tomlText(`volume:${volume.name}`) });
 }
 
 /** The text with the devices of the volumes in place of DRBD's devices. */
@@ -137,8 +140,11 @@ export function addMount(target: Target, { device, path, type, options }: Mount)
   const volume = draft.devices.get(device);
   const isLast = volume !== undefined && volume === group.lastVolume;
   warnOfDevice(target, device, volume);
-  if (/^(gfs2?|ocfs2)$/.test(type ?? "")) {
-    source.differs(`${type} needs a lock manager, which bascule does not provide`);
+  if (/^(gfs2?|ocfs2)$/.test(type ?? "") && !group.everywhere) {
+    source.differs(
+      `${type} needs a lock manager, which bascule provides only for OCFS2 on a shared volume in ` +
+        "a group with everywhere = true",
+    );
   }
   const given = words?.join(",");
   // These types are detected from the device.

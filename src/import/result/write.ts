@@ -4,6 +4,7 @@ import { formatSize } from "../../config/syntax/units.ts";
 import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
+import { ocfs2Lines } from "./shared_volumes.ts";
 import { tomlArray, tomlDuration, tomlKey, tomlTable, tomlText } from "./toml.ts";
 
 const WIDTH = 100;
@@ -44,6 +45,7 @@ export function writeConfiguration(
     ...nodes.flatMap((node) => nodeLines(node, cluster.fence)),
     ...nodes.length >= 3 || cluster.quorum !== "majority" ? [] : witnessLines(nodes[0]),
     ...volumes.flatMap(volumeLines),
+    ...ocfs2Lines(draft),
     ...checkLines(draft),
     ...groups.filter(isWritten).flatMap((group) => groupLines(group, draft)),
     ...draft.hooks.size === 0 ? [] : ["", "[hooks]"],
@@ -156,6 +158,7 @@ function volumeLines(volume: VolumeDraft): string[] {
     `[volumes.${tomlKey(name)}]`,
     size === undefined ? `# size = "…B"` : `size = ${tomlText(formatSize(size))}`,
     `device = ${tomlText(device)}`,
+    ...volume.shared ? ["shared = true"] : [],
     ...[...settings].map(([key, value]) => `${key} = ${value}`),
     `[volumes.${tomlKey(name)}.replicas]`,
     ...replicas.map(({ node, disk, addresses }) =>
@@ -182,8 +185,10 @@ function checkLines({ checks, groups }: Draft): string[] {
 
 function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
   const { name, prefer, failback = cluster.failback, settings, resources } = group;
-  const able = nodes.filter((node) => group.canRunOn(node));
-  const allowed = able.filter((node) => !group.banned.has(node));
+  // A shared volume does not confine its group to the nodes with replicas, as DRBD did.
+  const isFree = [...group.volumes].every(({ shared }) => shared);
+  const able = nodes.filter((node) => isFree ? !node.witness : group.canRunOn(node));
+  const allowed = able.filter((node) => group.canRunOn(node) && !group.banned.has(node));
   const checks = [...group.checks].map(([check, weight]) =>
     weight === "required"
       ? tomlText(check)
