@@ -105,6 +105,10 @@ const TABLE = {
       "replica is up to date.",
   ),
   "volume-frozen": critical("I/O on a volume is suspended, so its clients are waiting."),
+  "attachment-unresponsive": critical(
+    "A node that has attached a shared volume is not responding, so I/O waits on all nodes.",
+  ),
+  "attachment-disconnected": critical("A node cannot reach the Primary of a shared volume."),
   "volume-cannot-grow": warning("A volume cannot grow to its configured size."),
   "replication-down": warning("The replicas of a volume cannot connect although both are online."),
   "replication-stopped": warning(

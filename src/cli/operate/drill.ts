@@ -17,7 +17,7 @@ import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./by_hand.ts";
 import { defineCommand } from "../base/command.ts";
-import { objections, type Route, routeOf, unsettled } from "./drill_checks.ts";
+import { objections, restartedUsers, type Route, routeOf, unsettled } from "./drill_checks.ts";
 import { AgentWatch, ClientWatch, type Probe, probeOf } from "./drill_watch.ts";
 import { newestEntries } from "../inspect/events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -25,6 +25,8 @@ import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { groupsMeant } from "../../config/ties/instances.ts";
+import { isPrimaryGroup } from "../../config/ties/shared.ts";
+import { primaryGroups } from "../../status/health/survey.ts";
 
 /** All has to be well again so long after a move was answered, in milliseconds. */
 const PATIENCE = 120_000;
@@ -45,7 +47,9 @@ export const drillCommand = defineCommand(
       if a node, a link or a volume is degraded.`,
   },
   object({
-    group: argument(groupName, { description: message`The group to move.` }),
+    group: argument(groupName, {
+      description: message`The group to move, or @VOLUME for the Primary of a shared volume.`,
+    }),
     probe: optional(option("--probe", string({ metavar: "URL" }), {
       description:
         message`Measure client downtime by probing this address every 10 ms: tcp://ADDRESS:PORT, or an HTTP or HTTPS URL.`,
@@ -70,7 +74,9 @@ export async function runDrill(
   const path = [route.home, ...route.stops].join(" → ");
   printLine(`${options.group} will move ${path} (${count(route.stops.length, "move")}).`);
   printLine(
-    "During each move, the group is unavailable while it stops on one node and starts on the next.",
+    isPrimaryGroup(options.group)
+      ? "During each move, I/O on the volume pauses. The groups that use it keep running."
+      : "During each move, the group is unavailable while it stops on one node and starts on the next.",
   );
   const others = before.ties?.placed.filter((name) => name !== options.group) ?? [];
   if (others.length > 0) {
@@ -116,11 +122,16 @@ class Drill {
 
   /** The group as it is. */
   async group(): Promise<GroupStatus> {
-    const { groups } = await this.#status();
+    const document = await this.#status();
+    const { groups } = document;
     const [group] = groupsMeant(groups, this.#name);
     if (group?.instanceOf !== undefined) {
       const text = `group ${group.instanceOf} has everywhere = true, so a drill cannot move it`;
-      throw new CommandError(text, EXIT.usage);
+      const [primary] = primaryGroups(document, group);
+      const hint = primary
+        ? `. To move the Primary of its volume, run "bascule drill ${primary.name}"`
+        : "";
+      throw new CommandError(text + hint, EXIT.usage);
     }
     if (group !== undefined) return group;
     const names = groups.map(({ name }) => name).join(", ");
@@ -182,6 +193,7 @@ class Drill {
   async #move(from: string, to: string): Promise<string | null> {
     printLine(`${from} → ${to} …`);
     const { last } = await newestEntries(this.#directory, 0, () => false, 1);
+    const before = await this.#status();
     const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
     const client = this.#probe && new ClientWatch(this.#probe);
     let problem: string | null = null;
@@ -197,6 +209,11 @@ class Drill {
     const unanswered = await client?.stop() ?? null;
     const slowest = await this.#slowest(last).catch(() => "-");
     this.#moves.push({ from, to, stood, unanswered, slowest });
+    // The clients of a shared volume may not notice the move at all.
+    if (problem === null && isPrimaryGroup(this.#name)) {
+      const [user] = restartedUsers(before, await this.#status(), this.#name);
+      return user ? `${user} was interrupted by the move. Run "bascule explain ${user}"` : null;
+    }
     if (problem === null && unanswered !== null && unanswered < NO_GAP && client?.missed === 0) {
       this.#asksOthers = true;
     }

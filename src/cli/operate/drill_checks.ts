@@ -6,7 +6,7 @@
  */
 
 import { isConstraint } from "../../status/health/forecast.ts";
-import { isStoppedByOperator } from "../../status/health/survey.ts";
+import { attachingGroups, isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
 
 /** Where a drill takes a group, in order; the last one is where it was. */
@@ -93,13 +93,17 @@ function groupObjections(
 
 /** The volumes of a group, as the node that answers sees them. */
 function volumesOf({ volumes }: StatusDocument, { resources }: GroupStatus): VolumeStatus[] {
-  return volumes.filter(({ name }) => resources.some(({ id }) => id === `volume:${name}`));
+  return volumes.filter(({ name }) =>
+    resources.some(({ id }) => id === `volume:${name}` || id === `attachment:${name}`)
+  );
 }
 
 function volumeObjections(
-  { name, role, disk, connection, peers, upToDate }: VolumeStatus,
+  { name, role, disk, connection, peers, upToDate, shared }: VolumeStatus,
   node: string,
 ): string[] {
+  const waiting = shared?.attachments.find(({ state }) => state !== "attached");
+  if (waiting) return [`the attachment of volume ${name} on ${waiting.node} is ${waiting.state}`];
   // A witness has no replica of its own and names all others as peers.
   const own = role === "Unknown" ? 0 : 1;
   if (own > 0 && connection !== "Connected") return [`volume ${name} is ${connection}`];
@@ -130,4 +134,16 @@ export function unsettled(document: StatusDocument, name: string, node: string):
     ...[group, ...companions].flatMap((each) => volumesOf(document, each))
       .flatMap((volume) => volumeObjections(volume, document.node)),
   ];
+}
+
+/** The groups that should have kept running while the Primary of their shared volume moved, but did not. */
+export function restartedUsers(
+  before: StatusDocument,
+  after: StatusDocument,
+  name: string,
+): string[] {
+  return attachingGroups(before, { name }).filter(({ name, state, epoch }) =>
+    state === "running" &&
+    !after.groups.some((now) => now.name === name && now.state === state && now.epoch === epoch)
+  ).map((group) => group.name);
 }

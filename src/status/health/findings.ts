@@ -32,6 +32,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...(watchdog?.state === "failed" && !watchdog.required
       ? [found("watchdog-failed", "", watchdog.problem ?? "")]
       : []),
+    ...volumes.flatMap((volume) => attachmentFindings(volume, document.node)),
     ...fenceFindings(document),
     ...linkFindings(document),
     ...configFindings(document),
@@ -87,6 +88,13 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     }
   }
   return findings;
+}
+
+function attachmentFindings({ name, shared }: VolumeStatus, self: string): Finding[] {
+  return (shared?.attachments ?? []).flatMap(({ node, state }) => {
+    if (state === "unresponsive") return [found("attachment-unresponsive", name, node)];
+    return node === self && state === "connecting" ? [found("attachment-disconnected", name)] : [];
+  });
 }
 
 function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {

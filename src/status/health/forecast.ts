@@ -7,7 +7,7 @@
  */
 import { place } from "../../config/ties/placement.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
-import type { Survey } from "./survey.ts";
+import { primaryGroups, type Survey } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
 
 /** Whether an objection only depends on where other groups run, and so changes when they move. */
@@ -39,9 +39,10 @@ export function forecastOf(survey: Survey): Readiness[] {
 /** Returns every part that works now and could affect the group. */
 export function failuresOf(survey: Survey, group: GroupStatus): SingleFailure[] {
   const { online } = survey;
+  const holders = [group, ...primaryGroups(survey.document, group)];
   return [
     ...online.map(({ name: node }) => ({ kind: "node", node } as const)),
-    ...survey.volumesOf(group).flatMap((volume) =>
+    ...holders.flatMap((each) => survey.volumesOf(each)).flatMap((volume) =>
       survey.replicasOf(volume).filter((node) => survey.isOnline(node))
         .map((node) => ({ kind: "disk", node, name: volume.name } as const))
     ),
@@ -68,6 +69,7 @@ class Aftermath {
 
   /** Whether the group would be serving again without an administrator. */
   serves(group: GroupStatus): boolean {
+    if (this.#lostVolume(group) !== undefined) return false;
     if (group.instanceOf !== undefined) {
       return this.#survey.servingInstances(group).some((each) => this.#stays(each));
     }
@@ -89,12 +91,20 @@ class Aftermath {
 
   /** Explains why no other node would take over a group. */
   reason(group: GroupStatus): string {
+    const lost = this.#lostVolume(group);
+    if (lost !== undefined) return `volume ${lost} would have no Primary`;
     if (group.instanceOf !== undefined) return "no other instance would keep running";
     if (this.#survey.document.maintenance) return "the cluster is in maintenance mode";
     const others = (group.candidates ?? []).filter(({ node }) => node !== group.owner);
     if (others.length === 0) return "no other node is configured to run it";
     return others.map((each) => `${each.node} ${this.#objection(group, each) ?? each.against}`)
       .join("; ");
+  }
+
+  /** A shared volume of the group that no node would serve. */
+  #lostVolume(group: GroupStatus): string | undefined {
+    const lost = primaryGroups(this.#survey.document, group).find((each) => !this.serves(each));
+    return lost && this.#survey.volumesOf(lost)[0]?.name;
   }
 
   /** Whether the active node would keep the group. */

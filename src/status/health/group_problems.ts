@@ -2,7 +2,7 @@
 import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, listed, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
-import { isStoppedByOperator, type Survey } from "./survey.ts";
+import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 
 /** The decisions after which a group starts without an administrator. */
@@ -59,7 +59,12 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
   const { name, owner, state, reason, why, failed = {} } = group;
   const { node, starting } = survey.document;
   const where = owner === null ? "" : ` on ${owner}`;
-  const down = { consequence: `Clients of ${name} are not served`, stops: [name] };
+  const users = attachingGroups(survey.document, group).filter((each) => survey.isServing(each))
+    .map((each) => each.name);
+  const consequence = users.length > 0
+    ? `I/O of ${listed(users)} is waiting`
+    : `Clients of ${name} are not served`;
+  const down = { consequence, stops: [name, ...users] };
   if (isStoppedByOperator(group)) {
     return problem("group-stopped", "group", name, {
       summary: `Group ${name} was stopped by an administrator`,

@@ -1,6 +1,7 @@
 /** Answers the questions about a status document that several kinds of problems have in common. */
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
+import { isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
 import { findingsOf, MOST_SENT } from "./findings.ts";
 
 /** A finding together with the node that reports it. */
@@ -164,4 +165,23 @@ export function replicaNodes({ role, peers }: VolumeStatus, node: string): strin
 /** Whether a node is the active node of a group. Instances do not count, because they never move. */
 export function isActiveNode(groups: readonly GroupStatus[], node: string): boolean {
   return groups.some(({ owner, instanceOf }) => owner === node && instanceOf === undefined);
+}
+
+/** Returns the groups that have the Primaries of the shared volumes that a group attaches. */
+export function primaryGroups({ groups }: StatusDocument, group: GroupStatus): GroupStatus[] {
+  return primaryNames(group).flatMap((wanted) => groups.find(({ name }) => name === wanted) ?? []);
+}
+
+/** For the group of a shared volume's Primary, returns the groups that attach that volume. */
+export function attachingGroups(
+  { groups }: StatusDocument,
+  { name }: Pick<GroupStatus, "name">,
+): GroupStatus[] {
+  return isPrimaryGroup(name) ? groups.filter((group) => primaryNames(group).includes(name)) : [];
+}
+
+function primaryNames({ resources }: GroupStatus): string[] {
+  const prefix = "attachment:";
+  return resources.filter(({ id }) => id.startsWith(prefix))
+    .map(({ id }) => primaryGroupName(id.slice(prefix.length)));
 }

@@ -1,5 +1,6 @@
 /** The problems of a volume: its disks, its replication, split brain and redundancy. */
 import type { VolumeStatus } from "../types.ts";
+import { attachmentProblems } from "./attachment_problems.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { DISCARDED } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
@@ -20,6 +21,7 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...(causes.length > 0 ? [] : replication(survey, volume)),
     ...survey.reports("disk-file-lost", name).map((each) => fileLost(survey, volume, each)),
     ...suspensions(survey, volume),
+    ...attachmentProblems(survey, volume),
     ...backupProblems(survey, volume),
     ...snapshotProblems(survey, volume),
     ...survey.reports("replication-mtu", name).slice(0, 1).map(({ node, detail }) =>

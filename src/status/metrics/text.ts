@@ -6,6 +6,7 @@
  * @module
  */
 import type { StatusDocument } from "../types.ts";
+import { ATTACHMENT_METRICS } from "./attachments.ts";
 import { CLUSTER_METRICS } from "./cluster.ts";
 import { GROUP_METRICS } from "./groups.ts";
 import { HEALTH_METRICS } from "./health.ts";
@@ -24,6 +25,7 @@ export const METRICS: Metrics = {
   ...CLUSTER_METRICS,
   ...GROUP_METRICS,
   ...VOLUME_METRICS,
+  ...ATTACHMENT_METRICS,
   ...SNAPSHOT_METRICS,
 };
 

@@ -22,6 +22,7 @@ export const nodeReport = object({
     outOfSyncBytes: count,
     walk: optional(object({ doneBytes: count, totalBytes: count, bytesPerSecond: count }, "drop")),
     protection: optional(protectionShape),
+    attachments: optional(list(object({ node: name, state: name }, "drop"))),
     io: optional(object({ read: counters, write: counters }, "drop")),
   }, "drop")),
   groups: list(object({ name, states: list(name) }, "drop")),
@@ -44,7 +45,7 @@ export function reportOf({ groups, volumes }: StatusDocument, at: number): NodeR
 }
 
 function replicaReport(volume: VolumeStatus): ReplicaReport {
-  const { name, role, disk, connection, frozen = false, peers, io } = volume;
+  const { name, role, disk, connection, frozen = false, peers, io, shared } = volume;
   const walk = peers.map(({ resync, verify }) => resync ?? verify).find(Boolean);
   const protection = protectionOf(volume);
   return {
@@ -62,6 +63,7 @@ function replicaReport(volume: VolumeStatus): ReplicaReport {
       },
     }),
     ...(protection && { protection }),
+    ...(shared && { attachments: shared.attachments.map(({ node, state }) => ({ node, state })) }),
     ...(io && { io: { read: countersOf(io.read), write: countersOf(io.write) } }),
   };
 }

@@ -97,8 +97,10 @@ export function resourcesOn(
 
 /** The colour for the state of a node, a group or a resource. */
 export function toneOf(state: string): Tone {
-  if (["online", "running"].includes(state)) return "good";
-  if (["offline", "failed", "unclean", "frozen", "suspended"].includes(state)) return "error";
+  if (["online", "running", "attached"].includes(state)) return "good";
+  if (["offline", "failed", "unclean", "frozen", "suspended", "unresponsive"].includes(state)) {
+    return "error";
+  }
   return state === "stopped" ? "plain" : "warning";
 }
 

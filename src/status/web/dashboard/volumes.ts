@@ -2,7 +2,7 @@
 import { formatBytes, formatDuration } from "../../amounts.ts";
 import { protectionLines } from "../../protection.ts";
 import { type Element, element } from "../tree.ts";
-import { type Dashboard, replicaOn, type Replication } from "./model.ts";
+import { type Dashboard, replicaOn, type Replication, toneOf } from "./model.ts";
 import { badge, quiet } from "./parts.ts";
 
 /** Describes one volume. */
@@ -31,12 +31,26 @@ export function volumeItem(dashboard: Dashboard, replication: Replication): Elem
       badge(state, tone),
     ),
     ...replicas.map((text) => quiet(text)),
+    ...attachments(dashboard, replication),
     ...nodes.flatMap((node) =>
       protectionLines(replicaOn(dashboard, node, name)?.protection, dashboard.now).map((line) =>
         quiet(`${node}: ${line}`)
       )
     ),
     walk && progress(walk),
+  );
+}
+
+/** The Primary knows all attachments. Without it, each node reports its own. */
+function attachments(dashboard: Dashboard, { volume, nodes, primary }: Replication): Element[] {
+  const reported = [...nodes, primary ?? ""].flatMap((node) =>
+    replicaOn(dashboard, node, volume.name)?.attachments ?? []
+  );
+  const states = new Map(
+    [...volume.shared?.attachments ?? [], ...reported].map(({ node, state }) => [node, state]),
+  );
+  return [...states].sort().map(([node, state]) =>
+    quiet(`Attachment on ${node} `, badge(state, toneOf(state)))
   );
 }
 
