@@ -67,6 +67,7 @@ import { createReplica } from "./hardware/replica.ts";
 import { Fences } from "./machine/fences.ts";
 import { Machine } from "./machine/machine.ts";
 import { type Trace, World } from "./world.ts";
+import { SharedClient } from "./shared_client.ts";
 
 /** How a run ended. */
 export interface Outcome {
@@ -194,15 +195,16 @@ interface VolumeClients {
   readonly name: string;
   /** More when the volume has grown. */
   readonly blocks: readonly number[];
-  readonly clients: readonly Client[];
+  readonly clients: readonly (Client | SharedClient)[];
 }
 
 /** Clients of every volume that a group serves. */
 export function buildClients(world: World): VolumeClients[] {
   const { config, options } = world;
-  return config.volumes.map(({ name, size }) => {
+  return config.volumes.map(({ name, size, shared }) => {
     const chance = Chance.named(options.seed, `clients of ${name}`);
     const blocks = hotBlocks(options.hotBlocks, size, chance);
+    if (shared) return { name, blocks, clients: [new SharedClient(world, chance, name, blocks)] };
     const clients = Array.from(
       { length: options.clients },
       (_, i) => new Client(world, chance.fork(), `c${i + 1}`, name, blocks),
@@ -311,7 +313,7 @@ function waitUntilWell(world: World, limit: number, what: () => string | null): 
 }
 
 /** The last word of every block. */
-function readAll(world: World, client: Client, blocks: readonly number[]): void {
+function readAll(world: World, client: Client | SharedClient, blocks: readonly number[]): void {
   const { schedule, options } = world;
   for (const block of blocks) {
     let state: boolean | null = null;

@@ -21,6 +21,7 @@ import type { Network } from "./hardware/network.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
 import type { Fences } from "./machine/fences.ts";
 import type { Machine } from "./machine/machine.ts";
+import { SharingWatch } from "./checks/sharing_watch.ts";
 
 /** What shows where somebody forgot to say what was meant. */
 const MEANINGLESS = /\bundefined\b|\bNaN\b|\[object /;
@@ -59,6 +60,7 @@ export class World {
     this.order,
   );
   readonly replicas: ReplicaWatch;
+  readonly sharing: SharingWatch = new SharingWatch(this);
   readonly pair: PairWatch = new PairWatch(this);
   fences!: Fences;
   /** What is still promised where two may serve; null: everything is. */
@@ -88,7 +90,7 @@ export class World {
     this.variants = variantsOf(config, options);
     this.file = this.variants[0]!;
     this.groupNames = new Set(config.groups.map(({ name }) => name));
-    this.replicas = new ReplicaWatch(this, this.bearers);
+    this.replicas = new ReplicaWatch(this, this.bearers, this.sharing);
     const named = new Map(
       this.variants.flatMap(({ nodes }) => nodes).map((node) => [node.name, node]),
     );

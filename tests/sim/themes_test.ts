@@ -19,6 +19,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   volumes: ["shrink"],
   checks: ["check-required", "check-score"],
   instances: ["instance-waits"],
+  shared: ["attached", "evicted", "attachment-awaited"],
 };
 
 for (const theme of THEMES) {

@@ -12,10 +12,14 @@ import type { Machine } from "../machine/machine.ts";
 import { clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
 import type { Judged } from "./survivors.ts";
+import type { SharingWatch } from "./sharing_watch.ts";
+import { attachedVolumes, primaryGroupName } from "../../config/ties/shared.ts";
+import { ownerOf } from "./health.ts";
 
 /** A world whose liveness is judged. */
 export interface Watched extends Judged {
   readonly pair: PairWatch;
+  readonly sharing: SharingWatch;
   /** The nodes whose services or disks have had a fault. */
   readonly harmed: ReadonlySet<string>;
 }
@@ -104,7 +108,18 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   // In maintenance nothing is started, but what runs must go on.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
   if (cluster.maintenance && (own.part !== null || own.heldFailure !== null)) return false;
+  if (!attachedVolumes(group).every((volume) => canAttach(world, machine, volume))) return false;
   const volumes = volumesOf(group);
   return volumes.length === Object.keys(record.volumes).length &&
     volumes.every((name) => isGoodReplica(machine, name, record.volumes[name]?.upToDate ?? []));
+}
+
+/** Whether a machine reaches a Primary that has a disk, and the quorum to admit and evict (V7). */
+function canAttach(world: Watched, machine: Machine, volume: string): boolean {
+  const { network } = world;
+  const primary = ownerOf(world, primaryGroupName(volume));
+  const path = network.replicationPath(volume);
+  return primary !== null && canDecide(world, primary) &&
+    primary.agent!.volumes.get(volume)!.plane?.state.disk !== "Diskless" &&
+    network.isOpen(machine, primary, path, true) && network.isOpen(primary, machine, path, true);
 }

@@ -10,6 +10,7 @@ import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
 import { ableToRun, mustLeave, type Watched } from "./duty.ts";
 import { isRetired, ownerOf } from "./health.ts";
+import { attachedVolumes, isPrimaryGroup } from "../../config/ties/shared.ts";
 
 /** Deadtimes that a group may be down while it could run: `initdead`, a fence and timeouts add up. */
 const PATIENCE = 25;
@@ -135,6 +136,11 @@ class GroupWatch {
     const { name } = this.#group;
     const owner = ownerOf(world, name);
     if (owner === null) return `no node runs ${name}`;
+    if (isPrimaryGroup(name)) return null;
+    const paused = attachedVolumes(this.#group).find((volume) =>
+      world.sharing.lastAnswer(owner.name, volume) < world.now - 3 * world.options.deadtime
+    );
+    if (paused !== undefined) return `${name} on ${owner.name} gets no answer from ${paused} (V7)`;
     const stuck = volumesOf(this.#group).find((volume) => {
       const { disk } = owner.agent!.volumes.get(volume)?.plane?.state ?? {};
       // A Primary without a disk waits for its peer while it does not hear it.

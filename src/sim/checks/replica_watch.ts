@@ -9,11 +9,13 @@ import { DivergenceWatch } from "./divergence_watch.ts";
 import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
 import type { Judged } from "./survivors.ts";
+import type { SharingWatch } from "./sharing_watch.ts";
 
 /** One for a world. */
 export class ReplicaWatch implements ReplicaObserver {
   readonly #world: Judged;
   readonly #bearers: Bearers;
+  readonly #sharing: SharingWatch;
   readonly #lineages = new LineageWatch();
   /** Null where it would be wrong: protocol A may lose writes, and copied disks bypass replication. */
   readonly #divergence: DivergenceWatch | null;
@@ -22,7 +24,8 @@ export class ReplicaWatch implements ReplicaObserver {
   /** An operation of some disk failed: what cannot be read counts as different. */
   #diskFailed = false;
 
-  constructor(world: Judged, bearers: Bearers) {
+  constructor(world: Judged, bearers: Bearers, sharing: SharingWatch) {
+    this.#sharing = sharing;
     this.#world = world;
     this.#bearers = bearers;
     const { lasting, protocol } = world.options;
@@ -41,7 +44,10 @@ export class ReplicaWatch implements ReplicaObserver {
 
   promoted(replica: OpenReplica, epoch: number): void {
     const { survivors, now } = this.#world;
-    this.#world.history(replica.volume).promoted(now, replica);
+    const { shared } = this.#world.config.volumes.find(({ name }) => name === replica.volume)!;
+    // A promotion does not settle the unanswered writes of attachments, because they are resent.
+    if (shared) this.#sharing.promoted(replica, epoch);
+    else this.#world.history(replica.volume).promoted(now, replica);
     this.#lineages.promoted(replica);
     if (survivors !== null) return survivors.promoted(replica, epoch);
     this.#checkPromoted(replica, epoch);

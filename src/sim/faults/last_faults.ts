@@ -129,6 +129,12 @@ const failChecks: Step = ({ chance, node }) => {
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
   checks: [failChecks],
+  shared: [
+    ({ node }) => cut(`${node}-*/r`),
+    ({ node }) => cut(`*>${node}/r`),
+    cutSomeWays,
+    killStandby,
+  ],
   ties: [cutSomeWays],
   volumes: [stopOwner],
 };

@@ -13,6 +13,7 @@ import { EVERYWHERE, type LaidGroup, parseLayout, VOLUMES } from "./layout.ts";
 import type { Options } from "./options.ts";
 import { withInstances } from "../../config/groups/everywhere.ts";
 import type { CheckUse } from "../../config/check_types.ts";
+import { withPrimaryGroups } from "../../config/groups/primary_groups.ts";
 
 /** Names of the groups that have volumes, in order; `aux` has none. */
 const GROUPS = ["web", "files"];
@@ -74,7 +75,9 @@ function simulatedGroups(
     const { groups } = parseLayout(options.layout);
     const everywhere = groups.filter(({ prefer }) => prefer === EVERYWHERE).map(({ name }) => name);
     const all = tied(groups.map((group) => simulatedGroup(group, options)), options, plain);
-    return withInstances(all, new Set(everywhere));
+    const candidates = runnerNames.slice(0, options.replicas);
+    const placement = { candidates, prefer: ["n1"], failback: options.failback };
+    return withPrimaryGroups(withInstances(all, new Set(everywhere)), () => placement);
   }
   const groupOf = (index: number) => GROUPS[options.together ? 0 : index]!;
   const groups = [...new Set(volumeNames.map((_, index) => groupOf(index)))].map((name) =>
@@ -89,7 +92,7 @@ function simulatedGroup(
   options: Options,
 ): GroupConfig {
   const { deadtime, failbackAfter, replicas, runners } = options;
-  const hasVolume = resources.some((each) => VOLUMES.includes(each));
+  const hasVolume = !options.shared && resources.some((each) => VOLUMES.includes(each));
   return {
     name,
     prefer: [prefer],
@@ -109,7 +112,11 @@ export function pingTargets({ ping }: Options): string[] {
 }
 
 /** A `job` or `ip` without a number is named after its group. */
-function simulatedResource(word: string, group: string, { deadtime }: Options): ResourceConfig {
+function simulatedResource(
+  word: string,
+  group: string,
+  { deadtime, shared }: Options,
+): ResourceConfig {
   const base = (id: string): ResourceBase => ({
     id,
     startTimeout: 4 * deadtime,
@@ -121,7 +128,8 @@ function simulatedResource(word: string, group: string, { deadtime }: Options): 
   });
   if (VOLUMES.includes(word)) {
     // As a configuration has it: nobody looks again whether it is still Primary.
-    return { ...base(`volume:${word}`), kind: "volume", volume: word, monitorInterval: 0 };
+    const kind = shared ? "attachment" : "volume";
+    return { ...base(`${kind}:${word}`), kind, volume: word, monitorInterval: 0 };
   }
   if (word.startsWith("job")) {
     const id = `process:${word === "job" ? group : word}`;
@@ -256,6 +264,7 @@ function simulatedVolume(
     soleBoot,
     io: "buffered",
     freezeLimit: 60_000,
+    ...(options.shared && { shared: { attachTimeout: 5 * deadtime } }),
     timeout: 2 * deadtime,
     onIoError,
     diskTimeout: diskTimeout > 0 ? diskTimeout * deadtime : Infinity,

@@ -179,6 +179,8 @@ export interface Options {
   readonly ping: number;
   /** Whether group web has a required check and two weighted ones. */
   readonly checks: boolean;
+  /** Whether the volumes of the layout are shared. */
+  readonly shared: boolean;
   readonly bootAlone: boolean;
   readonly afterSplitBrain: SplitBrainPolicy;
 }
@@ -236,6 +238,7 @@ export const PLAIN: Options = {
   failureTimeout: 60,
   ping: 0,
   checks: false,
+  shared: false,
   bootAlone: false,
   afterSplitBrain: "disconnect",
 };

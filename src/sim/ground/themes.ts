@@ -17,6 +17,7 @@ export const THEMES = [
   "volumes",
   "checks",
   "instances",
+  "shared",
 ] as const;
 
 /** The subject of a world. */
@@ -36,6 +37,20 @@ export const EDIT_TIME = 12;
 const TROUBLE = 12;
 
 const OUTAGES: readonly FaultName[] = ["kill", "fuse", "shutdown", "isolate", "pairCut", "oneWay"];
+/** Faults that delay the requests of an attachment. */
+const STALLS: readonly FaultName[] = [
+  "replicationCut",
+  "sessionReset",
+  "linkWeather",
+  "narrow",
+  "pause",
+  "pauseMain",
+  "pauseWorker",
+  "freeze",
+  "slowDisk",
+  "slowVotes",
+  "diskError",
+];
 const WEB = "web@n1=data,job1,ip1";
 const WEB_AND_APP = [`${WEB};app@n1=job2,ip2`, `${WEB};app@n2=job2,ip2`];
 const TWO_VOLUMES = "web@n1=data,job1,logs,ip1";
@@ -107,6 +122,16 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
         ties: chance.pick(["", "web:after:proxy", "proxy:after:web"]),
         sometimes: [...OUTAGES, "standby", "stopGroup", "maintenance", "groupFails"],
       }),
+  }),
+  shared: (chance) => ({
+    layout: chance.pick([WEB, "web@*=data,job1", "web@*=data,job1", "web@*=data,logs,job1"]),
+    shared: true,
+    power: chance.pick(["none", "many"] as const),
+    ...(chance.is(0.15) ? FENCING : { runners: 3, witnesses: chance.pick([0, 0, 2]) }),
+    guards: chance.is(0.5),
+    hotBlocks: 8,
+    always: ["move"],
+    sometimes: [...OUTAGES, ...STALLS, "power", "restart", "standby", "stopGroup", "maintenance"],
   }),
   // The activity log has 12 slots, and the volume 20 extents.
   log: (chance) => ({

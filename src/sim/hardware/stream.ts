@@ -74,6 +74,11 @@ export class End {
     return ends;
   }
 
+  /** The name of the machine at the other end. */
+  get remote(): string {
+    return this.#peer!.#holder.machine.name;
+  }
+
   /** Nothing arrives here before this time. */
   holdUntil(at: number): void {
     this.#last = Math.max(this.#last, at);

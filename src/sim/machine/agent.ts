@@ -25,6 +25,8 @@ import type { AgentHost, ShowRegisters } from "./agent_host.ts";
 import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
 import { VolumeShell } from "./volume_shell.ts";
+import { AttachmentShell } from "./attachment_shell.ts";
+import { attachedVolumes } from "../../config/ties/shared.ts";
 
 /** A simulated agent: cluster core, volumes and groups of one run. */
 export class Agent {
@@ -33,6 +35,8 @@ export class Agent {
   readonly groups = new Map<string, GroupShell>();
   /** By name. */
   readonly volumes = new Map<string, VolumeShell>();
+  /** By the name of the volume. */
+  readonly attachments = new Map<string, AttachmentShell>();
   readonly #queue: EventQueue;
   readonly #effects: EffectQueue;
   /** Votes on their way to a slow disk. */
@@ -83,9 +87,13 @@ export class Agent {
     }
   }
 
-  #addGroups({ groups }: Config): void {
+  #addGroups({ groups, volumes }: Config): void {
     for (const group of groups) {
       if (!group.candidates.includes(this.machine.name)) continue;
+      for (const volume of volumes.filter(({ name }) => attachedVolumes(group).includes(name))) {
+        if (this.attachments.has(volume.name)) continue;
+        this.attachments.set(volume.name, new AttachmentShell(this, volume, group.name));
+      }
       if (this.groups.has(group.name)) this.#group(group.name).follow(group);
       else this.groups.set(group.name, new GroupShell(this, group));
     }
@@ -151,6 +159,7 @@ export class Agent {
       for (const record of this.#votes.slice(0, written)) this.#durable(record);
     }
     for (const volume of this.volumes.values()) volume.crashed(power);
+    for (const attachment of this.attachments.values()) attachment.ended(power);
   }
 
   /** Whether the agent is over: nothing is done any more. */
@@ -251,10 +260,11 @@ export class Agent {
       case "stop":
         return this.#group(effect.group).stop(effect.epoch, effect.forced);
       case "lease":
-        for (const volume of this.groups.get(effect.group)?.volumes ?? []) {
-          this.volumes.get(volume)?.lease(effect.epoch, effect.forVolumes);
-        }
-        return machine.guards.lease(effect.group, effect.until, effect.kept);
+        return this.#lease(effect);
+      case "assign":
+        return this.attachments.get(effect.volume)!.order(effect);
+      case "roster":
+        return this.volumes.get(effect.roster.volume)!.roster(effect.roster);
       case "suspend":
         return this.#group(effect.group).suspend();
       case "resume":
@@ -289,6 +299,18 @@ export class Agent {
     );
   }
 
+  #lease(
+    { group, epoch, until, kept, forVolumes }: Extract<PromptEffect, { type: "lease" }>,
+  ): void {
+    for (const volume of this.groups.get(group)?.volumes ?? []) {
+      this.volumes.get(volume)?.lease(epoch, forVolumes);
+    }
+    for (const each of this.attachments.values()) {
+      if (each.group === group) each.lease(epoch, until);
+    }
+    this.machine.guards.lease(group, until, kept);
+  }
+
   #keepHold(length: number): void {
     const { machine } = this;
     if (length === 0) return void (machine.keptHold = 0);
@@ -318,6 +340,7 @@ export class Agent {
   #close(): void {
     this.endedInOrder = true;
     this.#over = true;
+    for (const attachment of this.attachments.values()) attachment.ended(false);
     let open = this.volumes.size;
     const ended = () => {
       if (open <= 0 && this.machine.agent === this) this.machine.ended();

@@ -15,13 +15,15 @@ import {
 import { openVolume, type Volume } from "../../volume/volume.ts";
 import type { BlockSums } from "../../wire/block_frames.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
-import { carriesData, type DataHeader, NO_HEAD } from "../../wire/replication.ts";
+import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
 import { Chance } from "../ground/chance.ts";
 import { gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
 import type { Complete, Disk } from "../hardware/disk.ts";
 import { type DataFrame, End, type Packet } from "../hardware/stream.ts";
 import type { ClientRequest } from "./client_request.ts";
 import type { Listener, MainThread, PlaneHost } from "./plane_host.ts";
+import { Buffers } from "./buffers.ts";
+import { AdmissionPlane } from "./admission_plane.ts";
 
 const BLOCK = 4096;
 /** What a read that failed leaves in its buffer: no write ever had this value. */
@@ -39,8 +41,9 @@ export class DataPlane implements VolumeIo, Listener {
   serving = false;
   #end: End | null = null;
   #dialing = 0;
-  readonly #buffers: (Int32Array | null)[] = [];
-  readonly #freeBuffers: number[] = [];
+  readonly #buffers = new Buffers();
+  /** Present if the volume is shared. */
+  readonly attachments: AdmissionPlane | undefined;
   readonly #requests = new Map<number, { request: ClientRequest; buffer: number }>();
   #nextRequest = 0;
   /** The volume has reported itself. */
@@ -57,6 +60,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#shell = shell;
     this.machine = machine;
     this.#disk = disk;
+    this.attachments = shell.config.shared && new AdmissionPlane(this, shell.config);
     this.#silence = new Silence(machine.world.options.deadtime / 10);
   }
 
@@ -115,7 +119,9 @@ export class DataPlane implements VolumeIo, Listener {
     this.machine.onWorker(() => {
       if (this.#over) return;
       this.#refresh();
+      this.attachments?.admission.tick(this.machine.now);
       action();
+      this.attachments?.admission.turn();
     });
   }
 
@@ -131,7 +137,7 @@ export class DataPlane implements VolumeIo, Listener {
     const id = this.#nextRequest++;
     const { kind, first, blocks, value, fua } = request;
     const flush = kind === RequestKind.Flush;
-    const buffer = this.#hold(new Int32Array(flush ? 0 : blocks).fill(value));
+    const buffer = this.#buffers.hold(new Int32Array(flush ? 0 : blocks).fill(value));
     this.#requests.set(id, { request, buffer });
     this.#volume.request(
       id,
@@ -149,6 +155,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#over = true;
     this.serving = false;
     this.#end?.close("the agent ended", silently);
+    this.attachments?.closeAll(silently);
     this.#end = null;
     this.#dialing++;
   }
@@ -156,6 +163,7 @@ export class DataPlane implements VolumeIo, Listener {
   /** Breaks the connection, if there is one. */
   resetConnection(patience: number): void {
     this.#end?.reset(patience);
+    if (this.attachments) this.turn(() => this.attachments!.reset());
   }
 
   #refresh(): void {
@@ -190,7 +198,7 @@ export class DataPlane implements VolumeIo, Listener {
 
   read(tag: number, offset: number, length: number, buffer: number, at: number): void {
     this.machine.effect();
-    const values = this.#held(buffer);
+    const values = this.#buffers.held(buffer);
     const first = offset / BLOCK;
     this.#operate(tag, (failed) => {
       const { cache } = this.#disk;
@@ -209,7 +217,7 @@ export class DataPlane implements VolumeIo, Listener {
     durable: boolean,
   ): void {
     this.machine.effect();
-    const values = this.#held(buffer).slice(at / BLOCK, (at + length) / BLOCK);
+    const values = this.#buffers.held(buffer).slice(at / BLOCK, (at + length) / BLOCK);
     this.machine.world.replicas.writes(this, offset / BLOCK, values);
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, values, durable), "write");
   }
@@ -327,10 +335,8 @@ export class DataPlane implements VolumeIo, Listener {
 
   sendData(_peer: number, header: DataHeader, buffer = -1, at = 0, head = NO_HEAD): void {
     this.machine.effect();
-    const { length } = header;
-    const data = carriesData(header.kind);
-    const values = data ? this.#held(buffer).slice(at / BLOCK, (at + length) / BLOCK) : null;
-    this.#end?.send({ ...header, values, head });
+    const frame = this.#buffers.frame(header, buffer, at, head);
+    this.#end?.send(frame);
   }
 
   sendControl(_peer: number, control: ControlMessage): void {
@@ -351,9 +357,7 @@ export class DataPlane implements VolumeIo, Listener {
   }
 
   #frame(packet: DataFrame): void {
-    const { values, head } = packet;
-    const buffer = values === null ? -1 : this.#hold(values);
-    this.#volume.frame(0, packet, buffer, head);
+    this.#volume.frame(0, packet, this.#buffers.receive(packet), packet.head);
   }
 
   /**
@@ -377,15 +381,15 @@ export class DataPlane implements VolumeIo, Listener {
   // Content of blocks. A CRC agrees by chance now and then.
 
   sums(buffer: number, blocks: number): BlockSums {
-    return valueSums(this.#held(buffer), blocks);
+    return valueSums(this.#buffers.held(buffer), blocks);
   }
 
   digest(buffer: number, picks: Uint8Array): Uint8Array {
-    return valueDigest(this.#held(buffer), picks);
+    return valueDigest(this.#buffers.held(buffer), picks);
   }
 
   gather(buffer: number, picks: Uint8Array): void {
-    gatherValues(this.#held(buffer), picks);
+    gatherValues(this.#buffers.held(buffer), picks);
   }
 
   // Buffers.
@@ -395,37 +399,17 @@ export class DataPlane implements VolumeIo, Listener {
       this.machine.world.schedule.after(1, () => this.turn(() => this.#volume.bufferFree()));
       return -1;
     }
-    return this.#hold(new Int32Array(length / BLOCK));
+    return this.#buffers.hold(new Int32Array(length / BLOCK));
   }
 
-  release(buffer: number): void {
-    this.#held(buffer);
-    this.#buffers[buffer] = null;
-    this.#freeBuffers.push(buffer);
-  }
-
-  copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
-    const values = this.#held(from).subarray(fromOffset / BLOCK, (fromOffset + length) / BLOCK);
-    this.#held(to).set(values, toOffset / BLOCK);
-  }
-
-  #hold(values: Int32Array): number {
-    const buffer = this.#freeBuffers.pop() ?? this.#buffers.length;
-    this.#buffers[buffer] = values;
-    return buffer;
-  }
-
-  #held(buffer: number): Int32Array {
-    const values = this.#buffers[buffer];
-    if (!values) throw new Error(`buffer ${buffer} is not held`);
-    return values;
-  }
+  readonly release = this.#buffers.release;
+  readonly copy = this.#buffers.copy;
 
   renew(request: number): number {
     const entry = this.#requests.get(request)!;
-    const { length } = this.#held(entry.buffer);
+    const { length } = this.#buffers.held(entry.buffer);
     this.release(entry.buffer);
-    return entry.buffer = this.#hold(new Int32Array(length));
+    return entry.buffer = this.#buffers.hold(new Int32Array(length));
   }
 
   // Clients and cluster.
@@ -435,7 +419,7 @@ export class DataPlane implements VolumeIo, Listener {
     const entry = this.#requests.get(id);
     if (entry === undefined) throw new Error(`request ${id} was answered twice, or never asked`);
     this.#requests.delete(id);
-    const values = this.#held(entry.buffer);
+    const values = this.#buffers.held(entry.buffer);
     this.release(entry.buffer);
     entry.request.answered(errno, values);
   }
@@ -458,6 +442,7 @@ export class DataPlane implements VolumeIo, Listener {
     else if (!this.#told && report.disk !== "Diskless") this.#disk.lostCache = false;
     if (report.disk !== "Diskless") this.#disk.place.last = report.size;
     this.#told = true;
+    this.attachments?.admission.follow(report);
     this.#shell.reported(report);
   }
 

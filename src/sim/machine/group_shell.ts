@@ -24,6 +24,8 @@ import type { Core } from "./host.ts";
 import type { Abort, Part, Result } from "./part.ts";
 import { Service, type ServiceHost } from "./service.ts";
 import type { VolumeShell } from "./volume_shell.ts";
+import type { AttachmentShell } from "./attachment_shell.ts";
+import { attachedVolumes } from "../../config/ties/shared.ts";
 
 /** Who is told when groups start and stop. */
 export interface OrderObserver {
@@ -56,6 +58,7 @@ export interface GroupAgent extends Core {
   readonly machine: GroupHost;
   readonly groups: ReadonlyMap<string, GroupShell>;
   readonly volumes: ReadonlyMap<string, VolumeShell>;
+  readonly attachments: ReadonlyMap<string, AttachmentShell>;
   /** Lineage of a group's data, for a promotion; null: not known. */
   lineageOf(record: GroupRecord): string | null;
 }
@@ -102,6 +105,7 @@ export class GroupShell {
       if (resource.kind === "volume") {
         return { run: (action, finish) => this.#volume(resource.volume, action, finish) };
       }
+      if (resource.kind === "attachment") return this.#agent.attachments.get(resource.volume)!;
       const died = (reason: string) => this.#feed({ type: "died", resource: index, reason });
       if (resource.kind === "vm" && resource.migration) return this.#guest(died);
       return new Service(this.#agent.machine, resource.id, resource.kind === "ip", died);
@@ -193,6 +197,9 @@ export class GroupShell {
       this.life = "up";
     }
     this.#guards.start(this.#config.name, record.epoch, (adopts) => {
+      for (const volume of attachedVolumes(this.#config)) {
+        this.#agent.attachments.get(volume)!.begin(record.epoch, adopts);
+      }
       if (adopts) {
         for (const service of this.services) service.adopt();
         this.#feed({ type: "adopt" });

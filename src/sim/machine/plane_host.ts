@@ -5,6 +5,7 @@ import type { Disk } from "../hardware/disk.ts";
 import type { Endpoint } from "../hardware/network.ts";
 import type { End, EndHolder, StreamWorld } from "../hardware/stream.ts";
 import type { Core, Host } from "./host.ts";
+import type { SharingObserver } from "./mount.ts";
 
 /** A replica that a data plane has open. */
 export interface OpenReplica {
@@ -39,7 +40,11 @@ export interface PlaneWorld extends StreamWorld {
   /** The machine of this name. */
   machine(name: string): Endpoint;
   /** Who has a volume open on a node; null: nobody. */
-  planeOf(node: string, volume: string): Listener | null;
+  planeOf(
+    node: string,
+    volume: string,
+  ): Listener & { readonly attachments: Listener | undefined } | null;
+  readonly sharing: SharingObserver;
 }
 
 /** The machine of an export, to a client that chooses one and weighs its answers. */

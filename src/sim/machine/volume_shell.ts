@@ -12,6 +12,7 @@ import type { Disk } from "../hardware/disk.ts";
 import { DataPlane } from "./data_plane.ts";
 import type { Core } from "./host.ts";
 import type { MainThread, PlaneHost } from "./plane_host.ts";
+import type { Roster } from "../../cluster/protocol/shared.ts";
 
 /** Milliseconds between the threads, at most. */
 const BETWEEN_THREADS = 0.5;
@@ -75,6 +76,14 @@ export class VolumeShell implements MainThread {
     this.#later("orders", () => this.plane?.turn(() => this.plane!.order(order)));
   }
 
+  /** Tells a shared volume whom to admit. */
+  roster(roster: Roster): void {
+    this.#later(
+      "orders",
+      () => this.plane?.turn(() => this.plane!.attachments!.admission.roster(roster)),
+    );
+  }
+
   /** The lease of the volume's group. */
   lease(epoch: number, until: number): void {
     const rounded = until === Infinity ? until : Math.floor(until * 1000) / 1000;
@@ -84,7 +93,7 @@ export class VolumeShell implements MainThread {
 
   /** Makes the replica Primary; one of the callbacks is called, unless another order comes first. */
   promote(
-    { epoch, version }: GroupRecord,
+    { epoch, version, bare }: GroupRecord,
     lineage: string | null,
     record: VolumeRecord,
     resolve: () => void,
@@ -92,7 +101,8 @@ export class VolumeShell implements MainThread {
   ): void {
     if (this.plane === null) return reject(`volume ${this.config.name}: it is not open yet`);
     this.#promotion = { resolve, reject };
-    this.order({ type: "promote", epoch, version, lineage, record });
+    const shared = this.config.shared !== undefined && !bare;
+    this.order({ type: "promote", epoch, version, lineage, record, shared });
   }
 
   /** Makes it Secondary. */
