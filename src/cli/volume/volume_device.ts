@@ -7,6 +7,7 @@
  */
 import { whenUnused } from "../../agent/disk/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
+import { primaryGroupName } from "../../config/ties/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";
 import { pause } from "../../resource/process/process_group.ts";
@@ -69,12 +70,14 @@ export async function withUnmountedDevice(
   work: Work,
 ): Promise<void> {
   await checkAskable(config, name);
-  using hold = holdMount(config.paths.runtime, name);
+  const { shared } = findVolume(config, name);
+  // The start of a shared volume's user must run to its end, so this lock excludes only other commands.
+  using hold = holdMount(config.paths.runtime, shared ? primaryGroupName(name) : name);
   if (hold === null) {
     throw new CommandError(`another command is using volume ${name}. Wait for it to finish`);
   }
   const act = () => workOnDevice(config, name, hold, work);
-  await (findVolume(config, name).shared ? withUsersStopped(config, name, act) : act());
+  await (shared ? withUsersStopped(config, name, act) : act());
 }
 
 async function workOnDevice(
