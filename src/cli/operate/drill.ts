@@ -214,6 +214,9 @@ class Drill {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
       return user ? `${user} was interrupted by the move. Run "bascule explain ${user}"` : null;
     }
+    // Neither may the clients of a virtual machine that is migrated live.
+    const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
+    if (resources.some(({ kind }) => kind === "vm")) return problem;
     if (problem === null && unanswered !== null && unanswered < NO_GAP && client?.missed === 0) {
       this.#asksOthers = true;
     }
