@@ -119,14 +119,20 @@ function readSettings(
     const addresses = reader.optional("addresses", table)?.value;
     const port = reader.optional("port", integer(1, 65_535));
     const deadAfter = reader.optional("dead_after", duration());
-    // I/O waits while an attachment is evicted, and o2cb resets a node whose I/O waits for too long.
+    // I/O waits for a silent attachment or replica, and o2cb resets a node whose I/O waits for too long.
     const least = 10_000 +
-      2 * Math.max(2_000, ...volumes.map(({ shared }) => shared!.attachTimeout));
+      2 *
+        Math.max(
+          2_000,
+          ...volumes.map(({ shared, timeout }) => Math.max(shared!.attachTimeout, timeout)),
+        );
     if (deadAfter !== undefined && deadAfter.value < least) {
       problems.error(
         deadAfter.at,
         "a failover could then make o2cb reset healthy nodes; write at least " +
-          `"${formatDuration(least)}", which is twice attach_timeout plus 10 s`,
+          `"${
+            formatDuration(least)
+          }", which is 10 s more than twice the volume's attach_timeout or timeout`,
       );
     } else if (deadAfter !== undefined && deadAfter.value > LONGEST) {
       problems.error(deadAfter.at, `this is too long; the maximum is ${formatDuration(LONGEST)}`);

@@ -11,6 +11,7 @@ const PLAN: Plan = {
   ...PLAIN,
   type: "ocfs2",
   sizeMiB: 256,
+  memoryMiB: 1024,
   deadtime: 6,
   resources: ['{ kind = "mount", path = "/srv", type = "ocfs2" }'],
   tables: "[ocfs2]\nnodes = { node1 = 1, node2 = 2 }",
@@ -64,7 +65,8 @@ class Writer {
         this.#hasFailed = !await this.files.writeOne(this.guest)
       );
       this.longest = Math.max(this.longest, seconds);
-      await this.lab.sleep(0.3);
+      // Verifying hundreds of files would take most of a round.
+      await this.lab.sleep(this.files.count < 15 ? 0.1 : 3);
     }
   }
 }
@@ -97,9 +99,9 @@ async function stoppedPrimary(lab: Lab): Promise<Guest> {
   return (await lab.status(lab.a))?.volumes[0]?.role === "Primary" ? lab.a : lab.b;
 }
 
-/** Stops the group, checks the file system and the replicas, and starts it with an empty directory. */
+/** Stops the group, checks the file system and the replicas, and starts the group again. */
 async function checkOffline(lab: Lab): Promise<void> {
-  await lab.a.must("rm -f /srv/*-*; bascule stop web");
+  await lab.a.must("bascule stop web");
   for (const guest of [lab.a, lab.b]) {
     assert.equal(
       await guest.must("ls /sys/kernel/config/cluster/*/heartbeat"),
@@ -124,15 +126,13 @@ function failure(
 ): Trial {
   return {
     name: `ocfs2-${name}`,
-    about: `${about}: the other server sees no error, no synced file is lost, and fsck is clean`,
+    about: `${about}: the other server sees no error, and no synced file is lost`,
     plan: PLAN,
     rounds,
     async play(lab, round) {
       const victim = round % 2 === 1 ? lab.a : lab.b;
       await lab.move((round - 1) % 4 < 2 ? victim : lab.other(victim));
-      const figures = await underLoad(lab, victim, (writes) => act(lab, victim, writes));
-      await checkOffline(lab);
-      return figures;
+      return await underLoad(lab, victim, (writes) => act(lab, victim, writes));
     },
   };
 }
@@ -205,7 +205,8 @@ export const OCFS2: readonly Trial[] = [
   {
     name: "ocfs2-restarts",
     about: "an agent restarts in place while both servers write: no error",
-    plan: PLAN,
+    // The program must start within a third of the deadtime.
+    plan: { ...PLAN, deadtime: 40 },
     rounds: [2, 8],
     play: (lab, round) =>
       underLoad(lab, null, () => lab.guests[round % 2]!.must("bascule restart")),
@@ -221,14 +222,18 @@ export const OCFS2: readonly Trial[] = [
     plan: PLAN,
     async play(lab) {
       await lab.move(lab.b);
-      const figures = await underLoad(lab, lab.a, async (survivorWrites) => {
+      return await underLoad(lab, lab.a, async (survivorWrites) => {
         await lab.networks[1].lose(lab.a.name, true);
         await survivorWrites();
         await reconnect(lab, lab.a);
       });
-      await checkOffline(lab);
-      return figures;
     },
+  },
+  {
+    name: "ocfs2-fsck",
+    about: "after the preceding trials, the file system is clean and the replicas are identical",
+    plan: PLAN,
+    play: checkOffline,
   },
   {
     name: "ocfs2-administration",
