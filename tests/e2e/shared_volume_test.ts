@@ -119,6 +119,8 @@ e2eTest(
       await must(alpha.command("start", "web"));
       assert.equal(await digest(diskless), good);
       await must(alpha.command("move", "web", "alpha"));
+// A direct cable loses its address with its carrier. The local attachment must not depend on it.
+await must(cluster.network.on("alpha", ["ip", "address", "flush", "to", cluster.network.address("alpha", 1)]));
       assert.equal(await digest(alpha), good);
     }),
 );

@@ -9,17 +9,18 @@ import { type Assignment, FAULT_TEXTS } from "../../cluster/protocol/shared.ts";
 import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
-import { addressesOf, keysOrder } from "../dataplane/control/handle.ts";
+import { LOOPBACK, addressesOf, keysOrder } from "../dataplane/control/handle.ts";
 import { primaryGroupName } from "../../config/ties/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
+import type { Managed } from "./managed.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {
   readonly device: KernelDevice | null;
   readonly events: VolumeEvents;
-  /** Whether the local replica is using the export and the device, because the volume is stopped. */
-  isServedDirectly(): boolean;
+  /** The local replica, if there is one. */
+readonly replica: Pick<Managed, "isDirect" | "worker"> | undefined;
 }
 
 /** Controls the Worker of the relay and the kernel's device. */
@@ -111,7 +112,9 @@ export class Attachment {
     const replica = this.#volume.replicas.find(({ node }) => node === assignment.primary?.node);
     if (replica !== undefined && withAddress) {
       worker.send(keysOrder(this.#parts.keys(replica.node)));
-      worker.send({ type: "peer", peer: { node: replica.node, addresses: addressesOf(replica) } });
+      const port = replica.node === this.#parts.node && this.#parts.replica?.worker?.ready?.port;
+const addresses = port ? [{ host: LOOPBACK, port }] : addressesOf(replica);
+worker.send({ type: "peer", peer: { node: replica.node, addresses } });
     }
     worker.send({
       type: "assign",
@@ -131,7 +134,7 @@ export class Attachment {
 
   async #open(epoch: number): Promise<void> {
     const { name, export: exported } = this.#volume;
-    if (this.#parts.isServedDirectly()) {
+    if (this.#parts.replica?.isDirect) {
       throw new Error(`volume ${name} is stopped. Run "bascule start ${primaryGroupName(name)}"`);
     }
     this.isInUse = true;

@@ -43,8 +43,7 @@ export class Attachments {
       if (user === undefined || this.#own.has(name)) continue;
       const replica = this.#replicas.get(name);
       const device = replica?.device ?? createDevice(init, volume, (note) => events.note(note));
-      const isServedDirectly = () => replica?.isDirect === true;
-      const attachment = new Attachment(volume, { ...init, device, events, isServedDirectly });
+      const attachment = new Attachment(volume, { ...init, device, events, replica });
       this.#own.set(name, { group: user.name, attachment });
     }
   }

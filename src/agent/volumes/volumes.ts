@@ -307,7 +307,8 @@ export class Volumes {
       this.#sockets.serving(name, worker, entry);
       managed.device?.serving(worker, entry);
     };
-    worker.onPass = (client) => this.#sockets.pass(client);
+    worker.onReady = () => this.attachments.of(name)?.follow();
+worker.onPass = (client) => this.#sockets.pass(client);
     if (tcp?.tls) {
       const { tls } = tcp;
       worker.onTls = (fd, plain) => this.#tls.begin(fd, plain, tls);

@@ -14,6 +14,7 @@ import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import { stopTimeOf } from "./stop_time.ts";
+import { isPrimaryGroup } from "../../config/ties/shared.ts";
 
 /** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
 const FOLLOWS_WITHIN = 2;
@@ -90,7 +91,9 @@ export function staysForSurvivor({ shutdown, membership, now, timing }: ClusterS
 export function isShutDown(state: ClusterState, { config: { name } }: Group): boolean {
   const { shutdown, now, config, timing } = state;
   if (shutdown === null || awaitsFollowers(state)) return false;
-  const stopping = plannedPeers(state).flatMap(({ heartbeat }) =>
+  // The users of a shared volume cannot stop without it, even if no plan has stopped their agents.
+const peers = isPrimaryGroup(name) ? [...state.membership.peers.values()].filter(isAlive) : plannedPeers(state);
+const stopping = peers.flatMap(({ heartbeat }) =>
     heartbeat?.phase === "stopping" ? Object.keys(heartbeat.asks) : []
   );
   const later = [...state.groups.values()].filter(({ ties }) => ties.earlier.includes(name));

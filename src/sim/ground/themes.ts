@@ -127,7 +127,7 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
     layout: chance.pick([WEB, "web@*=data,job1", "web@*=data,job1", "web@*=data,logs,job1"]),
     shared: true,
     power: chance.pick(["none", "many"] as const),
-    ...(chance.is(0.15) ? FENCING : { runners: 3, witnesses: chance.pick([0, 0, 2]) }),
+    ...(chance.is(0.15) ? FENCING : { runners: 3, witnesses: chance.is(0.15) ? 2 : 0 }),
     guards: chance.is(0.5),
     hotBlocks: 8,
     always: ["move"],

@@ -70,6 +70,12 @@ export interface VolumeWorkerOptions {
   readonly engine?: EngineName;
 }
 
+/**
+ * A relay reaches a Primary on its own node at this address and `WorkerReady.port`. The replication
+ * address may disappear with the carrier of a direct cable, just when the other node has failed.
+ */
+export const LOOPBACK = "127.0.0.1";
+
 /** How often a Worker is looked after, milliseconds. */
 const LOOK = 1000;
 /** An address that a Worker has not let go after so long goes without, in milliseconds. */
@@ -338,7 +344,7 @@ function workerInit(
     sharing: volume.shared && attachmentSettings(config.cluster, volume, node),
     device: volume.device !== undefined,
     stats,
-    listen: addressesOf(own),
+    listen: [...volume.shared ? [{ host: LOOPBACK, port: 0 }] : [], ...addressesOf(own)],
     peers: volume.replicas
       .filter((replica) => replica.node !== node)
       .map((replica) => ({ node: replica.node, addresses: addressesOf(replica) })),
