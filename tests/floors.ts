@@ -55,6 +55,6 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "roles",
   ],
   "src/agent": ["disk", "dataplane", "tls", "links", "self.ts", "snapshots", "volumes"],
-  "src/agent/dataplane": ["memory", "control", "peers", "clients"],
+  "src/agent/dataplane": ["memory", "control", "peers", "clients", "attachments"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

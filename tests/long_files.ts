@@ -3,18 +3,18 @@
  * has become about two things, and is parted.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/agent/agent.ts": 469,
+  "src/agent/agent.ts": 454,
   "src/agent/dataplane/clients/export_server.ts": 460,
   "src/agent/dataplane/clients/nbd_connection.ts": 510,
   "src/agent/dataplane/data_plane.ts": 480,
-  "src/agent/dataplane/peers/replica_link.ts": 490,
-  "src/agent/dataplane/peers/replication.ts": 415,
+  "src/agent/dataplane/peers/replica_link.ts": 469,
+  "src/agent/dataplane/peers/replication.ts": 408,
   "src/agent/volumes/volumes.ts": 410,
   "src/nbd/session.ts": 420,
   "src/os/io/engine_base.ts": 460,
   "src/os/io/io_uring_engine.ts": 480,
   "src/resource/runner/runner.ts": 458,
-  "src/sim/machine/data_plane.ts": 470,
+  "src/sim/machine/data_plane.ts": 455,
   "src/volume/requests/activity_log.ts": 430,
   "src/volume/roles/roles.ts": 480,
   "src/volume/source/source_link.ts": 490,

@@ -15,12 +15,9 @@
 import { lineageOf } from "../cluster/groups/facts.ts";
 import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
-import type { ClusterKeys } from "../config/secrets/key_file.ts";
-import type { Config, NodeConfig } from "../config/types.ts";
+import type { Config } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import type { StatusApi } from "../status/api.ts";
-import type { Journal } from "../status/journal.ts";
-import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
 import { type Ending, endingOf } from "./after_shutdown.ts";
@@ -38,7 +35,7 @@ import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
 import { Readiness } from "./groups/readiness.ts";
-import { type NoticeCarrier, Reception } from "./links/reception.ts";
+import { Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
 import { SeenVotesFile } from "./state/seen_votes_file.ts";
 import { selfFence, SelfFences } from "./fencing/self_fences.ts";
@@ -47,31 +44,14 @@ import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
 import { againstPromotion } from "./volumes/rollback_guard.ts";
 import { Volumes } from "./volumes/volumes.ts";
-import type { VoterStore, VoterStoreOpening } from "./state/voter_store.ts";
+import type { VoterStore } from "./state/voter_store.ts";
 import { WatchdogKeeper } from "./fencing/watchdog.ts";
 import { WatchdogMark } from "./fencing/watchdog_mark.ts";
 import type { Rule } from "../journal/rules.ts";
 import { Requests, serveRequests } from "./requests.ts";
 import { HoldFile } from "./state/hold_file.ts";
-import type { Program } from "./restart/program.ts";
 import { Hooks } from "./notify/hooks.ts";
-
-/** What an agent needs. */
-export interface AgentInit {
-  readonly config: Config;
-  readonly node: NodeConfig;
-  readonly keys: ClusterKeys;
-  /** The opened voter's log; closed with the agent. */
-  readonly voter: VoterStoreOpening;
-  readonly journal: Journal;
-  readonly program: Program;
-  readonly secrets: ScriptArguments;
-  /** Log and journal. */
-  readonly note: (note: Note) => void;
-  readonly alerts: NoticeCarrier & { follow(config: Config): void };
-  /** How the kernel schedules this process, for the status. */
-  readonly scheduling: "real-time" | "ordinary";
-}
+import type { AgentInit } from "./agent_init.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;

@@ -27,6 +27,7 @@ import { reapInherited } from "../os/process/process_end.ts";
 import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
+import { volumesServedOn } from "../config/ties/shared.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;
@@ -195,9 +196,7 @@ function tell({ notify }: ServiceManager, state: string, complains = true): bool
 
 /** Memory that waits to be written to a volume's device is freed only while this agent runs. */
 function stayResidentIfDisk(config: Config, node: string, note: (entry: Note) => void): void {
-  const isDisk = config.volumes.some(({ device, replicas }) =>
-    device !== undefined && replicas.some((replica) => replica.node === node)
-  );
+  const isDisk = volumesServedOn(config, node).some(({ device }) => device !== undefined);
   if (!isDisk) return;
   const [refused, isSpared] = [lockProgramText(), beEndedLast()];
   if (refused === null && isSpared) return;

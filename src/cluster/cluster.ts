@@ -66,7 +66,6 @@ import {
   type ClusterState,
   configureGroups,
   forgetSendingTimes,
-  note,
 } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
@@ -87,6 +86,7 @@ import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.
 import { forgetHold, handleHoldKept } from "./register/windows.ts";
 import { driveSharedVolumes, handleAttachment } from "./groups/shared_volumes.ts";
 import { noteEviction } from "./groups/eviction.ts";
+import { handleVoteTime } from "./vote_time.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
@@ -285,19 +285,6 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
   }
 }
 
-/** After a vote that took long, the others have waited for news. */
-function handleVoteTime(state: ClusterState, took: number): void {
-  const { self: { node }, timing: { keepalive, warntime }, config: { paths } } = state;
-  state.voteTime = Math.max(took, 0.8 * state.voteTime);
-  if (took >= keepalive / 4) state.urgent = true;
-  if (took < warntime / 2) return;
-  const ms = Math.round(took);
-  const text =
-    `Writing a vote to ${paths.state} on ${node} took ${ms} ms. A slow disk delays failovers. ` +
-    'If this recurs, move the state directory ("state" in [paths]) to a less busy disk';
-  note(state, "warning", "slow-effect", text, { effect: "persist", tookMs: ms }, { node });
-}
-
 function handleFrame(state: ClusterState, link: number, frame: Frame): void {
   const peer = receiveFrame(state, link, frame);
   if (peer === null) return;
@@ -397,7 +384,7 @@ function drive(state: ClusterState): void {
     driveGroup(state, group);
   }
   driveLeaving(state);
-  driveSharedVolumes(state);
+  driveSharedVolumes(state, driveRead);
   driveFencing(state);
   driveCommands(state);
   forgetHold(state);

@@ -119,8 +119,16 @@ e2eTest(
       await must(alpha.command("start", "web"));
       assert.equal(await digest(diskless), good);
       await must(alpha.command("move", "web", "alpha"));
-// A direct cable loses its address with its carrier. The local attachment must not depend on it.
-await must(cluster.network.on("alpha", ["ip", "address", "flush", "to", cluster.network.address("alpha", 1)]));
+      // A direct cable loses its address with its carrier. The local attachment must not depend on it.
+      await must(
+        cluster.network.on("alpha", [
+          "ip",
+          "address",
+          "flush",
+          "to",
+          cluster.network.address("alpha", 1),
+        ]),
+      );
       assert.equal(await digest(alpha), good);
     }),
 );
@@ -159,6 +167,39 @@ if (FULL) {
         await client.disconnect();
         for (const node of nodes) {
           assert.equal(await node.stop(), 0);
+        }
+      }),
+  );
+
+  e2eTest(
+    "an existing volume keeps its data when it becomes shared, and when that is undone",
+    SNAPSHOT_TOOLS,
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta, witness, configuration } = cluster;
+        await cluster.start();
+        const plain = Deno.readTextFileSync(configuration);
+        const push = (text: string) => {
+          Deno.writeTextFileSync(configuration, text);
+          return must(alpha.command("config", "push"));
+        };
+        let owner = alpha;
+        for (const text of [plain.replace("[volumes.data]", "$&\nshared = true"), plain]) {
+          await fill(owner, text.length % 256, "0 8M");
+          const written = await digest(owner);
+          await assert.rejects(push(text), /shared cannot change while a group uses the volume/);
+          await push(text.slice(0, text.indexOf("[groups.web]")));
+          for (const node of [witness, beta, alpha]) {
+            await node.stop();
+            node.start();
+            await cluster.until(
+              "the agent has a quorum",
+              async () => !!(await node.status())?.quorum.have,
+            );
+          }
+          await push(text);
+          owner = await cluster.waitForAnyOwner();
+          assert.equal(await digest(owner), written);
         }
       }),
   );

@@ -18,6 +18,7 @@ import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
+import { ATTACHMENT_MUTATIONS } from "./attachment_mutations.ts";
 
 /** Those of all files beside this one. */
 export const MUTATIONS: readonly Mutation[] = [
@@ -35,6 +36,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LASTING_FAULT_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...DISK_MUTATIONS,
+  ...ATTACHMENT_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...MAINTENANCE_MUTATIONS,
   ...REUNION_MUTATIONS,

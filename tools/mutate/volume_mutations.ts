@@ -193,9 +193,9 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       file: ROLES,
       before: `    superblock.update({
       epoch,
-      lineage: lineageAfter`,
+      ...historyAfter`,
       after: `    superblock.update({
-      lineage: lineageAfter`,
+      ...historyAfter`,
     }, GENERATIONS],
   },
   {

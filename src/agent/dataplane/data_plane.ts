@@ -43,6 +43,7 @@ import {
 } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../../attachment/admission_types.ts";
+import { ReplicaNotes } from "./replica_notes.ts";
 
 /** Opens a volume; tests put their own in. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -62,6 +63,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #post: (message: WorkerMessage) => void;
   readonly #lease: LeaseCell;
   readonly #replica: ReplicaDisk;
+  readonly #notes: ReplicaNotes;
   readonly #disk: DiskIo;
   readonly #watch: DiskWatch;
   readonly #exports: ExportServer;
@@ -95,13 +97,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     { engine, reason }: EngineChoice,
     post: (message: WorkerMessage) => void,
   ) {
-    const listeners = listenForPeers(init.listen);
+    const sockets = listenForPeers(init.listen);
     this.#init = init;
     this.#post = post;
     this.#lease = new LeaseCell(init.lease);
     this.stats = new IoStats(init.stats);
     this.stats.now = this.#now;
     this.#replica = replica;
+    this.#notes = new ReplicaNotes(replica, init.state, (it) => this.note("error", "state", it));
     this.#timer = new TurnTimer(init.timeout);
     this.engine = engine;
     this.#engineReason = reason;
@@ -109,8 +112,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.pool = payloadPool(init.export.connections, init.sharing && ATTACHMENT_BYTES);
     this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
-    const relay = this.#attachments?.accept;
-    this.#links = new Replication(this, { ...linkSettings(init, listeners), relay }, this.#now);
+    this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
     const places = diskPlaces(replica, init.io);
     const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
     this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
@@ -287,7 +289,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   room(size: number, metadata: number): string | null {
     const missing = this.#replica.room(size, metadata);
-    if (missing === null) this.#remember("growing", size);
+    if (missing === null) this.#notes.save("growing", size);
     return missing;
   }
 
@@ -357,13 +359,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   report(report: VolumeReport): void {
-    const before = this.#report;
+    this.#notes.reported(this.#report, report);
     this.#report = report;
     this.#timer.reported(report, this.#now);
-    if (report.cacheLost && !before?.cacheLost) this.#remember("cacheLost");
-    // What stands on a disk that has failed is not known to be durable.
-    else if (before === null && report.disk !== "Diskless") this.#remember("opened");
-    else if (before !== null && before.size !== report.size) this.#remember("grown");
     if (report.disk === "Diskless") this.#disk.lose();
     this.#attachments?.admission.follow(report);
     this.#exports.resize(report.size);
@@ -372,25 +370,12 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#post({ type: "report", report: this.#links.described(report) });
   }
 
-  /** Beside the disk. Without it the volume serves, and the next start knows less. */
-  #remember(
-    event: "opened" | "growing" | "grown" | "cacheLost" | "closed",
-    size = this.#report!.size,
-  ): void {
-    try {
-      this.#replica[event](size);
-    } catch (error) {
-      const text = `cannot save the replica's state in ${this.#init.state}: ${error}`;
-      this.note("error", "state", text);
-    }
-  }
-
   ask(ask: VolumeAsk): void {
     if (ask.type === "promoted" && this.#endBy === null && !this.#isShared) this.#exports.serve();
     if (ask.type === "demoted") this.#exports.leave();
     if (ask.type === "closed") {
       this.isOver = true;
-      if (this.#report !== null && this.#report.disk !== "Diskless") this.#remember("closed");
+      this.#notes.closed(this.#report);
     }
     this.#post({ type: "ask", ask });
   }

@@ -12,7 +12,8 @@ import type { Volume } from "../../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_server.ts";
 import type { WorkerInit } from "./control/messages.ts";
 import type { DiskPlaces } from "./disk_io.ts";
-import type { ReplicationSettings } from "./peers/replication.ts";
+import type { ReplicationSettings } from "./peers/settings.ts";
+import type { AttachmentServer } from "./attachments/server.ts";
 
 /** What this node stores about a replica outside its disk. */
 export function recordsOf(init: WorkerInit): [ReplicaMemory, ChangeDetector] {
@@ -42,10 +43,15 @@ export function listenForPeers(addresses: readonly ReplicationAddress[]): number
 }
 
 /** What the replication links begin with. */
-export function linkSettings(init: WorkerInit, listeners: readonly number[]): ReplicationSettings {
+export function linkSettings(
+  init: WorkerInit,
+  listeners: readonly number[],
+  attachments: AttachmentServer | undefined,
+): ReplicationSettings {
   const { cluster, node, volume, peers, encrypt, authenticate, timeout } = init;
   const keys = { active: init.activeKey, keys: init.keys };
-  return { cluster, node, volume, keys, peers, listeners, encrypt, authenticate, timeout };
+  const relay = attachments?.accept;
+  return { cluster, node, volume, keys, peers, listeners, encrypt, authenticate, timeout, relay };
 }
 
 /** What the export begins with. */

@@ -14,6 +14,7 @@ import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/ties/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { lackOfCheck } from "../../resource/host/check_needs.ts";
+import { volumesServedOn } from "../../config/ties/shared.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -39,7 +40,7 @@ export async function hostFindings(
     ...anywhere,
     ...addresses(config, node),
     ...(hasSocket(config.paths.runtime) ? [] : await takenPorts(config, node)),
-    ...await unknownOwners(own),
+    ...await unknownOwners(volumesServedOn(config, node.name)),
     ...disks(config, node.name),
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
     ...kernelDevices(config, node.name),
@@ -119,10 +120,8 @@ async function services(config: Config, node: string): Promise<string[]> {
 }
 
 /** Whether a volume's device could not be had on this node. */
-function kernelDevices({ volumes }: Config, node: string): string[] {
-  const here = volumes.find(({ device, replicas }) =>
-    device !== undefined && replicas.some((replica) => replica.node === node)
-  );
+function kernelDevices(config: Config, node: string): string[] {
+  const here = volumesServedOn(config, node).find(({ device }) => device !== undefined);
   const missing = here === undefined ? null : whyNoNbdModule();
   return missing === null ? [] : [`the device of volume ${here!.name}: ${missing}`];
 }

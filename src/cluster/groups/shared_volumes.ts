@@ -19,11 +19,14 @@ import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures.ts";
 import { isUp } from "./start_order.ts";
 import { sameRun } from "../protocol/ballot.ts";
-import { driveRead } from "../voters/voters.ts";
 import { emptyVersion } from "../register/era.ts";
+import type { Register } from "../state/register_state.ts";
 
-/** Emits what has changed for the attachments of each shared volume. */
-export function driveSharedVolumes(state: ClusterState): void {
+/** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
+export function driveSharedVolumes(
+  state: ClusterState,
+  read: (state: ClusterState, register: Register) => void,
+): void {
   for (const { name: volume, shared } of state.config.volumes) {
     const primary = shared && state.groups.get(primaryGroupName(volume));
     if (primary === undefined) continue;
@@ -35,7 +38,12 @@ export function driveSharedVolumes(state: ClusterState): void {
     }
     if (!isServing(primary)) continue;
     for (const user of users) evictIfLost(state, user);
-    if (!areRead(state, users, primary.since)) continue;
+    const unread = unreadSince(state, users, primary.since);
+    for (const register of unread) {
+      register.wantRead = true;
+      read(state, register);
+    }
+    if (unread.length > 0) continue;
     const roster = { volume, epoch: primary.epoch, users: users.map((it) => entryOf(state, it)) };
     emitChanged(state, volume, { type: "roster", roster });
   }
@@ -99,17 +107,12 @@ function assignmentOf(
 }
 
 /**
- * Whether a quorum has shown each record since the Primary's epoch began. The Primary then knows every
- * epoch that an earlier Primary has admitted or ended. Requests the missing reads.
+ * The registers that no quorum has shown since the Primary's epoch began. When there are none, the
+ * Primary knows every epoch that an earlier Primary has admitted or ended.
  */
-function areRead(state: ClusterState, users: readonly Group[], since: number): boolean {
-  const unread = users.map(({ register }) => state.registers.get(register)!)
+function unreadSince(state: ClusterState, users: readonly Group[], since: number): Register[] {
+  return users.map(({ register }) => state.registers.get(register)!)
     .filter(({ known, confirmedAt }) => known === null || confirmedAt < since);
-  for (const register of unread) {
-    register.wantRead = true;
-    driveRead(state, register);
-  }
-  return unread.length === 0;
 }
 
 function entryOf(state: ClusterState, group: Group): RosterEntry {

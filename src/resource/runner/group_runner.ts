@@ -283,8 +283,7 @@ export class GroupRunner {
   #carryOut(effect: RunnerEffect): void {
     switch (effect.type) {
       case "run":
-        this.#run(effect);
-        return;
+        return void this.#run(effect);
       case "abort":
         return this.#running.get(effect.operation)?.controller.abort(effect.reason);
       case "suspend":

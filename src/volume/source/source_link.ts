@@ -163,10 +163,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   connected(version: number): void {
     this.#linkVersion = version;
     const { io, superblock, init, layout, bitmap, epoch } = this.#context;
-    if (this.#state !== LinkState.Dialing) {
-      io.hangUp(PEER);
-      return;
-    }
+    if (this.#state !== LinkState.Dialing) return io.hangUp(PEER);
     this.#state = LinkState.Greeting;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;

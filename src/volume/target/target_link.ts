@@ -327,13 +327,9 @@ export class TargetLink {
       const connection = ++this.#link;
       this.#host.yieldRole(`${context.peerNode} has taken over (epoch ${hello.epoch})`, () => {
         context.whenDrained(() => {
+          const { epoch, lineage, continuity } = hello;
           context.superblock.update(
-            {
-              epoch: hello.epoch,
-              lineage: hello.lineage,
-              sole: null,
-              continuity: hello.continuity,
-            },
+            { epoch, lineage, continuity, sole: null },
             () => {
               if (connection === this.#link && this.#connected) {
                 this.#sourceId = hello.replicaId;

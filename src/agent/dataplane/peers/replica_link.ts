@@ -2,17 +2,10 @@
 import { randomBytes } from "node:crypto";
 import { systemGcm } from "../../../os/crypto/aes_gcm.ts";
 import { doNotPace } from "../../../os/net/congestion.ts";
-import type { Engine } from "../../../os/io/engine.ts";
 import type { Slab } from "../../../os/memory.ts";
 import { pathMtu, retransmissions, silence } from "../../../os/net/tcp_info.ts";
 import { FrameProofs } from "../../../wire/frame_proofs.ts";
-import {
-  createChallenge,
-  type LinkChallenge,
-  type LinkKeys,
-  type LinkNames,
-  NONCE_BYTES,
-} from "../../../wire/link_auth.ts";
+import { createChallenge, type LinkChallenge, NONCE_BYTES } from "../../../wire/link_auth.ts";
 import type { ControlMessage } from "../../../wire/link_frames.ts";
 import { type Opener, sealsOf } from "../../../wire/link_seal.ts";
 import {
@@ -28,10 +21,9 @@ import {
   REPLICATION_HEADER_BYTES,
 } from "../../../wire/replication.ts";
 import { Views } from "../../../wire/views.ts";
-import type { BufferPool } from "../memory/buffers.ts";
-import type { Completion, Operations } from "../memory/operations.ts";
+import type { Completion } from "../memory/operations.ts";
 import { FrameSender } from "./frame_sender.ts";
-import type { ReplicationEvents } from "./link_events.ts";
+import type { LinkHost } from "./link_events.ts";
 
 /** Bytes that one receive takes. */
 const RECEIVE_BYTES = 32 * 1024;
@@ -63,26 +55,8 @@ const enum Phase {
   Closed,
 }
 
-/** What a link has of the links, and tells them. */
-export interface ReplicationHost {
-  readonly engine: Engine;
-  readonly operations: Operations;
-  readonly pool: BufferPool;
-  readonly keys: LinkKeys;
-  readonly names: LinkNames;
-  /** Both ends have proved who they are. */
-  opened(link: ReplicaLink): void;
-  /** The link ended by itself; `wasOpen`: frames could have come. */
-  failed(link: ReplicaLink, why: string, wasOpen: boolean): void;
-  /** Nothing of the link is left. */
-  removed(link: ReplicaLink): void;
-  /** The link waits for a buffer. */
-  starved(link: ReplicaLink): void;
-  frame: ReplicationEvents["frame"];
-  control: ReplicationEvents["control"];
-  /** The words for a negative result. */
-  errorText(result: number): string;
-}
+/** The owner of all links. */
+export type ReplicationHost = LinkHost<ReplicaLink>;
 
 /** Only `Replication` makes these. */
 export class ReplicaLink implements Completion {

@@ -16,6 +16,7 @@ import { PathProbe } from "./path_probe.ts";
 import { createPeer, movePeer, type Peer } from "./peer.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 import { RELAY_PREFIX } from "../../../wire/attachment_frames.ts";
+import type { ReplicationSettings } from "./settings.ts";
 
 /** Connections at a time, those that are ending and those that have not proved anything included. */
 const MAX_LINKS = 16;
@@ -27,23 +28,6 @@ const CHALLENGE_PATIENCE = 5000;
 const SHORT_SEGMENT = 1220;
 /** A connection that lasted so long was a good one: why it was lost is news, milliseconds. */
 const CALM = 10_000;
-
-/** Facts that stay. */
-export interface ReplicationSettings {
-  readonly cluster: string;
-  readonly node: string;
-  readonly volume: string;
-  readonly keys: LinkKeys;
-  readonly peers: readonly PeerAddress[];
-  /** Bound and listening; they belong to the links from here on. */
-  readonly listeners: readonly number[];
-  readonly encrypt: boolean;
-  readonly authenticate: boolean;
-  /** Milliseconds without an acknowledgement from the peer's kernel. */
-  readonly timeout: number;
-  /** Only for a shared volume: takes over the link of a relay. */
-  readonly relay?: ((link: ReplicaLink) => void) | undefined;
-}
 
 /** All links of one volume. */
 export class Replication implements Completion, ReplicationHost {

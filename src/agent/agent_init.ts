@@ -1,0 +1,26 @@
+/** What the daemon gives to an agent at its start. */
+import type { Config, NodeConfig } from "../config/types.ts";
+import type { ClusterKeys } from "../config/secrets/key_file.ts";
+import type { VoterStoreOpening } from "./state/voter_store.ts";
+import type { Journal } from "../status/journal.ts";
+import type { Program } from "./restart/program.ts";
+import type { ScriptArguments } from "../status/script_arguments.ts";
+import type { Note } from "../cluster/protocol/messages.ts";
+import type { NoticeCarrier } from "./links/reception.ts";
+
+/** What an agent needs. */
+export interface AgentInit {
+  readonly config: Config;
+  readonly node: NodeConfig;
+  readonly keys: ClusterKeys;
+  /** The opened voter's log; closed with the agent. */
+  readonly voter: VoterStoreOpening;
+  readonly journal: Journal;
+  readonly program: Program;
+  readonly secrets: ScriptArguments;
+  /** Log and journal. */
+  readonly note: (note: Note) => void;
+  readonly alerts: NoticeCarrier & { follow(config: Config): void };
+  /** How the kernel schedules this process, for the status. */
+  readonly scheduling: "real-time" | "ordinary";
+}

@@ -1,0 +1,15 @@
+/** Tracks how long the local voter takes to make a vote durable. */
+import { type ClusterState, note } from "./state/cluster_state.ts";
+
+/** After a vote that took long, the others have waited for news. */
+export function handleVoteTime(state: ClusterState, took: number): void {
+  const { self: { node }, timing: { keepalive, warntime }, config: { paths } } = state;
+  state.voteTime = Math.max(took, 0.8 * state.voteTime);
+  if (took >= keepalive / 4) state.urgent = true;
+  if (took < warntime / 2) return;
+  const ms = Math.round(took);
+  const text =
+    `Writing a vote to ${paths.state} on ${node} took ${ms} ms. A slow disk delays failovers. ` +
+    'If this recurs, move the state directory ("state" in [paths]) to a less busy disk';
+  note(state, "warning", "slow-effect", text, { effect: "persist", tookMs: ms }, { node });
+}

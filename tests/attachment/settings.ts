@@ -1,0 +1,18 @@
+/** Values that the tests of both ends of an attachment use. */
+import type { AttachmentSettings } from "../../src/attachment/types.ts";
+import type { Ticket } from "../../src/cluster/protocol/shared.ts";
+
+/** The settings for a deadtime of 1 s. */
+export const SETTINGS: AttachmentSettings = {
+  volume: "data",
+  node: "a",
+  pingInterval: 200,
+  unresponsiveAfter: 2000,
+  redialAfter: 2000,
+  attachTimeout: 10_000,
+};
+
+/** The ticket of an epoch, in a register in which each version is a take. */
+export function ticketOf(group: string, epoch: number): Ticket {
+  return { group, epoch, incarnation: 1, version: epoch };
+}
