@@ -15,6 +15,7 @@ const PROT_WRITE = 2;
 const MAP_SHARED = 1;
 const MAP_PRIVATE = 2;
 const MAP_ANONYMOUS = 0x20;
+const MAP_NORESERVE = 0x4000;
 const MAP_POPULATE = 0x8000;
 
 /** The largest length of one read or write that Linux carries out in one go (MAX_RW_COUNT). */
@@ -72,7 +73,9 @@ export class Slab {
       throw new RangeError(`Slab.allocate: length ${length} is not a positive whole number`);
     }
     const rounded = Math.ceil(length / PAGE_SIZE) * PAGE_SIZE;
-    const mapping = map(rounded, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0, `${rounded} bytes`);
+    // Most of a large slab is never touched. The kernel would refuse one that exceeds its memory.
+    const flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
+    const mapping = map(rounded, flags, -1, 0, `${rounded} bytes`);
     return new Slab(mapping, rounded);
   }
 

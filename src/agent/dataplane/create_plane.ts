@@ -5,6 +5,7 @@ import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import type { WorkerInit, WorkerMessage } from "./control/messages.ts";
 import { DataPlane } from "./data_plane.ts";
+import { listenForPeers } from "./volume_init.ts";
 
 /** Returns a data plane that is ready to start, or throws. */
 export function createPlane<Kind extends Engine>(
@@ -19,7 +20,8 @@ export function createPlane<Kind extends Engine>(
   undo.adopt(init.orders, closeQuietly);
   const replica = undo.adopt(make.replica(), (replica) => replica.close());
   const choice = undo.adopt(make.engine(), ({ engine }) => void engine.destroy(0, () => {}));
-  const plane = new DataPlane(init, replica, choice, post);
+  const sockets = undo.adopt(listenForPeers(init.listen), (all) => all.forEach(closeQuietly));
+  const plane = new DataPlane(init, replica, choice, post, sockets);
   undo.move();
   return { plane, engine: choice.engine };
 }

@@ -33,14 +33,7 @@ import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
 import { SnapshotService } from "./snapshots/service.ts";
 import { TurnTimer } from "./turn_timer.ts";
-import {
-  diskPlaces,
-  exportSettings,
-  linkSettings,
-  listenForPeers,
-  opened,
-  volumeInit,
-} from "./volume_init.ts";
+import { diskPlaces, exportSettings, linkSettings, opened, volumeInit } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../../attachment/admission_types.ts";
 import { ReplicaNotes } from "./replica_notes.ts";
@@ -90,14 +83,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #endBy: number | null = null;
   isOver = false;
 
-  /** Binds the replication address, or throws. After it returns, `end` closes the disk and the engine. */
+  /** After it returns, `stop` closes the listening `sockets`, and `end` the disk and the engine. */
   constructor(
     init: WorkerInit,
     replica: ReplicaDisk,
     { engine, reason }: EngineChoice,
     post: (message: WorkerMessage) => void,
+    sockets: readonly number[],
   ) {
-    const sockets = listenForPeers(init.listen);
     this.#init = init;
     this.#post = post;
     this.#lease = new LeaseCell(init.lease);
