@@ -18,10 +18,11 @@ e2eTest(
       await hosts.assertRuns(alpha, 1);
       await must(network.on("client", ["ping", "-c1", "-w20", GUEST_ADDRESS]));
 
-      // Neither a missing libvirt daemon nor a restart of the agent reboots the guest.
-      await hosts.killLibvirt(alpha);
+      // Neither a hung libvirt daemon nor a restart of the agent reboots the guest.
+      await hosts.signalLibvirt(alpha, "STOP");
       await must(alpha.command("restart", "--disconnect"));
       await cluster.waitForOwner(alpha);
+      await hosts.signalLibvirt(alpha, "KILL");
       await hosts.startLibvirt(alpha);
       await hosts.assertRuns(alpha, 1);
 
@@ -35,7 +36,7 @@ e2eTest(
 
       // Only the guard is left to stop this copy.
       await cluster.waitInSync(beta);
-      await hosts.killLibvirt(beta);
+      await hosts.signalLibvirt(beta, "KILL");
       await beta.kill();
       await cluster.until("alpha starts the guest", async () => !!await hosts.qemu(alpha));
       assert.equal(await hosts.qemu(beta), undefined);

@@ -90,7 +90,7 @@ export class Hosts {
     const [cluster, directory] = [this.#cluster, this.#directory];
     await buildGuest(`${directory}/kernel`);
     const files = {
-      "enter": ENTER,
+      "host": ENTER,
       "daemon": DAEMON,
       "guest.xml": domainXml(directory),
       "console": "",
@@ -126,7 +126,7 @@ export class Hosts {
     for (const [name, text] of Object.entries(files)) {
       Deno.writeTextFileSync(`${node.directory}/${name}`, `${text}\n`);
     }
-    node.enter = [...node.enter, "sh", "-e", `${this.#directory}/enter`, node.name];
+    node.enter = [...node.enter, "sh", "-e", `${this.#directory}/host`, node.name];
     await this.shell(
       node,
       `ip link add br0 type bridge; ip address flush eth0; ip link set eth0 master br0
@@ -148,8 +148,8 @@ export class Hosts {
     );
   }
 
-  async killLibvirt(node: Node): Promise<void> {
-    await this.shell(node, "kill -9 $(cat /run/libvirtd.pid)");
+  async signalLibvirt(node: Node, signal: "STOP" | "KILL"): Promise<void> {
+    await this.shell(node, `kill -${signal} $(cat /run/libvirtd.pid)`);
   }
 
   virsh(node: Node, ...args: string[]): Promise<Outcome> {

@@ -66,7 +66,11 @@ async function checkResource(
     case "vm":
       if (hasLocalFile(resource, before)) await readDefinition(resource);
       if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
-      return await within(PATIENCE, (signal) => checkLibvirt(resource, signal));
+      return await within(PATIENCE, (signal) =>
+        checkLibvirt(resource, signal).catch((error) => {
+          // A daemon that is slow to answer may still be able to start the guest.
+          if (!signal.aborted) throw error;
+        }));
   }
 }
 

@@ -9,6 +9,7 @@ import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { EndWatch } from "../process/end_watch.ts";
+import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
 import { checkLibvirt, readDefinition } from "./definition.ts";
@@ -32,6 +33,8 @@ export class VmKind implements ResourceKind {
   readonly #config: VmResource;
   readonly #context: ResourceContext;
   readonly #watch: EndWatch;
+  /** The state of the domain, or "" if libvirt fails or is slow, which is no reason for a reboot. */
+  readonly #ask: () => Promise<string>;
   /** The process of the group's guest. Any other paused domain has stale memory, and is never resumed. */
   #own: ProcessIdentity | undefined;
   /** Since when every health check has found the guest paused by an I/O error. */
@@ -43,6 +46,8 @@ export class VmKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new EndWatch(this, config, context);
+    const tend = () => within(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
+    this.#ask = question(tend, "", config.monitorTimeout / 4);
   }
 
   inherit(): void {
@@ -71,7 +76,7 @@ export class VmKind implements ResourceKind {
     const { name } = this.#config;
     this.#watch.end();
     if (!forced) await this.#context.migration?.cancel();
-    const qemu = this.#guest ?? qemuOf(name);
+    const qemu = this.#qemu;
     if (qemu !== undefined && !forced) await this.#shutDown(qemu, signal);
     if (qemu !== undefined || this.#isCreating) await destroy(name, qemu);
     this.#isCreating = false;
@@ -80,17 +85,13 @@ export class VmKind implements ResourceKind {
     return { clean: true };
   }
 
-  async monitor(signal: AbortSignal): Promise<Health> {
-    const { name, monitorTimeout } = this.#config;
+  async monitor(): Promise<Health> {
+    const { name } = this.#config;
     const isLeaving = () => this.#context.migration?.isLeaving === true;
-    // A daemon that is being upgraded, or that hangs, is no reason to reboot its guests.
-    const state = isLeaving() ? "" : await within(
-      0.8 * monitorTimeout,
-      (limit) => this.#tend(AbortSignal.any([signal, limit])),
-    ).catch(() => "");
+    const state = isLeaving() || this.#qemu === undefined ? "" : await this.#ask();
     if (isLeaving()) return { state: "running" };
     const details = `For details, see /var/log/libvirt/qemu/${name}.log`;
-    const qemu = this.#guest ?? qemuOf(name);
+    const qemu = this.#qemu;
     if (qemu === undefined) {
       return { state: "stopped", reason: `the guest has powered off or crashed. ${details}` };
     }
@@ -109,6 +110,10 @@ export class VmKind implements ResourceKind {
 
   get #guest(): ProcessIdentity | undefined {
     return this.#own !== undefined && isRunning(this.#own) ? this.#own : undefined;
+  }
+
+  get #qemu(): ProcessIdentity | undefined {
+    return this.#guest ?? qemuOf(this.#config.name);
   }
 
   async #create(signal: AbortSignal): Promise<ProcessIdentity> {
@@ -140,15 +145,15 @@ export class VmKind implements ResourceKind {
   /** Returns the state of the domain, after resuming a guest that no administrator has paused. */
   async #tend(signal: AbortSignal): Promise<string> {
     const { id, name } = this.#config;
+    const [guest, qemu] = [this.#guest, this.#qemu];
     let state = await stateOf(name, signal);
-    if (this.#guest === undefined) {
+    if (guest === undefined) {
       // In maintenance mode, an administrator may have started it again.
-      const qemu = qemuOf(name);
-      if (qemu !== undefined && state.startsWith("running")) this.#enclose(qemu);
+      if (qemu !== undefined && isRunning(qemu) && state.startsWith("running")) this.#enclose(qemu);
       return state;
     }
     for (let tries = 0; tries < RETRIES && (state === IO_ERROR || STRANDED.test(state)); tries++) {
-      if (this.#context.migration?.isLeaving) break;
+      if (this.#context.migration?.isLeaving || this.#guest !== guest) break;
       if (tries === 0) this.#context.log("info", `${id} is ${state} and is being resumed`);
       await this.#resume(signal);
       await pause(RETRY_TIME, signal);
