@@ -17,6 +17,7 @@ import {
 import { type Settings, tomlTable, tomlText } from "../result/toml.ts";
 import { isSecretName } from "../tree/account.ts";
 import { takeInteger } from "../tree/values.ts";
+import { addVirtualDomain } from "./virtual_domain.ts";
 import { type Pairs, takeAttribute } from "./cib.ts";
 import { type Timing, timingOf } from "./operations.ts";
 import { dismissOperation, operationsOf, type Primitive } from "./resources.ts";
@@ -52,7 +53,7 @@ export function addPrimitive(
   if (kind !== "heartbeat") checkStorageAgent(target, type);
   const isStandard = kind === "ocf" && provider === "heartbeat";
   if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
-  else if (isStandard && BUILT_IN.get(type)?.(target, parameters)) {
+  else if (isStandard && addBuiltIn(target, primitive)) {
     // The built-in kind replaces the resource agent.
   } else if (kind === "ocf") addAgent(target, primitive, timing);
   else if (kind === "bundle") addContainer(target);
@@ -65,6 +66,12 @@ export function addPrimitive(
   } else if (kind === "systemd" || kind === "service") addService(target, "systemd", "unit", type);
   else source.lose(`resources of class ${kind} are not supported, so it is missing from its group`);
   return !timing.isMonitored && group.resources.length > count;
+}
+
+function addBuiltIn(target: Target, primitive: Primitive): boolean {
+  const { agent: { type }, parameters } = primitive;
+  if (type === "VirtualDomain") return addVirtualDomain(target, primitive);
+  return BUILT_IN.get(type)?.(target, parameters) ?? false;
 }
 
 function addVirtualIp(target: Target, parameters: Pairs): void {

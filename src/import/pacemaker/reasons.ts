@@ -70,7 +70,7 @@ const META = [
   ),
   notNeeded("description", "it is only a comment"),
   notCarried("is-managed|maintenance", UNMANAGED),
-  notCarried("allow-migrate", "there is no live migration; the resource is stopped and started"),
+  notCarried("allow-migrate", "only QEMU guests can migrate; the resource is stopped and started"),
   notCarried("ordered|col+ocated", "the resources of a group start in order on one node"),
 ];
 

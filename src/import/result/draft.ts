@@ -88,6 +88,8 @@ export interface VolumeDraft {
 export interface ResourceDraft {
   readonly toml: string;
   readonly hint?: string;
+  /** A virtual machine with live migration enabled, for use if its group permits that. */
+  readonly migrating?: string;
 }
 
 /** One group. */

@@ -2,6 +2,7 @@
 
 import { assignDevices, chooseFencing } from "./fencing.ts";
 import type { Draft } from "./draft.ts";
+import { finishMigrations } from "./migration.ts";
 import { findLinks } from "./links.ts";
 import { finishSharedVolumes } from "./shared_volumes.ts";
 
@@ -38,6 +39,7 @@ export function finish(draft: Draft): readonly Gap[] {
       addresses.push(`${link.includes(":") ? `[${link}]` : link}:${REPLICATION_PORT + index}`);
     }
   }
+  finishMigrations(draft);
   const gaps = gapsOf(draft);
   for (const gap of gaps) draft.open.add(adviceFor(gap));
   return gaps;
