@@ -11,12 +11,12 @@ import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
 import { count } from "../../status/amounts.ts";
-import { AgentRefused } from "../../status/client.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./by_hand.ts";
 import { defineCommand } from "../base/command.ts";
+import { awaitMove, isStillRunning } from "./long_move.ts";
 import { objections, restartedUsers, type Route, routeOf, unsettled } from "./drill_checks.ts";
 import { AgentWatch, ClientWatch, type Probe, probeOf } from "./drill_watch.ts";
 import { newestEntries } from "../inspect/events.ts";
@@ -199,10 +199,10 @@ class Drill {
     let problem: string | null = null;
     this.#asked = to;
     try {
-      await this.#tell({ type: "move", group: this.#name, to });
+      await awaitMove(this.#directory, { type: "move", group: this.#name, to });
     } catch (error) {
       // A long stop or start goes on after the answer; whether it succeeds shows.
-      if (!isUnderWay(error)) problem = `the move to ${to} failed: ${textOf(error)}`;
+      if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
     }
     problem ??= await this.#settle(to);
     const stood = await agents.stop();
@@ -356,11 +356,6 @@ class Drill {
   async #tell(command: OperatorCommand): Promise<void> {
     await askAgent(this.#directory, "POST", "/v1/command", command);
   }
-}
-
-function isUnderWay(error: unknown): boolean {
-  return error instanceof CommandError && error.cause instanceof AgentRefused &&
-    error.cause.status === 504;
 }
 
 /** What the agent, or the lack of one, has to say; any other error is a mistake of the program's. */
