@@ -140,6 +140,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/status/forecast_test.ts": 8,
   "tests/tools/mutate_test.ts": 45,
   "tests/vm/failover_test.ts": 20,
+  "tests/vm/migration_test.ts": 25,
   "tests/volume/bad_metadata_test.ts": 10,
   "tests/volume/chaos_test.ts": 7,
 };

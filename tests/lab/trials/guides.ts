@@ -5,6 +5,7 @@ import { type Change, follow, mustRun, type Site } from "../../guides/runner.ts"
 import { guideText } from "../../guides/steps.ts";
 import { startWebServers, withBmcs } from "../../guides/surroundings.ts";
 import type { Debian } from "../debian.ts";
+import { followVmGuide, VM_HOST } from "./virtual_machines.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
 import type { Trial } from "../trial.ts";
@@ -69,7 +70,7 @@ function guide(
   debian: Debian,
   name: string,
   before: string,
-  play: (site: Site) => Promise<void>,
+  play: (site: Site, lab: Lab) => Promise<void>,
 ): Trial {
   return {
     name: `guide-${name}`,
@@ -90,7 +91,7 @@ function guide(
       }
       const site = siteOf(lab);
       await Promise.all(["node1", "node2"].map((host) => mustRun(site, host, before)));
-      await play(site);
+      await play(site, lab);
     },
   };
 }
@@ -137,6 +138,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
         'deadtime = "15s"',
       ]]),
   ),
+  guide(debian, "virtual-machines", VM_HOST, (site, lab) => followVmGuide(site, lab, PLAIN_DISK)),
   guide(debian, "haproxy", started("haproxy"), async (site) => {
     await startWebServers(site);
     await follow(site, guideText("haproxy"));

@@ -1,0 +1,76 @@
+/** Resources of kind `vm`: their configuration, and the checks of their XML files. */
+import assert from "node:assert/strict";
+import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { parseConfig } from "../../src/config/parse.ts";
+import type { VmResource } from "../../src/config/types.ts";
+import { flawsOf, readDefinition } from "../../src/resource/vm/definition.ts";
+import { blocksOf } from "../docs/pages.ts";
+
+const BLOCKS = blocksOf("docs/guides/virtual-machines.md");
+const [TOML, XML] = ["toml", "xml"].map((it) =>
+  BLOCKS.find(({ language }) => language === it)!.text
+);
+
+const parsed = (from = "", to = "") => parseConfig(TOML!.replace(from, to), "bascule.toml");
+const resourcesOf = ({ config }: ReturnType<typeof parsed>) =>
+  config!.groups.find(({ name }) => name === "guest")!.resources;
+
+Deno.test("vm: the defaults", () => {
+  const { xml, migration, stopTimeout } = resourcesOf(parsed())[1] as VmResource;
+  assert.deepEqual([xml, stopTimeout], ["/etc/bascule/guest.xml", 120_000]);
+  assert.deepEqual(migration, { uri: "qemu+ssh://{node}/system", timeout: 600_000, options: [] });
+  assert.deepEqual(
+    resourcesOf(parsed('{ kind = "vm", name = "guest", migrate = true }', '"vm:guest"')),
+    resourcesOf(parsed("migrate = true", "migrate = false")),
+  );
+});
+
+Deno.test("vm: invalid settings are refused with the reason", () => {
+  const cases = [
+    ['name = "guest"', 'name = "7"', /must not be a number/],
+    ['name = "guest"', 'name = "../x"', /not a valid name/],
+    ["migrate = true", 'migrate = "qemu+ssh://node2/system"', /\{node\} stands for/],
+    ["migrate = true", 'migrate_timeout = "1m"', /add migrate = true/],
+    ["migrate = true", 'migrate = true, migrate_options = ["--postcopy"]', /not supported/],
+    ["shared = true", "", /add shared = true to \[volumes.data\]/],
+    ['"volume:data",', '"volume:data", "ip:192.0.2.3/24",', /ip:\S+ cannot move with it/],
+    ['prefer = ["node1", "node2"]', "everywhere = true", /vm:guest must not be active on several/],
+  ] as const;
+  for (const [from, to, expected] of cases) {
+    const { config, problems } = parsed(from, to);
+    assert.equal(config, undefined, to);
+    assert.match(problems.map(({ message }) => message).join("\n"), expected);
+  }
+});
+
+Deno.test("vm: a push of other migration settings does not reboot the guest", () => {
+  const changesOf = (to: string) =>
+    diffConfigs(parsed().config!, parsed("migrate = true", to).config!, "node1").groups;
+  assert.equal(changesOf('migrate = "qemu+tls://{node}/system"'), undefined);
+  assert.deepEqual(changesOf('xml = "/other.xml"')?.[0]?.restarts, ["vm:guest"]);
+});
+
+Deno.test("vm: check --host reports a definition that would lose data or its identity", async () => {
+  const xml = await Deno.makeTempFile();
+  const [volume, vm] = resourcesOf(parsed());
+  const check = (from: string | RegExp, to: string, before = [volume!]) => {
+    Deno.writeTextFileSync(xml, XML!.replace(from, to));
+    return readDefinition({ ...vm as VmResource, xml })
+      .then((domain) => flawsOf(domain, before, parsed().config!).join("\n"), String);
+  };
+  const link = "/run/bascule/data.dev";
+  const socket = "<source><host socket='/run/bascule/data.sock'/></source>";
+  try {
+    assert.equal(await check("", ""), "");
+    assert.match(await check(link, "/dev/vg0/data"), /vda is the backing disk of volume data/);
+    assert.match(await check(link, "/var/guest.img"), /is not replicated/);
+    assert.match(await check("", "", []), /List "volume:data" before/);
+    assert.match(await check("cache='none'", ""), /Set cache='none'/);
+    assert.match(await check(/<source dev.*/, socket), /Set error_policy='stop'/);
+    assert.match(await check(/<uuid.*|<mac.*/g, ""), /no <uuid>.*\n.*no <mac>/);
+    assert.match(await check(">guest<", ">other<"), /describes the domain other, not guest/);
+    assert.match(await check("</domain>", ""), /is not valid XML/);
+  } finally {
+    await Deno.remove(xml);
+  }
+});
