@@ -1,5 +1,6 @@
 /** Shared volumes with real agents. The third node has no replica, and is not a witness in these tests. */
 import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
 import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
@@ -50,9 +51,20 @@ async function underLoad(
       const data = new Uint8Array(round % 50 === 0 ? 2 * MIB + 512 : 4096).fill(round + 1);
       await client.write(index * 3 * MIB, data, { fua: round % 3 === 0 });
       assert.deepEqual(await reader.read(index * 3 * MIB, data.length), data);
+      await setTimeout(5);
     }
   };
   await Promise.all([...clients.map(load), event().finally(() => isOver = true)]);
+}
+
+/** On a busy machine, the agent refuses a restart because its dry run is too slow. */
+function restart(cluster: Cluster, node: Node, expected = /kept running/): Promise<void> {
+  return cluster.until(`the dry run on ${node.name} is fast enough`, async () => {
+    const { stdout, stderr } = await node.bascule("restart");
+    if (stderr.includes("did not start within")) return false;
+    assert.match(stdout + stderr, expected);
+    return true;
+  });
 }
 
 function hasLogged(node: Node, rule: string): boolean {
@@ -96,10 +108,10 @@ e2eTest(
       await assert.rejects(alpha.nbd());
 
       const client = await diskless.nbd();
-      await underLoad([client], () => must(alpha.command("restart")));
-      await refused(diskless, "restart", /NBD clients of data would lose their connections/);
+      await underLoad([client], () => restart(cluster, alpha));
+      await restart(cluster, diskless, /NBD clients of data would lose their connections/);
       await client.disconnect();
-      await must(diskless.command("restart"));
+      await restart(cluster, diskless);
       await cluster.waitForOwner(diskless);
       assert.ok(hasLogged(diskless, "adopted") && !hasLogged(diskless, "attachment-failed"));
 

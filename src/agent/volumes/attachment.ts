@@ -9,7 +9,7 @@ import { type Assignment, FAULT_TEXTS } from "../../cluster/protocol/shared.ts";
 import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
-import { LOOPBACK, addressesOf, keysOrder } from "../dataplane/control/handle.ts";
+import { addressesOf, keysOrder, LOOPBACK } from "../dataplane/control/handle.ts";
 import { primaryGroupName } from "../../config/ties/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
@@ -20,7 +20,7 @@ export interface AttachmentParts extends VolumesInit {
   readonly device: KernelDevice | null;
   readonly events: VolumeEvents;
   /** The local replica, if there is one. */
-readonly replica: Pick<Managed, "isDirect" | "worker"> | undefined;
+  readonly replica: Pick<Managed, "isDirect" | "worker"> | undefined;
 }
 
 /** Controls the Worker of the relay and the kernel's device. */
@@ -75,7 +75,12 @@ export class Attachment {
     this.#assignment = assignment;
     // After a crash, the Worker is replaced for the next epoch.
     if (this.#worker === null && assignment.ticket?.epoch !== before?.ticket?.epoch) this.#revive();
-    else this.#direct(assignment.primary?.node !== before?.primary?.node);
+    else if (assignment.primary?.node === before?.primary?.node) this.#direct(false);
+    else {
+      // The relay leaves the old Primary first, or it would report the new address as a failure.
+      this.#worker?.send({ type: "assign", assignment: { ...assignment, primary: null } });
+      this.#direct(true);
+    }
   }
 
   /** The replicas' addresses or the cluster's keys may have changed. */
@@ -113,8 +118,8 @@ export class Attachment {
     if (replica !== undefined && withAddress) {
       worker.send(keysOrder(this.#parts.keys(replica.node)));
       const port = replica.node === this.#parts.node && this.#parts.replica?.worker?.ready?.port;
-const addresses = port ? [{ host: LOOPBACK, port }] : addressesOf(replica);
-worker.send({ type: "peer", peer: { node: replica.node, addresses } });
+      const addresses = port ? [{ host: LOOPBACK, port }] : addressesOf(replica);
+      worker.send({ type: "peer", peer: { node: replica.node, addresses } });
     }
     worker.send({
       type: "assign",

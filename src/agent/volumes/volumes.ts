@@ -308,7 +308,7 @@ export class Volumes {
       managed.device?.serving(worker, entry);
     };
     worker.onReady = () => this.attachments.of(name)?.follow();
-worker.onPass = (client) => this.#sockets.pass(client);
+    worker.onPass = (client) => this.#sockets.pass(client);
     if (tcp?.tls) {
       const { tls } = tcp;
       worker.onTls = (fd, plain) => this.#tls.begin(fd, plain, tls);
