@@ -106,7 +106,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["[power]", "power", { ups: '"rack@192.0.2.1"', user: '"bascule"', password_file: '"/etc/p"' }],
   ["[nodes.NAME]", "nodes node2", {}],
   ["Fence agents", "nodes node2 fence", { agent: '"ipmilan"' }],
-  ["[volumes.NAME]", "volumes data", {}],
+  ["[volumes.NAME]", "volumes data", { shared: "true" }],
   ["replicas", "volumes data replicas node1", {}],
   ["snapshots", "volumes data snapshots", {}],
   ["backup", "volumes data backup", { to: '"/backup"' }],

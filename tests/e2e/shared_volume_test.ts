@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { FULL } from "../size.ts";
-import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
+import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import {
@@ -103,6 +103,8 @@ e2eTest(
     withCluster({ sizeMiB: 8 }, async (cluster) => {
       const { alpha, witness: diskless } = cluster;
       addStores(cluster, 'size = "32MiB"');
+      // No node fails in this test, and a long lease lets a busy machine adopt the groups in time.
+      cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
       await startShared(cluster, 'prefer = ["witness"]');
       await cluster.waitForOwner(diskless);
       await assert.rejects(alpha.nbd());

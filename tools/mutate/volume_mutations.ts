@@ -309,9 +309,9 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     }, {
       file: TARGET,
       before: `        context.whenDrained(() => {
-          context.superblock.update(`,
+          const { epoch,`,
       after: `        ((go: () => void) => go())(() => {
-          context.superblock.update(`,
+          const { epoch,`,
     }],
   },
 ];

@@ -92,8 +92,10 @@ export function isShutDown(state: ClusterState, { config: { name } }: Group): bo
   const { shutdown, now, config, timing } = state;
   if (shutdown === null || awaitsFollowers(state)) return false;
   // The users of a shared volume cannot stop without it, even if no plan has stopped their agents.
-const peers = isPrimaryGroup(name) ? [...state.membership.peers.values()].filter(isAlive) : plannedPeers(state);
-const stopping = peers.flatMap(({ heartbeat }) =>
+  const peers = isPrimaryGroup(name)
+    ? [...state.membership.peers.values()].filter(isAlive)
+    : plannedPeers(state);
+  const stopping = peers.flatMap(({ heartbeat }) =>
     heartbeat?.phase === "stopping" ? Object.keys(heartbeat.asks) : []
   );
   const later = [...state.groups.values()].filter(({ ties }) => ties.earlier.includes(name));
