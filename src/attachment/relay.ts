@@ -81,8 +81,7 @@ export class Relay {
     const { ticket, mustReach } = this.#assignment;
     // Time in which this thread did not run is not the fault of the Primary.
     const passed = Math.min(now - this.#now, 2 * this.#settings.pingInterval);
-    if (!mustReach) this.#unreachedFor = 0;
-    else if (this.#hasLease) this.#unreachedFor += passed;
+    this.#unreachedFor = mustReach ? this.#unreachedFor + passed : 0;
     this.#now = now;
     this.#lease = lease;
     if (ticket !== null && !this.#hasLease && this.#link === "up") this.#heardAt = now;

@@ -44,6 +44,7 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
     const config = { volumes: [volume], nodes: [] };
     const init = { config, node: "alpha", keys: () => ({ active: 1, keys: new Map() }) };
     const volumes = new Volumes(init as unknown as VolumesInit, {
+      attachment() {},
       report() {},
       ask() {},
       note() {},

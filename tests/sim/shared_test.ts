@@ -69,3 +69,21 @@ Deno.test("when all agents stop at once, the Primary stays until its users have 
   shared.served("n3");
   shared.until(() => world.machines.find(({ agent }) => agent !== null)?.name ?? null);
 });
+
+Deno.test("an instance whose attachment could not start returns when the Primary is reachable", () => {
+  const shared = after(LAYOUTS.everywhere, 7000, power("n3", 1500), {
+    fault: "cut",
+    routes: ["n1-n3/r"],
+    for: 7500,
+  });
+  assert.ok(shared.world.rules.has("start-failed"));
+  shared.recover();
+});
+
+Deno.test("an instance gives up even if it sees only a minority of the grants to the Primary", () => {
+  const shared = new SharedWorld(LAYOUTS.everywhere, { witnesses: 2 });
+  const { world, injector } = shared;
+  injector.inject({ fault: "cut", routes: ["n3>n1", "n3-w1", "n1-w2"], for: null });
+  shared.until(() => world.rules.has("evicted") ? null : "n3 is not evicted");
+  shared.served("n1", "n2");
+});

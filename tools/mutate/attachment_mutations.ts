@@ -118,6 +118,13 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "isPrimaryGroup(name)",
     "false",
   ],
+  [
+    "primary-needs-visible-grants",
+    SCENARIOS,
+    "cluster/groups/start_order.ts",
+    "!peer.heartbeat?.cutOff",
+    "false",
+  ],
 ];
 
 /** In order of their numbers. */

@@ -17,10 +17,11 @@ import { type Group, isServing } from "../state/group_state.ts";
 import { endByForce } from "./ending.ts";
 import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures.ts";
-import { isUp } from "./start_order.ts";
+import { servesAttachments } from "./start_order.ts";
 import { sameRun } from "../protocol/ballot.ts";
 import { emptyVersion } from "../register/era.ts";
 import type { Register } from "../state/register_state.ts";
+import { holdsLease } from "./lease.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
 export function driveSharedVolumes(
@@ -82,7 +83,10 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
 }
 
 function isCutOff({ failed }: Group, volume: string): boolean {
-  return failed?.reason === reasonOf(volume, "unreachable");
+  // The start_timeout may be shorter than attach_timeout.
+  return [reasonOf(volume, "unreachable"), `attachment:${volume} did not start: timed out`].some((
+    reason,
+  ) => failed?.reason.startsWith(reason));
 }
 
 function assignmentOf(
@@ -96,12 +100,16 @@ function assignmentOf(
   const ticket = isServing(user) && own?.epoch === epoch && sameRun(own.owner, state.self)
     ? { group, epoch, incarnation: state.self.incarnation, version: own.version }
     : null;
-  // In maintenance mode, only an instance gives up, because all other instances wait for it.
-  const mayGiveUp = ticket !== null && (!state.maintenance || isInstance(group));
+  // All others wait for an instance, so it also gives up in maintenance mode, and if it has a quorum but
+  // no lease. The grants of a minority could otherwise block its eviction.
+  const mayGiveUp = ticket !== null &&
+    (isInstance(group)
+      ? holdsLease(state, user) || state.quorumSince !== null
+      : holdsLease(state, user) && !state.maintenance);
   return {
     primary: served?.owner ? { node: served.owner.node, epoch: served.epoch } : null,
     ticket,
-    mustReach: mayGiveUp && isUp(state, primary),
+    mustReach: mayGiveUp && servesAttachments(state, primary),
     probes: isCutOff(user, volume),
   };
 }

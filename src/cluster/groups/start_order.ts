@@ -25,6 +25,17 @@ export function isUp(state: ClusterState, group: Group): boolean {
   return runsAt(state, group) === node && !says(state, node, "leaving", group);
 }
 
+/**
+ * Whether the Primary of a shared volume is running. A node may see too few of the grants to its owner,
+ * so the report of an owner that has a quorum is enough.
+ */
+export function servesAttachments(state: ClusterState, primary: Group): boolean {
+  if (isUp(state, primary)) return true;
+  const peer = state.membership.peers.get(runsAt(state, primary) ?? "");
+  return peer !== undefined && isAlive(peer) && !peer.heartbeat?.cutOff &&
+    !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
+}
+
 /** Whether a group is somewhere, or some node can take it, or has yet to say whether it can. */
 export function canCome(state: ClusterState, group: Group): boolean {
   if (isUnread(state, group) || holderOf(state, group) !== null) return true;
@@ -55,7 +66,7 @@ function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node)
 export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
   const { now, timing: { deadtime } } = state;
   const unserved = attachedVolumes(group.config).find((volume) =>
-    !isUp(state, state.groups.get(primaryGroupName(volume))!)
+    !servesAttachments(state, state.groups.get(primaryGroupName(volume))!)
   );
   if (unserved !== undefined) {
     const text = `The group is waiting for the Primary of shared volume ${unserved} (group ${

@@ -111,7 +111,6 @@ function readVolume(
   return readTable(body, problems, (reader) => {
     const bytes = reader.required("size", volumeSize, `"20GiB"`);
     const protocol = reader.optional("protocol", choice(["A", "B", "C"]));
-    const defaultExport = !body.entries.has("export");
     const socket = readExport(reader, named ? name : undefined, entry.at, context);
     const afterPowerLoss = reader.optional("after_power_loss", choice(["wait", "go"]));
     const soleBoot = reader.optional("sole_boot", boolean);
@@ -135,7 +134,7 @@ function readVolume(
     const declaration = {
       at: entry.at,
       replicaNodes: replicas?.nodes ?? [],
-      defaultExport,
+      defaultExport: !body.entries.has("export"),
       device: device === undefined || device.value === "auto" ? link : device.value,
       anyDevice: device?.value === "auto",
       shared: sharing?.placement,
