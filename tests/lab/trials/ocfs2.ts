@@ -176,10 +176,12 @@ async function administer(lab: Lab): Promise<void> {
   assert.notEqual((await a.run("bascule start web")).code, 0);
   await lab.everywhere("! grep ' /srv ' /proc/mounts");
   await a.must(
-    "bascule volume fsck data -- mkfs.ocfs2 -q -F -x --cluster-stack=pcmk --cluster-name=old",
+    "bascule volume fsck data -- mkfs.ocfs2 -q -F -x -b 4096 --cluster-stack=pcmk --cluster-name=old",
   );
   await a.must("echo y | bascule volume fsck data -- tunefs.ocfs2 --update-cluster-stack");
   await waitForMounts(lab);
+  // A killed mount leaves such a reference, which keeps the heartbeat running after the unmount.
+  await b.must("ocfs2_hb_ctl -S -d /run/bascule/data.dev ocfs2");
   await checkOffline(lab);
 }
 
