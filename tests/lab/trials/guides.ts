@@ -133,10 +133,11 @@ export const guidesOn = (debian: Debian): Trial[] => [
     "active-active",
     started("nginx"),
     (site) =>
-      follow(site, guideText("active-active"), [...PLAIN_DISK, [
-        'deadtime = "3s"',
-        'deadtime = "15s"',
-      ]]),
+      follow(site, guideText("active-active"), [
+        ...PLAIN_DISK,
+        // The wait of OCFS2 for a dead node grows with the deadtime.
+        ['deadtime = "3s"', 'deadtime = "15s"'],
+      ]),
   ),
   guide(debian, "virtual-machines", VM_HOST, (site, lab) => followVmGuide(site, lab, PLAIN_DISK)),
   guide(debian, "haproxy", started("haproxy"), async (site) => {

@@ -11,7 +11,6 @@ const PLAN: Plan = {
   ...PLAIN,
   type: "ocfs2",
   sizeMiB: 256,
-  memoryMiB: 1024,
   deadtime: 6,
   resources: ['{ kind = "mount", path = "/srv", type = "ocfs2" }'],
   tables: "[ocfs2]\nnodes = { node1 = 1, node2 = 2 }",
