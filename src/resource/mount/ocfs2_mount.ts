@@ -1,9 +1,9 @@
 /** The `mount` resource for OCFS2 on a shared volume, which several nodes mount at once. */
-import type { O2cbConfig } from "../../config/ocfs2_types.ts";
+import { O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
-import { within } from "../process/process_group.ts";
+import { pause, within } from "../process/process_group.ts";
 import { MountKind } from "./mount.ts";
 import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
 
@@ -30,7 +30,11 @@ export class Ocfs2MountKind extends MountKind {
   override async start(signal: AbortSignal): Promise<void> {
     await this.#stopHeartbeats();
     await configureO2cb(this.#settings, this.#node, signal);
+    const isNew = (await heartbeatsOf(this.#volume, this.#device())).length === 0;
     await super.start(signal);
+    // The kernel arms its reset timer only at the next heartbeat. A node that wrote and then lost
+    // the volume before that could never unmount, and would not be reset either.
+    if (isNew) await pause(1.5 * O2CB_INTERVAL, signal);
   }
 
   override async ready(): Promise<void> {
