@@ -17,7 +17,7 @@ __asm__(
     "gdt_pointer: .word 23; .long gdt\n");
 extern char tick[];
 
-enum { SERIAL = 0x3f8, IDE = 0x1f0, ACPI = 0x600, TICKS_PER_SECOND = 100, TICKS_PER_RECORD = 5 };
+enum { SERIAL = 0x3f8, IDE = 0x1f0, ACPI = 0x600, TICKS_PER_RECORD = 5 };
 enum { READ = 0x20, WRITE = 0x30, FLUSH = 0xe7, POWER_BUTTON = 0x100, POWER_OFF = 0x2000 };
 /* Pages of 256 bytes in the memory of the NE2000 card. */
 enum { SEND_PAGE = 0x40, RING_START = 0x46, RING_END = 0x80 };

@@ -67,12 +67,12 @@ function domainXml(directory: string): string {
 </domain>`;
 }
 
-/** Compiles the guest's kernel. */
-export async function buildGuest(path: string): Promise<void> {
+/** Compiles the guest's kernel. Fewer timer ticks, but at least 19 a second, save processor time. */
+export async function buildGuest(path: string, ticks = 100): Promise<void> {
   const flags = "-m32 -O1 -ffreestanding -nostdlib -static -fno-pie -fno-stack-protector " +
     "-mgeneral-regs-only -fno-toplevel-reorder -Wl,-N,-Ttext=0x100000,--build-id=none";
   const source = `${import.meta.dirname}/guest.c`;
-  await must(["cc", ...flags.split(" "), source, "-o", path]);
+  await must(["cc", ...flags.split(" "), `-DTICKS_PER_SECOND=${ticks}`, source, "-o", path]);
 }
 
 /** The hosts of the guest, and what the guest has reported. */

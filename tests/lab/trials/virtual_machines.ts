@@ -32,7 +32,7 @@ const TINY: readonly Change[] = [
 /** Follows the guide, and then restarts the agent and shuts the host down under the running guest. */
 export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[]): Promise<void> {
   const kernel = await Deno.makeTempFile();
-  await buildGuest(kernel);
+  await buildGuest(kernel, 19);
   // The terminal of User-mode Linux stops reading after a command of more than 4 KiB.
   const pieces = Deno.readFileSync(kernel).toBase64().match(/.{1,2000}/g)!;
   await Deno.remove(kernel);
@@ -47,7 +47,12 @@ export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[
   const events = (host: string) =>
     mustRun(site, host, `grep -aoE 'boot|stale|error|shutdown' ${CONSOLE}`);
   const writes = `tail -n 0 -f ${CONSOLE} | grep -m 20 record`;
-  await mustRun(site, "node2", `systemctl restart libvirtd; bascule restart; sleep 20; ${writes}`);
+  // The agent refuses to restart while the machine is too busy to start the new program in time.
+  await lab.until(
+    "the agent restarts",
+    async () => (await lab.b.run("bascule restart")).code === 0,
+  );
+  await mustRun(site, "node2", `systemctl restart libvirtd; virsh list; ${writes}`);
   assert.deepEqual([await events("node1"), await events("node2")], ["boot\n", "boot\n"]);
 
   await lab.b.shutDown();
