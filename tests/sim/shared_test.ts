@@ -87,3 +87,11 @@ Deno.test("an instance gives up even if it sees only a minority of the grants to
   shared.until(() => world.rules.has("evicted") ? null : "n3 is not evicted");
   shared.served("n1", "n2");
 });
+
+Deno.test("an instance gives up if it has never heard the current run of the Primary's agent", () => {
+  const restart = { fault: "kill", node: "n1", down: 100 } as const;
+  after(LAYOUTS.everywhere, 3000, { fault: "cut", routes: ["n3>n1"], for: null }, restart).served(
+    "n1",
+    "n2",
+  );
+});

@@ -119,11 +119,11 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "false",
   ],
   [
-    "primary-needs-visible-grants",
+    "unheard-primary-is-ignored",
     SCENARIOS,
-    "cluster/groups/start_order.ts",
-    "!peer.heartbeat?.cutOff",
-    "false",
+    CORE,
+    "...primary.seenGrants.values()",
+    "",
   ],
 ];
 

@@ -135,8 +135,6 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/scenarios/scenarios_test.ts": 27,
   "tests/sim/lasting_test.ts": 7,
   "tests/sim/planted_test.ts": 10,
-  "tests/sim/shared_failure_points_test.ts": 6,
-  "tests/sim/shared_test.ts": 6,
   "tests/sim/shrink_test.ts": 17,
   "tests/sim/simulation_test.ts": 80,
   "tests/sim/themes_test.ts": 20,

@@ -17,11 +17,12 @@ import { type Group, isServing } from "../state/group_state.ts";
 import { endByForce } from "./ending.ts";
 import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures.ts";
-import { servesAttachments } from "./start_order.ts";
+import { says } from "./whereabouts.ts";
 import { sameRun } from "../protocol/ballot.ts";
 import { emptyVersion } from "../register/era.ts";
 import type { Register } from "../state/register_state.ts";
 import { holdsLease } from "./lease.ts";
+import { isAlive } from "../state/peer_state.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
 export function driveSharedVolumes(
@@ -109,9 +110,28 @@ function assignmentOf(
   return {
     primary: served?.owner ? { node: served.owner.node, epoch: served.epoch } : null,
     ticket,
-    mustReach: mayGiveUp && servesAttachments(state, primary),
+    mustReach: mayGiveUp && mayBeWaiting(state, primary),
     probes: isCutOff(user, volume),
   };
+}
+
+/**
+ * Whether a Primary may be running, and waiting for this node. One recent grant is enough, because the
+ * quorums of the two nodes may have only one voter in common.
+ */
+function mayBeWaiting(state: ClusterState, primary: Group): boolean {
+  const owner = knownGroup(state, primary)?.owner;
+  if (!owner) return false;
+  const peer = state.membership.peers.get(owner.node);
+  if (peer === undefined) return primary.phase === "running";
+  const isChanging = says(state, owner.node, "starting", primary) ||
+    says(state, owner.node, "stopping", primary);
+  if (isAlive(peer) && isChanging) return false;
+  return [state.acceptor.granted.get(primary.config.name), ...primary.seenGrants.values()].some((
+    seen,
+  ) =>
+    seen !== undefined && sameRun(seen.grant, owner) && state.now - seen.at < state.timing.deadtime
+  );
 }
 
 /**

@@ -14,12 +14,12 @@ import { failureMended } from "./failures.ts";
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./whereabouts.ts";
 import { isForeignInstance } from "../../config/ties/instances.ts";
-import { attachedVolumes, primaryGroupName } from "../../config/ties/shared.ts";
+import { attachedVolumes, isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
 export function isUp(state: ClusterState, group: Group): boolean {
   const node = occupiedBy(state, group);
-  if (node === undefined) return false;
+  if (node === undefined) return isPrimaryGroup(group.config.name) && isReportedUp(state, group);
   const peer = state.membership.peers.get(node);
   if (peer !== undefined && !isAlive(peer)) return isHeardByOthers(state, group, node);
   return runsAt(state, group) === node && !says(state, node, "leaving", group);
@@ -29,8 +29,7 @@ export function isUp(state: ClusterState, group: Group): boolean {
  * Whether the Primary of a shared volume is running. A node may see too few of the grants to its owner,
  * so the report of an owner that has a quorum is enough.
  */
-export function servesAttachments(state: ClusterState, primary: Group): boolean {
-  if (isUp(state, primary)) return true;
+function isReportedUp(state: ClusterState, primary: Group): boolean {
   const peer = state.membership.peers.get(runsAt(state, primary) ?? "");
   return peer !== undefined && isAlive(peer) && !peer.heartbeat?.cutOff &&
     !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
@@ -66,7 +65,7 @@ function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node)
 export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
   const { now, timing: { deadtime } } = state;
   const unserved = attachedVolumes(group.config).find((volume) =>
-    !servesAttachments(state, state.groups.get(primaryGroupName(volume))!)
+    !isUp(state, state.groups.get(primaryGroupName(volume))!)
   );
   if (unserved !== undefined) {
     const text = `The group is waiting for the Primary of shared volume ${unserved} (group ${
