@@ -22,7 +22,7 @@ import {
 
 /** So often it is looked whether a resync gets on, milliseconds. */
 const RESYNC_LOOK = 1000;
-/** A lost session may come back for this part of the timeout before the member is given up. */
+/** After a promotion or a lost session, a member has this part of the timeout to connect. */
 const GRACE_PART = 8;
 
 /** The link, as far as joining needs it. */
@@ -204,7 +204,7 @@ export class Joining {
     const present = link.streaming && !stuck ? link.peerId : "";
     const missing = others.find((one) => one !== present);
     if (missing === undefined) return;
-    if (missing === link.peerId && now - link.downSince < init.timeout / GRACE_PART) return;
+    if (now - link.downSince < init.timeout / GRACE_PART) return;
     if (!this.#awaited()) return;
     this.giveUp(
       missing,
