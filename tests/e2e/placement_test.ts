@@ -96,14 +96,18 @@ e2eTest(
       await untilRunning(cluster, "alpha alpha - -");
       await run("start", "proxy@beta");
       await beta.powerCut();
+      // Until alpha notices, its failing check would start a switchover to the dead node.
+      await cluster.until(
+        "alpha knows that beta is down",
+        async () =>
+          (await alpha.status())?.nodes[1]?.state === "offline",
+      );
       await must(alpha.command("stop", "proxy"));
       await untilRunning(cluster, "alpha - - -");
       assert.equal(await must(alpha.command("start", "proxy")), "proxy is running on alpha\n");
       const { problems } = (await alpha.status())!.health!;
       assert.deepEqual(
-        problems.flatMap(({ stops = [] }) =>
-          stops
-        ),
+        problems.flatMap(({ stops = [] }) => stops),
         ["batch"],
       );
     }),
