@@ -235,3 +235,12 @@ Deno.test("a survivor's sign of life reports its latest writes, and withdraws no
   take(claiming({ web: wrote }));
   assert.deepEqual(sent[1]!.claims, { web: wrote, mail: wrote });
 });
+
+Deno.test("a sign of life reports how long the pending vote has taken", () => {
+  const { state, clock, sent, take } = slowDisk();
+  const heartbeat = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
+  take(heartbeat, vote(1, "web"));
+  clock.now = DEADTIME / 2;
+  take({ ...heartbeat });
+  assert.equal(sent[1]!.voteTime, DEADTIME / 2);
+});

@@ -61,8 +61,8 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     number: 131,
     name: "a-slow-voter-does-not-say-so",
-    seeds: 200,
-    world: CALM,
+    seeds: 1,
+    test: "tests/cluster/effect_queue_test.ts",
     patches: [{
       file: "src/cluster/effect_queue.ts",
       before: "...granted, voteTime }",

@@ -277,16 +277,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   {
     number: 125,
     name: "a-lost-lease-waits-for-a-vote",
-    seeds: 20,
-    // The owner is asked for a vote, which its disk does not end, and then it is alone.
-    world: {
-      options: {},
-      faults: [
-        { at: 40_000, fault: "slowVotes", node: "n1", latency: [30_000, 30_000], for: null },
-        { at: 41_000, fault: "command", node: "w1", command: { type: "maintenance", on: false } },
-        { at: 41_500, fault: "cut", routes: ["n1-*"], for: 40_000 },
-      ],
-    },
+    seeds: 1,
+    test: "tests/cluster/effect_queue_test.ts",
     patches: [{
       file: "src/cluster/effect_queue.ts",
       before: "waits && endsByForce(effect)",
