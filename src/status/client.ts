@@ -67,7 +67,9 @@ async function exchange(
   body: unknown,
   limit: AbortSignal,
 ): Promise<{ readonly status: number; readonly text: string }> {
-  const connection = await Deno.connect({ transport: "unix", path: socket });
+  using connection = await Deno.connect({ transport: "unix", path: socket });
+  // On an overloaded machine the time can be over already, and no event would follow.
+  limit.throwIfAborted();
   const close = () => connection.close();
   limit.addEventListener("abort", close);
   try {
@@ -83,7 +85,6 @@ async function exchange(
     return { status: Number(status), text: answer.slice(answer.indexOf("\r\n\r\n") + 4) };
   } finally {
     limit.removeEventListener("abort", close);
-    if (!limit.aborted) close();
   }
 }
 

@@ -20,6 +20,17 @@ withApi("who asks again and again is answered each time", async ({ dir }) => {
   for (let n = 0; n < 200; n++) await request(dir, "GET", "/v1/status");
 });
 
+withApi(
+  "a request whose time is over while it connects fails and closes its socket",
+  async ({ dir }) => {
+    const { timeout } = AbortSignal;
+    AbortSignal.timeout = () => AbortSignal.abort();
+    const late = request(dir, "GET", "/v1/status");
+    AbortSignal.timeout = timeout;
+    await assert.rejects(late, /did not respond within 5 s/);
+  },
+);
+
 withDirectory("a socket that somebody removed, directory and all, is made anew", async (dir) => {
   const runtime = `${dir}/run`;
   const api = serveApi(runtime, PROVIDER, { lookEvery: 10 });
