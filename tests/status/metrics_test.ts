@@ -222,6 +222,14 @@ Deno.test("a witness reports no replica and no resources, but a node with a lost
   ]);
 });
 
+Deno.test("the snapshots of the off-site copy do not hide a schedule that has stalled", () => {
+  const label = { id: "1", name: "a", at: 1000, kind: "scheduled", frozen: true, size: 0 };
+  const snapshots = [label, { ...label, at: 2000, kind: "offsite" }];
+  const store = { snapshots, usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
+  const text = metricsText({ ...full, volumes: [{ ...full.volumes[0]!, store }] });
+  assert.match(text, /^bascule_snapshot_newest_timestamp_seconds\S+ 1$/m);
+});
+
 testWith("promtool")("promtool accepts the format and the name of every metric", async () => {
   const backup = { newestAt: 1, running: false, overdue: false, damaged: [] };
   const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };

@@ -1,4 +1,5 @@
 /** The metrics of the snapshot stores on the scraped node. */
+import { SCHEDULED } from "../../snapshot/schedule.ts";
 import type { SnapshotsReport } from "../../volume/layer_types.ts";
 import type { BackupStatus, CopiesStatus } from "../backup_status.ts";
 import { counter, gauge, type Metrics, type Scope } from "./metric.ts";
@@ -25,8 +26,8 @@ export const SNAPSHOT_METRICS: Metrics = {
   ),
   snapshot_newest_timestamp_seconds: gauge(
     STORES,
-    "Time of the newest snapshot, or 0 if there is none.",
-    ({ snapshots }) => (snapshots.at(-1)?.at ?? 0) / 1000,
+    "Time of the newest scheduled snapshot, or 0 if there is none.",
+    ({ snapshots }) => (snapshots.findLast(({ kind }) => kind === SCHEDULED)?.at ?? 0) / 1000,
   ),
   snapshot_store_size_bytes: gauge(
     STORES,
