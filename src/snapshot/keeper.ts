@@ -13,6 +13,8 @@ import type { Outcome, StoreIo } from "./types.ts";
 
 /** The longest delay of a write, whatever the volume's timeout is. All times are milliseconds. */
 const LONGEST_DELAY = 10_000;
+/** The delay that the copy of one chunk may cause in the long run. A hard disk needs less. */
+const CHUNK_ALLOWANCE = 100;
 /** A store has failed if it completes nothing for so long, even if no write is waiting. */
 const LONGEST_SILENCE = 30_000;
 /** A failed store is tried again after this time. */
@@ -38,6 +40,9 @@ export class Keeper implements StoreHost {
   #hasStarted = false;
   #isClosed = false;
   #progress = { at: 0, finished: 0 };
+  /** The time for which writes have waited, minus all other time and the allowances. */
+  #arrears = 0;
+  #copied = 0;
   #reported = { at: 0, used: 0, hung: false };
   /** It remains during further attempts, until one of them succeeds. */
   #failure: { readonly at: number; readonly why: string } | null = null;
@@ -87,6 +92,7 @@ export class Keeper implements StoreHost {
   delete(name: string, done: Outcome): void {
     const snapshot = this.store.ready.find(({ label }) => label.name === name);
     if (snapshot === undefined) return done(null);
+    if (name === this.port.rollback()) return done(`the rollback to ${name} has not finished`);
     this.#inform(snapshot.label, "snapshot-deleted", `deleted snapshot ${name} on ${this.node}`);
     this.store.delete(snapshot, done);
   }
@@ -109,13 +115,15 @@ export class Keeper implements StoreHost {
     if (this.#isClosed) return;
     const { gate, store } = this;
     const patience = this.#patience;
-    const clock = this.clock += Math.max(0, Math.min(now - this.#now, patience / 2));
+    const elapsed = Math.max(0, Math.min(now - this.#now, patience / 2));
+    const clock = this.clock += elapsed;
     this.#now = now;
     this.review();
     if (clock - gate.cutSince > patience / 2) gate.endCut("earlier writes did not finish in time");
     if (clock - gate.heldSince >= patience) {
       store.fail(`copying to the store delayed a write for ${patience / 1000} s`);
     }
+    this.#limitSlowness(elapsed);
     const { pending, finished } = store.medium;
     if (pending === 0 || finished !== this.#progress.finished) {
       this.#progress.at = clock;
@@ -183,6 +191,16 @@ export class Keeper implements StoreHost {
     if (kind !== "offsite") this.port.note("info", rule, text);
   }
 
+  /** Delays that are each tolerable can add up until the start or the stop of a group times out. */
+  #limitSlowness(elapsed: number): void {
+    const { gate, store } = this;
+    const allowance = CHUNK_ALLOWANCE * (store.copied - this.#copied);
+    const delay = gate.heldSince < Infinity ? elapsed : -elapsed;
+    this.#copied = store.copied;
+    this.#arrears = Math.max(0, this.#arrears + delay - allowance);
+    if (this.#arrears > LONGEST_DELAY) store.fail("the store is too slow and kept delaying writes");
+  }
+
   get #isHung(): boolean {
     return this.store.failure !== null && this.store.medium.pending > 0;
   }
@@ -192,6 +210,7 @@ export class Keeper implements StoreHost {
     if (medium.pending > 0 || !isEmpty || this.io.unusable !== null || this.port.hasFailed()) {
       return;
     }
+    this.#arrears = this.#copied = 0;
     this.store = new Store(this);
     this.reader = new SnapshotReader(this.store);
     this.store.open();

@@ -153,7 +153,10 @@ export class SnapshotLayer implements Volume {
     else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
     else if (order.what === "abandon") this.#rollback.abandon(done);
     else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
-    else this.#coordinator.order(order, done);
+    else if (order.what === "cut" && this.#keeper.port.rollback() !== undefined) {
+      // A restore may have begun while the agent was running the hook for this snapshot.
+      done("a rollback or restore has not finished");
+    } else this.#coordinator.order(order, done);
   }
 
   lease(epoch: number, until: number): void {

@@ -51,7 +51,10 @@ export class Safeguard {
     const [{ kind }, id] = [waiting, io.randomId()];
     const name = kind === BEFORE_RESYNC ? kind : `${kind}-${id.slice(-6)}`;
     waiting.hasBegun = this.#isTaking = true;
-    this.#keeper.take({ id, name, kind, at: port.wall(), frozen: false, size: port.size() }, () => {
+    const label = { id, name, kind, at: port.wall(), frozen: false, size: port.size() };
+    // The resync replaces the replica's mark, which a revert must restore together with the data.
+    const rollback = port.rollback();
+    this.#keeper.take({ ...label, ...(rollback !== undefined && { rollback }) }, () => {
       this.#isTaking = false;
       if (this.#waiting === waiting) this.#proceed(waiting);
     });

@@ -49,6 +49,8 @@ export class Store {
   readonly medium: Medium;
   table = new SlotTable(0);
   failure: string | null = null;
+  /** The number of chunks that have been copied to the store. */
+  copied = 0;
   readonly #host: StoreHost;
   /** In the order of their serial numbers. */
   #snapshots: Snapshot[] = [];
@@ -331,6 +333,7 @@ export class Store {
     }
     if (unreadable.length > 0) return;
     const slots = chunks.map((chunk, i) => table.reserve(chunk, serial, medium.buffer(i)));
+    this.copied += slots.length;
     yield medium.writeSlots(table, slots);
     yield medium.writeEntries(table, slots);
     for (const slot of slots) table.publish(slot);

@@ -13,6 +13,8 @@ export interface SnapshotLabel {
   readonly frozen: boolean;
   /** The size of the volume at that time, in bytes. */
   readonly size: number;
+  /** The mark of an unfinished rollback, if the snapshot holds such a mixture. */
+  readonly rollback?: string;
 }
 
 /** The state of one replica's snapshot store. */
@@ -56,10 +58,11 @@ export type SnapshotMessage =
 
 const id = text(1, 32);
 const name = text(1, 64);
+const rollback = optional(text(1, 128));
 
 /** Validates a {@linkcode SnapshotLabel}. */
 export const labelShape = object(
-  { id, name, at: count, kind: text(1, 32), frozen: flag, size: count },
+  { id, name, at: count, kind: text(1, 32), frozen: flag, size: count, rollback },
   "drop",
 );
 
@@ -72,7 +75,7 @@ export const SNAPSHOT_SHAPES = {
       usedBytes: count,
       sizeBytes: count,
       failure: optional(text(0, TEXT_MAX)),
-      rollback: optional(text(1, 128)),
+      rollback,
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),

@@ -1,6 +1,7 @@
 /** The automatic snapshots before a resync and before a discard, with real agents. */
 import assert from "node:assert/strict";
 import { readAt } from "../../src/agent/disk/disk_content.ts";
+import { request } from "../../src/status/client.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -9,14 +10,17 @@ import { addStores, digest, fill, listed, refused, snapshot, SNAPSHOT_TOOLS } fr
 const SLOW = 'resync = { rate_max = "1MiB" }';
 
 /** Loses alpha in the middle of a resync, reverts beta, and returns the digests of their data. */
-async function loseAndRevert(cluster: Cluster): Promise<{ older: string; newer: string }> {
+async function loseAndRevert(
+  cluster: Cluster,
+  stopBeta = (): Promise<unknown> => cluster.beta.stop(),
+): Promise<{ older: string; newer: string }> {
   const { alpha, beta } = cluster;
   addStores(cluster, 'size = "20MiB"');
   cluster.reconfigure(["[volumes.data]", `[volumes.data]\n${SLOW}`]);
   await cluster.start();
   await fill(alpha, 1, "0 8M");
   const older = await digest(alpha);
-  await beta.stop();
+  await stopBeta();
   await refused(beta, "snapshot revert data --yes", /has no unfinished resync/);
   await fill(alpha, 2, "0 8M");
   const newer = await digest(alpha);
@@ -59,6 +63,28 @@ e2eTest(
 );
 
 if (FULL) {
+  e2eTest(
+    "a revert to the middle of a restore brings the mark of that restore back",
+    SNAPSHOT_TOOLS,
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta } = cluster;
+        const command = { type: "snapshot", volume: "data", name: "1" };
+        const tell = (what: string) =>
+          request(`${alpha.directory}/run`, "POST", "/v1/command", { ...command, what });
+        await loseAndRevert(cluster, async () => {
+          await must(alpha.command("stop", "web"));
+          await cluster.waitInSync(alpha);
+          await tell("restore");
+          await beta.stop();
+          await tell("abandon");
+        });
+        beta.start();
+        await cluster.until("the replica is open", async () => !!(await beta.volume())?.store);
+        assert.equal((await beta.volume())!.store!.rollback, "backup:1");
+      }),
+  );
+
   e2eTest(
     "a Primary that returns after a revert repeats the part of the resync that was undone",
     SNAPSHOT_TOOLS,

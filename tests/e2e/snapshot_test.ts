@@ -145,6 +145,10 @@ if (FULL) {
           await cluster.waitForOwner(beta);
           await fill(beta, 2, "0 2M");
           await refused(beta, "restart --disconnect", /store of volume data is not responding/);
+          // The process cannot exit before the store responds, but it must release its group.
+          await cluster.waitInSync(beta);
+          Deno.kill(beta.pid, "SIGTERM");
+          await cluster.waitForOwner(alpha);
           assert.ok(await cluster.sameData());
         } finally {
           await run(["fsfreeze", "-u", mount]);

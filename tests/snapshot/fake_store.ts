@@ -21,6 +21,8 @@ export class FakeStore {
   readonly bytes: Uint8Array;
   errno = 0;
   hangs = false;
+  /** The milliseconds that each operation takes. */
+  latency = 0;
   /** The former content of what a killed process wrote, until the store is flushed. */
   #unflushed: [offset: number, before: Uint8Array][] = [];
   #stalled: (() => void)[] = [];
@@ -48,12 +50,13 @@ export class FakeStore {
     const { life, index } = node;
     const memory = MEMORY[index]!;
     const submit = (done: Done, action: () => void, crash = (_power: boolean) => {}) => {
+      const dueAt = world.now + this.latency;
       const run = () => {
         if (this.hangs) return void this.#stalled.push(() => submit(done, action, crash));
         if (this.errno === 0) action();
         done(this.errno);
       };
-      if (node.life === life) world.pending.push({ what: "store", node: index, run, crash });
+      if (node.life === life) world.pending.push({ what: "store", node: index, dueAt, run, crash });
     };
     return {
       bytes: this.bytes.length,

@@ -8,6 +8,7 @@ import {
   TABLE_OFFSET,
 } from "../../src/snapshot/format.ts";
 import { RequestKind } from "../../src/volume/types.ts";
+import { CHUNK_BLOCKS } from "./stores.ts";
 import { Story } from "./story.ts";
 
 for (const protocol of ["A", "C"] as const) {
@@ -80,6 +81,41 @@ for (const index of [0, 1]) {
     assert.ok(!story.world.nodes[0].notes.some(({ rule }) => rule === "session-lost"));
   });
 }
+
+/** Returns the time for 300 writes to new chunks, each of which waits for the previous one. */
+function writeInTurn({ world, pair }: Story, primary: number): number {
+  const began = world.now;
+  for (let chunk = 0; chunk < 300; chunk++) {
+    const write = world.request(primary, RequestKind.Write, chunk * CHUNK_BLOCKS);
+    while (write.answered !== 0 && world.now < began + 60_000) pair.settle(10);
+    assert.equal(write.answered, 0);
+  }
+  assert.ok(!world.nodes[primary]!.notes.some(({ rule }) => rule === "session-lost"));
+  return world.now - began;
+}
+
+for (const role of ["Primary", "Secondary", "survivor"]) {
+  Deno.test(`a steadily slow store on the ${role} is given up, although each write is in time`, () => {
+    const story = new Story(300);
+    const index = role === "Primary" ? 0 : 1;
+    story.snapshot("one");
+    story.sites[index].store.latency = 400;
+    if (role === "survivor") {
+      story.pair.fail(0, true);
+      story.pair.take(1);
+    }
+    assert.ok(writeInTurn(story, role === "survivor" ? 1 : 0) < 16_000);
+    assert.deepEqual([story.names[index], story.names[1 - index]], [[], ["one"]]);
+  });
+}
+
+Deno.test("a store as slow as a hard disk keeps its snapshots under constant load", () => {
+  const story = new Story(300);
+  story.snapshot("one");
+  story.sites[1].store.latency = 30;
+  assert.ok(writeInTurn(story, 0) > 16_000);
+  assert.deepEqual(story.names, [["one"], ["one"]]);
+});
 
 Deno.test("a replica whose store never opens takes over and serves", () => {
   const story = new Story();

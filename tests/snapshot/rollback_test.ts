@@ -81,6 +81,24 @@ Deno.test("a rollback excludes other writers, and stays marked after its store h
   assert.deepEqual(marks(story), [undefined, undefined]);
 });
 
+Deno.test("no snapshot is taken during a restore", () => {
+  const story = changed();
+  story.order(0, { what: "restore", name: "1" });
+  story.pair.settle(100);
+  assert.match(story.snapshot("mixture")!, /restore has not finished/);
+});
+
+Deno.test("the snapshot that a rollback reads cannot be deleted from the Secondary", () => {
+  const story = changed();
+  story.world.diskMay = (_, what) => what !== "disk flush";
+  story.order(0, { what: "rollback", name: "one", undo: false });
+  story.pair.settle(100);
+  const result = story.order(1, { what: "delete", name: "one" });
+  story.pair.settle(100);
+  assert.match(result()!, /has not finished/);
+  assert.deepEqual(story.names, [["one"], ["one"]]);
+});
+
 function shuffle({ world }: Story, steps: number): void {
   for (let step = 0; step < steps; step++) {
     for (const index of [0, 1]) world.deliver(index);

@@ -203,8 +203,8 @@ export class World {
   perform(place: number): boolean {
     const action = this.pending[place]!;
     if (action.what.startsWith("disk") && !this.diskMay(action.node, action.what)) return false;
-    this.pending.splice(place, 1);
-    action.run();
+    if ((action.dueAt ?? 0) > this.now) return false;
+    this.pending.splice(place, 1)[0]!.run();
     return true;
   }
 

@@ -14,6 +14,8 @@ export interface Pending {
   readonly what: string;
   readonly node: number;
   readonly run: () => void;
+  /** It does not happen before this time. */
+  readonly dueAt?: number;
   /** For disk I/O: what a crash does to it. */
   readonly crash?: (power: boolean) => void;
 }

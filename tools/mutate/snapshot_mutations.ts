@@ -44,6 +44,14 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ["write-before-token-removal", STORE, "if (this.#blocksAll) return chunk;", ""],
   ["full-store-blocks", STORE, 'this.#drop([this.#leastValuable], "the store is full")', "break"],
   ["slow-store-blocks", "snapshot/keeper.ts", "clock - gate.heldSince >= patience", "false"],
+  ["slow-store-crawls", "snapshot/keeper.ts", "this.#arrears > LONGEST_DELAY", "false"],
+  [
+    "cut-during-a-restore",
+    "snapshot/layer.ts",
+    "this.#keeper.port.rollback() !== undefined",
+    "false",
+  ],
+  ["rollback-source-deleted", "snapshot/keeper.ts", "name === this.port.rollback()", "false"],
 ];
 
 /** Each is found by the simulated pair of replicas in the tests of the snapshot layer. */

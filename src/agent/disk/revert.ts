@@ -74,7 +74,11 @@ export function revertReplica(
       writeAt(disk, offset, data);
     }
     disk.syncSync();
-    update(replica, metaPath, { inconsistent: false, clean: true });
+    update(replica, metaPath, {
+      inconsistent: false,
+      clean: true,
+      rollback: source.label.rollback,
+    });
     replica.closed(replica.size);
   } finally {
     replica.close();

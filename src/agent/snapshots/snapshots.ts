@@ -189,7 +189,7 @@ export class Snapshots {
     if (role !== "Primary" || frozen || store === undefined) {
       return `${this.#node} is neither serving the volume nor connected to a node that serves it`;
     }
-    if (store.rollback !== undefined) return "a rollback has not finished";
+    if (store.rollback !== undefined) return "a rollback or restore has not finished";
     const stores = [store, ...store.peer ? [store.peer] : []];
     if (stores.every(({ failure }) => failure !== undefined)) {
       return `the snapshot store on ${this.#node} cannot be used: ${store.failure}`;

@@ -12,7 +12,7 @@ import { request } from "../../status/client.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { type Subject, subjectOf, timeOf } from "./inventory.ts";
 
@@ -39,6 +39,12 @@ async function revert({ config, node, volume }: Subject, yes: boolean): Promise<
       printLine(
         `volume ${name}: the newest snapshot on ${node} is ${label.name} (${timeOf(label)})`,
       );
+      if (label.rollback !== undefined) {
+        printError(
+          "warning: a rollback or restore was unfinished at that time. The group cannot be " +
+            "started until you have repeated it",
+        );
+      }
       confirm(`DISCARD all data that ${node} has received since that snapshot?`, yes);
     });
   } catch (error) {
