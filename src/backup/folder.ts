@@ -10,6 +10,7 @@ import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
 import {
   assemble,
   BackupError,
+  BusyError,
   differences,
   encodePatch,
   type Extent,
@@ -21,6 +22,7 @@ import {
 } from "./patch.ts";
 
 const FORMAT = "bascule backup 1\n";
+const DAMAGED = ".damaged";
 
 /** `list` takes no lock, `read` takes a shared one, and the others take an exclusive one. */
 export type Access = "list" | "read" | "repair" | "write";
@@ -58,7 +60,7 @@ export class Folder {
     this.#lock = Deno.openSync(`${path}/format`, { read: true, write, create: write });
     try {
       if (access !== "list" && !this.#lock.tryLockSync(write)) {
-        throw new BackupError("another command is using the backups. Try again later");
+        throw new BusyError("another command is using the backups. Try again later");
       }
       const format = Deno.readTextFileSync(`${path}/format`);
       if (format === "" && access === "write") this.#initialize(root);
@@ -111,7 +113,7 @@ export class Folder {
     if (!this.has(sum)) return null;
     const path = this.#objectPath(sum);
     const extents = unpack(sum, readUnlessBad(path));
-    if (extents === null && this.#mayWrite) Deno.renameSync(path, `${path}.damaged`);
+    if (extents === null && this.#mayWrite) Deno.renameSync(path, path + DAMAGED);
     return extents;
   }
 
@@ -154,21 +156,25 @@ export class Folder {
     return id;
   }
 
-  /** Deletes what is older than the newest `keep` complete backups, and then unneeded objects. */
-  prune(keep: number): void {
+  /**
+   * Deletes the backups before the newest `keep` complete ones, and then unneeded objects. With
+   * `lineage`, other lineages are spared, so that an empty new volume cannot displace the lost one.
+   */
+  prune(keep: number, lineage?: string): void {
     // Listing the objects once is much faster than looking each one up for every backup.
     const [present, needed] = [new ObjectSet(), new ObjectSet()];
     for (const sum of this.#objects()) present.add(sum);
     let isKnown = true;
     for (const id of this.#ids().reverse()) {
-      if (keep === 0) {
+      const manifest = Manifest.decode(this.manifest(id));
+      const isSpared = lineage !== undefined && (manifest?.head.lineage ?? lineage) !== lineage;
+      if (keep === 0 && !isSpared) {
         this.#remove(`backups/${id}`);
         continue;
       }
-      const manifest = Manifest.decode(this.manifest(id));
       for (const sum of manifest?.objects() ?? []) needed.add(sum);
       if (manifest === null) isKnown = false;
-      else if (manifest.objects().every((sum) => present.has(sum))) keep--;
+      else if (!isSpared && manifest.objects().every((sum) => present.has(sum))) keep--;
     }
     syncDirectory(`${this.#path}/backups`);
     for (const name of ["incoming", "unfinished"]) this.#remove(name);
@@ -179,8 +185,14 @@ export class Folder {
     }
   }
 
-  /** Reads every object. */
+  /** Reads every object, including those that were set aside, because a read error may pass. */
   verify(): Verification {
+    for (const sum of this.#objects(DAMAGED)) {
+      const path = this.#objectPath(sum);
+      if (!this.has(sum) && unpack(sum, readUnlessBad(path + DAMAGED)) !== null) {
+        Deno.renameSync(path + DAMAGED, path);
+      }
+    }
     let objects = 0;
     for (const sum of this.#objects()) {
       objects++;
@@ -229,9 +241,11 @@ export class Folder {
     return names(`${this.#path}/objects`).filter((name) => /^[0-9a-f]{2}$/.test(name));
   }
 
-  *#objects(): Generator<string> {
+  *#objects(suffix = ""): Generator<string> {
     for (const prefix of this.#prefixes()) {
-      yield* names(`${this.#path}/objects/${prefix}`).filter((name) => /^[0-9a-f]{64}$/.test(name));
+      for (const name of names(`${this.#path}/objects/${prefix}`)) {
+        if (/^[0-9a-f]{64}/.test(name) && name.slice(64) === suffix) yield name.slice(0, 64);
+      }
     }
   }
 

@@ -14,6 +14,8 @@ const NO_PATCHES = Uint8Array.of(0);
 
 const headShape = object({
   cluster: name,
+  /** It changes when the volume is created again or is promoted by force. */
+  lineage: name,
   snapshot: labelShape,
   /** The number of backups since the last one that read the whole volume. */
   increments: count,

@@ -24,6 +24,9 @@ export class BackupError extends Error {
   override readonly name = "BackupError";
 }
 
+/** Another command holds the lock of the destination. */
+export class BusyError extends BackupError {}
+
 /** Data at an offset within a range. */
 export interface Extent {
   readonly offset: number;

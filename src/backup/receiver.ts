@@ -1,5 +1,5 @@
 /** Answers the requests of a backup command. No request reaches a file outside of the root. */
-import { count, list, object, oneOf } from "../wire/shape.ts";
+import { count, list, name, object, oneOf, optional } from "../wire/shape.ts";
 import { Folder } from "./folder.ts";
 import { BackupError } from "./patch.ts";
 import { type Receiver, sumShape as sum, volumeShape } from "./session.ts";
@@ -8,6 +8,7 @@ const opening = object(
   { volume: volumeShape, access: oneOf("list", "read", "repair", "write") },
   "drop",
 );
+const pruning = object({ keep: count, lineage: optional(name) }, "drop");
 
 /** One session with a repository. */
 export class BackupReceiver implements Receiver {
@@ -57,7 +58,10 @@ export class BackupReceiver implements Receiver {
     }
     if (type === "CHECKPOINT") return folder.checkpoint(data);
     if (type === "COMMIT") return folder.commit(data);
-    if (type === "PRUNE") return folder.prune(Math.max(1, count(argument, "keep")));
+    if (type === "PRUNE") {
+      const { keep, lineage } = pruning(argument, type);
+      return folder.prune(Math.max(1, keep), lineage);
+    }
     throw new BackupError(`the request ${type} is not supported`);
   }
 }

@@ -92,9 +92,9 @@ export class Repository extends Session {
     return this.call("COMMIT", null, manifest.encode());
   }
 
-  /** Keeps only the newest backups. */
-  prune(keep: number): Promise<void> {
-    return this.call("PRUNE", keep);
+  /** Keeps only the newest backups. With `lineage`, those of other lineages remain too. */
+  prune(keep: number, lineage?: string): Promise<void> {
+    return this.call("PRUNE", { keep, ...(lineage !== undefined && { lineage }) });
   }
 
   /** Reads all objects at the receiver. */

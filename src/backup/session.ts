@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
-import { BackupError } from "./patch.ts";
+import { BackupError, BusyError } from "./patch.ts";
 import { encodeMessage, GREETING, type Message, MessageReader } from "./stream.ts";
 
 /**
@@ -22,6 +22,12 @@ const matching = (pattern: RegExp): Shape<string> => (value, path) => {
 export const sumShape = matching(/^[0-9a-f]{64}$/);
 /** Validates the name of a volume in a request, which becomes part of a path. */
 export const volumeShape = matching(/^\w[\w.-]*$/);
+
+interface Reply {
+  readonly result?: unknown;
+  readonly error?: string;
+  readonly busy?: boolean;
+}
 
 /** The receiving end of one session. */
 export interface Receiver {
@@ -62,8 +68,8 @@ export class Session implements AsyncDisposable {
   ): Promise<Result> {
     this.sentBytes += data.length;
     const reply = await this.#transport.exchange({ json: { type, argument }, data });
-    const { result = reply.data, error } = reply.json as { result?: unknown; error?: string };
-    if (error !== undefined) throw new BackupError(error);
+    const { result = reply.data, error, busy } = reply.json as Reply;
+    if (error !== undefined) throw busy ? new BusyError(error) : new BackupError(error);
     return result as Result;
   }
 }
@@ -133,7 +139,10 @@ async function answer(receiver: Receiver, { json, data }: Message): Promise<Mess
       ? { json: {}, data: result }
       : { json: { result }, data: NOTHING };
   } catch (error) {
-    return { json: { error: (error as Error).message }, data: NOTHING };
+    return {
+      json: { error: (error as Error).message, busy: error instanceof BusyError },
+      data: NOTHING,
+    };
   }
 }
 

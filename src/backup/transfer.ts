@@ -72,7 +72,24 @@ export async function backUp(
 export async function restorable(repository: Repository, id: number): Promise<Manifest> {
   const manifest = await repository.manifest(id);
   if ((await repository.missing(manifest.objects())).size === 0) return manifest;
-  throw new BackupError(`backup ${id} cannot be restored, because some of its objects are missing`);
+  throw new BackupError(
+    `backup ${id} cannot be restored, because some of its objects are missing or damaged. ` +
+      'To restore the rest, use "--to FILE --salvage"',
+  );
+}
+
+/** Reads a whole backup at the receiver, and returns the offsets of its damaged ranges in order. */
+export async function damagedRanges(
+  repository: Repository,
+  manifest: Manifest,
+  progress: Progress,
+): Promise<number[]> {
+  const offsets: number[] = [];
+  await forEachRange(manifest.head.snapshot.size, progress, async (offset) => {
+    const checks = manifest.get(offset).map(({ sum }) => repository.isIntact(sum));
+    if ((await Promise.all(checks)).includes(false)) offsets.push(offset);
+  });
+  return offsets.sort((one, other) => one - other);
 }
 
 /** Writes the blocks in which the image differs from the backup, so a repetition resumes. */

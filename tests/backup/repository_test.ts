@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
+import { BusyError, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";
 import { localTransport, receive } from "../../src/backup/session.ts";
 import { encodeMessage } from "../../src/backup/stream.ts";
 import { backUp, restorable, restore } from "../../src/backup/transfer.ts";
+import { salvageToFile } from "../../src/cli/backup/restore.ts";
 import { NOTHING } from "../../src/wire/link_messages.ts";
 import { changed, cutAfter, labelOf, randomImage, sourceOf, test } from "./images.ts";
 
@@ -13,9 +14,14 @@ const transport = (root: string) => localTransport(new BackupReceiver(root));
 const open = (root: string) => Repository.open(transport(root), "data", "write");
 
 /** Makes a backup, and returns the number of blocks that were sent. */
-async function save(repository: Repository, bytes: Uint8Array, source = sourceOf(bytes)) {
+async function save(
+  repository: Repository,
+  bytes: Uint8Array,
+  source = sourceOf(bytes),
+  lineage = "one",
+) {
   const [last, before] = [(await repository.list()).at(-1), repository.sentBytes];
-  const head = { cluster: "web", snapshot: labelOf(bytes), increments: 0 };
+  const head = { cluster: "web", lineage, snapshot: labelOf(bytes), increments: 0 };
   await backUp(
     repository,
     source,
@@ -134,6 +140,41 @@ test("damaged backups do not displace the last intact one", async (root) => {
   await expectBackup(repository, 1, images[0]!);
 });
 
+test("the backups of an empty new volume do not displace those of the lost one", async (root) => {
+  await using repository = await open(root);
+  const ids = async () => (await repository.list()).map(({ id }) => id);
+  const [lost, empty] = [randomBytes(8192), new Uint8Array(8192)];
+  await save(repository, lost);
+  for (const _ of [2, 3]) await save(repository, empty, sourceOf(empty), "two");
+  await repository.prune(1, "two");
+  assert.deepEqual(await ids(), [1, 3]);
+  await expectBackup(repository, 1, lost);
+  await repository.prune(1);
+  assert.deepEqual(await ids(), [3]);
+});
+
+test("an object that was set aside after a temporary read error is used again", async (root) => {
+  await using repository = await open(root);
+  await save(repository, randomBytes(8192));
+  const [sum] = (await repository.manifest(1)).objects();
+  const path = `${root}/data/objects/${sum!.slice(0, 2)}/${sum}`;
+  await Deno.rename(path, `${path}.damaged`);
+  assert.deepEqual(await repository.damaged(), [1]);
+  assert.deepEqual((await repository.verify()).damaged, []);
+});
+
+test("the intact ranges of a damaged backup can be salvaged", async (root) => {
+  await using repository = await open(root);
+  const bytes = randomImage();
+  await save(repository, bytes);
+  await damage(repository, root, 1, 0);
+  await assert.rejects(
+    salvageToFile(repository, await repository.manifest(1), `${root}/image`),
+    /INCOMPLETE.*\n0 to 8388607$/,
+  );
+  assert.equal(sumOf(await Deno.readFile(`${root}/image`)), sumOf(bytes.fill(0, 0, RANGE_BYTES)));
+});
+
 test("a receiver whose sender has fallen silent releases the repository", async (root) => {
   const messages = [null, { type: "OPEN", argument: { volume: "data", access: "write" } }];
   const input = new ReadableStream({
@@ -151,7 +192,7 @@ test("a receiver whose sender has fallen silent releases the repository", async 
 test("a repository refuses a second writer, invalid names and unknown content", async (root) => {
   {
     await using repository = await open(root);
-    await assert.rejects(open(root), /another command/);
+    await assert.rejects(open(root), BusyError);
     await assert.rejects(repository.get("../format"), /sum is not valid/);
     await assert.rejects(repository.put("1".repeat(64), Uint8Array.of(1)), /arrived damaged/);
   }

@@ -71,7 +71,7 @@ function measureTable(): void {
 
 function measureManifest(): void {
   const snapshot = { id: "1", name: "a", at: 0, kind: "backup", frozen: true, size: 2 ** 40 };
-  const manifest = new Manifest({ cluster: "a", snapshot, increments: 0 });
+  const manifest = new Manifest({ cluster: "a", lineage: "a", snapshot, increments: 0 });
   const patches = Array(8).fill({ sum: "1".repeat(64), bytes: 1 });
   for (let at = 0; at < snapshot.size; at += RANGE_BYTES) manifest.set(at, patches);
   printLine(`largest manifest of a backup of 1 TiB: ${manifest.encode().length >> 20} MiB`);

@@ -2,6 +2,9 @@
 import type { CopyKind } from "../../snapshot/names.ts";
 import { count, list, object, optional } from "../../wire/shape.ts";
 
+/** The exit code of `run --if-due` while the destination is locked: EX_TEMPFAIL of sysexits.h. */
+export const EXIT_BUSY = 75;
+
 const shape = object({
   /** When the snapshot of the newest backup was taken. Times are milliseconds since 1970. */
   newestAt: optional(count),

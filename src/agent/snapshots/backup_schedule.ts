@@ -10,11 +10,13 @@ import type { CopyKind } from "../../snapshot/names.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { selfCommand } from "../self.ts";
-import { type BackupRecord, BackupRecordFile } from "./backup_record.ts";
+import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.ts";
 
 /** Milliseconds between two checks, and until the first retry. */
 const INTERVAL = 10_000;
 const FIRST_RETRY = 300_000;
+/** Milliseconds until a destination that another command had locked is tried again. */
+const BUSY_RETRY = 60_000;
 
 const RULES = {
   backup: { done: "backup-done", error: "backup-error" },
@@ -48,6 +50,7 @@ export class BackupSchedule {
   #responsibleSince: number | null = null;
   #failure: { readonly at: number; readonly why: string; readonly delay: number } | null = null;
   #isRunning = false;
+  #busyAt = -Infinity;
 
   constructor(parts: ScheduleParts) {
     this.parts = parts;
@@ -86,6 +89,7 @@ export class BackupSchedule {
     if (since === null || succeededAt > (this.#failure?.at ?? 0)) this.#failure = null;
     // The first check is skipped, because the replicas may still be connecting.
     if (since === null || this.#responsibleSince === null || this.#isRunning) return;
+    if (performance.now() - this.#busyAt < Math.min(every, BUSY_RETRY)) return;
     const { at, delay } = this.#failure ?? { at: newestAt, delay: every };
     if (Math.abs(now - at) >= delay) await this.#run();
   }
@@ -113,6 +117,8 @@ export class BackupSchedule {
     }, this.#closing.signal).catch((error: Error) => ({ code: -1, text: error.message }));
     this.#isRunning = false;
     if (this.#closing.signal.aborted) return;
+    // The other node may still be copying. If the lock lasts, the copy is reported as overdue.
+    if (code === EXIT_BUSY) return void (this.#busyAt = performance.now());
     const why = code === 1 && last.stderr || text;
     const delay = Math.min(every, this.#failure === null ? FIRST_RETRY : 2 * this.#failure.delay);
     // The off-site copy is updated so often that only a change of the result is logged.

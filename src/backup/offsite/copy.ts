@@ -11,7 +11,7 @@ import { ERRNO } from "../../os/errno.ts";
 import { lastErrno, libc, throwErrno } from "../../os/libc.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { exists, readFrom, writeTo } from "../image.ts";
-import { BackupError, pieceSums, RANGE_BYTES, unpack } from "../patch.ts";
+import { BackupError, BusyError, pieceSums, RANGE_BYTES, unpack } from "../patch.ts";
 import { appendRecord, readRecords } from "./journal.ts";
 import { EMPTY, type OffsiteState, readState, writeState } from "./state.ts";
 
@@ -56,7 +56,7 @@ export class OffsiteCopy implements Disposable {
     using held = new DisposableStack();
     this.#image = held.use(Deno.openSync(path, { read: true, write: true }));
     if (!this.#image.tryLockSync(true)) {
-      throw new BackupError(
+      throw new BusyError(
         `${path} is in use by an agent or by an update. An update whose sender has died ends within a minute`,
       );
     }

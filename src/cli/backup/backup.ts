@@ -9,21 +9,21 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer, string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
-import { BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
+import { type BackupRecord, BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
 import type { Manifest } from "../../backup/manifest.ts";
 import { BackupReceiver } from "../../backup/receiver.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { restorable } from "../../backup/transfer.ts";
 import { count, formatBytes } from "../../status/amounts.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError } from "../base/exit.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { type PlaceOptions, serve, settingsOf, withRepository } from "./place.ts";
-import { approveRestore, restoreToFile, restoreToVolume } from "./restore.ts";
+import { approveRestore, restoreToFile, restoreToVolume, salvageToFile } from "./restore.ts";
 import { runBackup } from "./run.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
@@ -42,7 +42,8 @@ export const backupCommands: readonly Command[] = [
         description: message`Read the whole volume, not only its changes.`,
       }),
       ifDue: option("--if-due", {
-        description: message`Follow the configured schedule, as the agent does.`,
+        description:
+          message`Follow the configured schedule, as the agent does. The exit code is 75 if another command is using the destination.`,
       }),
     }),
     (options) => {
@@ -82,11 +83,15 @@ export const backupCommands: readonly Command[] = [
       to: optional(option("--to", path({ metavar: "FILE" }), {
         description: message`Create this image file, and leave the volume unchanged.`,
       })),
+      salvage: option("--salvage", {
+        description: message`With --to, replace damaged data with zeroes. The exit code is then 1.`,
+      }),
       yes: option("--yes", { description: message`Do not ask for confirmation.` }),
     }),
     async (options) => {
-      const { volume, id, to } = options;
+      const { volume, id, to, salvage } = options;
       if (to === undefined) {
+        if (salvage) throw new CommandError("--salvage requires --to FILE", EXIT.usage);
         // The receiver would not keep a session open while the question is unanswered.
         let manifest!: Manifest;
         await withRepository(options, "list", async (repository) => {
@@ -95,9 +100,10 @@ export const backupCommands: readonly Command[] = [
         await approveRestore(manifest, subjectOf(options), options);
       }
       return await withRepository(options, "read", async (repository) => {
-        const manifest = await restorable(repository, id);
-        if (to !== undefined) await restoreToFile(repository, manifest, to);
-        else await restoreToVolume(repository, manifest, subjectOf(options), id);
+        const manifest = await (salvage ? repository.manifest(id) : restorable(repository, id));
+        if (to !== undefined) {
+          await (salvage ? salvageToFile : restoreToFile)(repository, manifest, to);
+        } else await restoreToVolume(repository, manifest, subjectOf(options), id);
         printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
       });
     },
@@ -118,6 +124,7 @@ export const backupCommands: readonly Command[] = [
       confirm(`DELETE all backups of volume ${volume} except the newest ${keep}?`, yes);
       return withRepository(options, "repair", async (repository) => {
         await repository.prune(keep);
+        await informAgent(options, { damaged: await repository.damaged() });
         await list(repository, false);
       });
     },
@@ -135,29 +142,40 @@ export const backupCommands: readonly Command[] = [
 ];
 
 async function list(repository: Repository, json: boolean): Promise<void> {
-  const backups = await repository.list();
+  const [backups, damaged] = [await repository.list(), await repository.damaged()];
   if (json) {
-    return printLine(JSON.stringify(backups.map(({ id, head }) => ({ id, ...head })), null, 2));
+    const entries = backups.map(({ id, head }) => ({ id, ...head, damaged: damaged.includes(id) }));
+    return printLine(JSON.stringify(entries, null, 2));
   }
   const rows = backups.map(({ id, head }) =>
-    head === null ? [String(id), "(damaged)", "-", "-"] : [
+    head === null ? [String(id), "-", "-", "DAMAGED"] : [
       String(id),
       timeOf(head.snapshot),
       formatBytes(head.snapshot.size),
-      consistency(head.snapshot),
+      damaged.includes(id) ? "DAMAGED" : consistency(head.snapshot),
     ]
   );
   for (const line of formatTable(["ID", "CREATED", "SIZE", "CONSISTENCY"], rows)) printLine(line);
+  const lineage = backups.findLast(({ head }) => head !== null)?.head?.lineage;
+  const earlier = backups.filter(({ head }) => head !== null && head.lineage !== lineage);
+  if (earlier.length === 0) return;
+  printLine(
+    "These backups do not expire, because the volume was later created again or promoted by " +
+      `force: ${earlier.map(({ id }) => id).join(", ")}`,
+  );
+}
+
+async function informAgent(options: PlaceOptions, change: BackupRecord): Promise<void> {
+  if (options.from !== undefined) return;
+  // A machine that has only the configuration file has no agent to inform.
+  await new BackupRecordFile(openConfig(options).paths.state, "backup", options.volume)
+    .update(change).catch(() => {});
 }
 
 async function verify(repository: Repository, options: PlaceOptions): Promise<void> {
-  const { volume, from } = options;
+  const { volume } = options;
   const { backups, objects, damaged } = await repository.verify();
-  if (from === undefined) {
-    // A machine that has only the configuration file has no agent to inform.
-    await new BackupRecordFile(openConfig(options).paths.state, "backup", volume)
-      .update({ verifiedAt: Date.now(), damaged }).catch(() => {});
-  }
+  await informAgent(options, { verifiedAt: Date.now(), damaged });
   printLine(
     `volume ${volume}: checked ${count(backups, "backup")} with ${count(objects, "object")}`,
   );

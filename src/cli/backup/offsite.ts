@@ -21,10 +21,10 @@ import { volumeName } from "../base/names.ts";
 import { openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
-import { consistency, storeOf, subjectOf, timeOf } from "../snapshot/inventory.ts";
+import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { findVolume } from "../volume/volume.ts";
-import { type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
-import { withNewSnapshot } from "./source.ts";
+import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
+import { lineageOf, withNewSnapshot } from "./source.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
 const directory = argument(path({ metavar: "DIR" }), {
@@ -41,10 +41,11 @@ export const offsiteCommands: readonly Command[] = [
       volume,
       full: option("--full", { description: message`Compare the whole volume with the copy.` }),
       ifDue: option("--if-due", {
-        description: message`Follow the configured schedule, as the agent does.`,
+        description:
+          message`Follow the configured schedule, as the agent does. The exit code is 75 if another command is using the destination.`,
       }),
     }),
-    (options) => explained(options.volume, () => run(options)),
+    (options) => explained(options.volume, () => run(options), options.ifDue),
   ),
   defineCommand(
     "status",
@@ -99,8 +100,7 @@ async function run(
 ): Promise<void> {
   const [subject, settings] = [subjectOf(options), settingsOf(options)];
   const [{ config, node }, { volume, ifDue }] = [subject, options];
-  const { lineage } = await storeOf(subject);
-  if (lineage === undefined) throw new Error(`the replica on ${node} has not been used yet`);
+  const lineage = await lineageOf(subject);
   const record = new BackupRecordFile(config.paths.state, "offsite", volume);
   await using sender = connect(settings);
   const { snapshot, comparedAt } = await sender.lock(volume, {
@@ -160,12 +160,19 @@ function connect(destination: Destination): OffsiteSender {
   );
 }
 
-async function explained(volume: string, work: () => void | Promise<void>): Promise<number> {
+async function explained(
+  volume: string,
+  work: () => void | Promise<void>,
+  ifDue = false,
+): Promise<number> {
   try {
     await work();
     return EXIT.done;
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw new CommandError(`volume ${volume}: off-site copy: ${(error as Error).message}`);
+    throw new CommandError(
+      `volume ${volume}: off-site copy: ${(error as Error).message}`,
+      exitCodeOf(error, ifDue),
+    );
   }
 }

@@ -1,6 +1,8 @@
 /** Opens the repository of a backup command, and reports its progress and its failures. */
+import { EXIT_BUSY } from "../../agent/snapshots/backup_record.ts";
 import type { Access } from "../../backup/folder.ts";
 import type { Progress } from "../../backup/image.ts";
+import { BusyError } from "../../backup/patch.ts";
 import { BackupReceiver } from "../../backup/receiver.ts";
 import { Repository } from "../../backup/repository.ts";
 import {
@@ -26,6 +28,7 @@ const PROGRESS = 5000;
 export type PlaceOptions = GlobalOptions & {
   readonly volume: string;
   readonly from?: string | undefined;
+  readonly ifDue?: boolean;
 };
 
 /** The volume's `backup` table. */
@@ -68,8 +71,14 @@ export async function withRepository(
     if (error instanceof CommandError) throw error;
     throw new CommandError(
       `volume ${volume}: ${(error as Error).message} (repository ${destination.to})`,
+      exitCodeOf(error, options.ifDue),
     );
   }
+}
+
+/** The schedule distinguishes a locked destination from a failure. */
+export function exitCodeOf(error: unknown, ifDue = false): number {
+  return ifDue && error instanceof BusyError ? EXIT_BUSY : EXIT.failed;
 }
 
 /** Runs a receiver on standard input and output. */

@@ -1,9 +1,10 @@
 /** Restores a backup to a new file, or into the volume of a stopped group. */
 import { dirname } from "node:path";
-import { forEachRange, type Image, readFrom, writeTo } from "../../backup/image.ts";
+import { type Image, readFrom, writeTo } from "../../backup/image.ts";
 import type { Manifest } from "../../backup/manifest.ts";
+import { RANGE_BYTES } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
-import { restore } from "../../backup/transfer.ts";
+import { damagedRanges, restore } from "../../backup/transfer.ts";
 import { NbdConnection } from "../../demo/nbd_connection.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
@@ -31,6 +32,23 @@ export async function restoreToFile(
   await Deno.rename(partial, path);
   using directory = await Deno.open(dirname(path));
   await directory.sync();
+}
+
+/** Restores the intact ranges of a backup to a file. It then throws if any range was left out. */
+export async function salvageToFile(
+  repository: Repository,
+  manifest: Manifest,
+  path: string,
+): Promise<void> {
+  const { size } = manifest.head.snapshot;
+  const damaged = await damagedRanges(repository, manifest, progressOf(size));
+  for (const offset of damaged) manifest.set(offset, []);
+  await restoreToFile(repository, manifest, path);
+  if (damaged.length === 0) return;
+  throw new CommandError([
+    `${path} is INCOMPLETE. These bytes are damaged in the backup, and were replaced with zeroes:`,
+    ...damaged.map((offset) => `${offset} to ${Math.min(size, offset + RANGE_BYTES) - 1}`),
+  ].join("\n"));
 }
 
 /** Throws unless the backup can be written to the volume, and the administrator agrees. */
@@ -69,14 +87,12 @@ export async function restoreToVolume(
   const { name, export: { path } } = subject.volume;
   const { size } = manifest.head.snapshot;
   printError(`Checking backup ${id} before volume ${name} is overwritten`);
-  await forEachRange(size, progressOf(size), async (offset) => {
-    const checks = manifest.get(offset).map(({ sum }) => repository.isIntact(sum));
-    if (!(await Promise.all(checks)).includes(false)) return;
+  if ((await damagedRanges(repository, manifest, progressOf(size))).length > 0) {
     throw new CommandError(
       `backup ${id} is damaged, so volume ${name} was not changed. "bascule backup verify ` +
         `${name}" lists the affected backups`,
     );
-  });
+  }
   await tell(subject, "restore", String(id));
   // The device may have changed while the question was open.
   const { device = "" } = await servedHere(subject);

@@ -7,7 +7,7 @@ import type { BackupSettings } from "../../config/backup_types.ts";
 import { printLine } from "../base/output.ts";
 import { type Subject, timeOf } from "../snapshot/inventory.ts";
 import { progressOf } from "./place.ts";
-import { withNewSnapshot } from "./source.ts";
+import { lineageOf, withNewSnapshot } from "./source.ts";
 
 /** One backup in so many reads the whole volume, so that no undetected difference lasts. */
 const FULL_EVERY = 30;
@@ -36,17 +36,18 @@ export async function runBackup(
     await record.update({ damaged: (await repository.verify()).damaged, verifiedAt: Date.now() });
   }
   const previous = head ? await repository.manifest(id!) : null;
+  const lineage = await lineageOf(subject);
   const next = (head?.increments ?? 0) + 1;
   const plan = { kind: "backup", base: head?.snapshot, full: full || next >= FULL_EVERY } as const;
   const { at } = await withNewSnapshot(subject, plan, async (source) => {
     const { label: snapshot, readChanges } = source;
-    const head = { cluster, snapshot, increments: readChanges === null ? 0 : next };
+    const head = { cluster, lineage, snapshot, increments: readChanges === null ? 0 : next };
     const id = await backUp(repository, source, head, previous, progressOf(snapshot.size));
     printLine(
       `volume ${volume}: created backup ${id} on ${node}; ${source.summary(repository.sentBytes)}`,
     );
   });
-  await repository.prune(settings.keep);
+  await repository.prune(settings.keep, lineage);
   await record.update({
     newestAt: at,
     succeededAt: Date.now(),

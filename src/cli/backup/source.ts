@@ -9,7 +9,7 @@ import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { printError } from "../base/output.ts";
-import { inventoryOf, localSnapshot, type Subject, tell } from "../snapshot/inventory.ts";
+import { inventoryOf, localSnapshot, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
 
 /** The changes of so many bytes are requested at once. */
 const WINDOW_BYTES = 16 * RANGE_BYTES;
@@ -100,6 +100,13 @@ export async function withNewSnapshot(
   } finally {
     await deleteOthers().catch((error) => printError(`warning: ${error.message}`));
   }
+}
+
+/** Identifies the history of the local replica's data. */
+export async function lineageOf(subject: Subject): Promise<string> {
+  const { lineage } = await storeOf(subject);
+  if (lineage !== undefined) return lineage;
+  throw new BackupError(`the replica on ${subject.node} has not been used yet`);
 }
 
 function unreadable(): never {
