@@ -49,7 +49,7 @@ export function statusDocument(
   now: number,
   volumes:
     & Pick<Volumes, "report" | "failure">
-    & Partial<Pick<Volumes, "stats" | "engine" | "device">>,
+    & Partial<Pick<Volumes, "stats" | "engine" | "device" | "snapshots">>,
   groups: GroupFacts,
   own: Pick<Links, "bound" | "isNarrow">,
   file: FileState = UNCHANGED,
@@ -75,6 +75,7 @@ export function statusDocument(
         ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
+        ...volumes.snapshots?.copiesOf(name),
         ...storedMembers(state, volume),
         ...ioStatus(volumes.stats?.(name) ?? null),
       };
@@ -287,6 +288,7 @@ function volumeStatus(
     ...(report.split !== undefined && { split: report.split }),
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
+    ...(report.store !== undefined && { store: report.store }),
   };
 }
 

@@ -61,6 +61,20 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./volume/volume_operate.ts")).volumeAcceptCommand,
       (await import("./operate/by_hand.ts")).volumePromoteCommand,
     ]),
+  "snapshot": async () =>
+    commandFamily("snapshot", message`Take and use snapshots of volumes.`, [
+      ...(await import("./snapshot/snapshot.ts")).snapshotCommands,
+      (await import("./snapshot/rollback.ts")).rollbackCommand,
+      (await import("./snapshot/revert.ts")).revertCommand,
+    ]),
+  "backup": async () =>
+    commandFamily("backup", message`Back up and restore volumes.`, [
+      ...(await import("./backup/backup.ts")).backupCommands,
+    ]),
+  "offsite": async () =>
+    commandFamily("offsite", message`Keep a copy of a volume at another site.`, [
+      ...(await import("./backup/offsite.ts")).offsiteCommands,
+    ]),
   "import": async () => (await import("./import/import.ts")).importCommand,
   "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
   "demo": async () => (await import("./demo.ts")).demoCommand,

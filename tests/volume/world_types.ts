@@ -7,18 +7,23 @@ import type {
   VerifySettings,
 } from "../../src/config/types.ts";
 import type { RequestKind } from "../../src/volume/types.ts";
+import type { openVolume } from "../../src/volume/volume.ts";
 
 /** Something that will happen. */
 export interface Pending {
   readonly what: string;
   readonly node: number;
   readonly run: () => void;
+  /** It does not happen before this time. */
+  readonly dueAt?: number;
   /** For disk I/O: what a crash does to it. */
   readonly crash?: (power: boolean) => void;
 }
 
 /** How the world is made. */
 export interface WorldOptions {
+  /** Opens each replica in place of `openVolume`. */
+  readonly open?: typeof openVolume;
   readonly seed?: number;
   readonly extents?: number;
   readonly logSlots?: number;

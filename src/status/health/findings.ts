@@ -22,6 +22,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
   const { stateDirectory, watchdog, groups, volumes } = document;
   return [
     ...volumes.flatMap(diskFindings),
+    ...volumes.flatMap(({ name, store }) =>
+      store?.rollback === undefined ? [] : [found("rollback-unfinished", name, store.rollback)]
+    ),
     ...groups.flatMap((group) => groupFindings(group, document.node)),
     ...(stateDirectory === undefined ? [] : [found("state-directory", "", stateDirectory)]),
     ...(watchdog?.state === "resetting" ? [found("watchdog-resetting", "")] : []),
@@ -33,6 +36,8 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...linkFindings(document),
     ...configFindings(document),
     ...volumes.flatMap(replicationFindings),
+    ...volumes.flatMap(snapshotFindings),
+    ...volumes.flatMap(backupFindings),
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
@@ -82,6 +87,28 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     }
   }
   return findings;
+}
+
+function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
+  if (store === undefined || disk === "Diskless") return [];
+  const { failure, usedBytes, sizeBytes, lastDrop } = store;
+  if (failure !== undefined) return [found("snapshot-store-failed", name, failure)];
+  return [
+    ...(usedBytes > 0.8 * sizeBytes ? [found("snapshot-store-filling", name)] : []),
+    ...(lastDrop === undefined ? [] : [found("snapshot-lost", name, lastDrop)]),
+  ];
+}
+
+/** The cause of a failure is left out, because it quotes the configured location. */
+function backupFindings({ name, backup, offsite }: VolumeStatus): Finding[] {
+  const { failure, overdue, damaged = [] } = backup ?? {};
+  return [
+    ...(failure === undefined ? [] : [found("backup-failed", name)]),
+    ...(overdue ? [found("backup-overdue", name)] : []),
+    ...(damaged.length === 0 ? [] : [found("backup-damaged", name, damaged.join(", "))]),
+    ...(offsite?.failure === undefined ? [] : [found("offsite-failed", name)]),
+    ...(offsite?.overdue ? [found("offsite-overdue", name)] : []),
+  ];
 }
 
 function groupFindings(group: GroupStatus, node: string): Finding[] {

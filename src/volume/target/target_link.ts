@@ -7,13 +7,14 @@
  */
 import { decodeSums } from "../../wire/block_frames.ts";
 import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
-import { type DataHeader, FLAG_COMPARE, MAX_DIRTY_NUMBERS } from "../../wire/replication.ts";
+import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { sameList } from "../history/learned.ts";
 import { viewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
+import { sendDirty } from "./dirty_list.ts";
 import { consentOf, type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
@@ -117,6 +118,11 @@ export class TargetLink {
     };
   }
 
+  /** The session whose data frames are being applied, or 0. */
+  get followedSession(): number {
+    return this.#ready ? this.#session : 0;
+  }
+
   /** A connection of the peer came in; HELLO follows. */
   accepted(): void {
     this.#reset();
@@ -167,7 +173,7 @@ export class TargetLink {
       case "SYNC":
         this.#context.parting.settle();
         this.#declined = "";
-        this.#sync(message.inconsistent, message.blocks);
+        this.#prepareSync(message.inconsistent, message.blocks);
         break;
       case "JOIN":
         this.#join(message);
@@ -360,23 +366,16 @@ export class TargetLink {
       ...(own.mark !== undefined && { mark: own.mark }),
       session,
     });
-    this.#tellDirty(session);
+    sendDirty(context, session);
   }
 
-  #tellDirty(session: number): void {
-    const { bitmap, layout } = this.#context;
-    let runs: number[] = [];
-    let block = bitmap.next(0);
-    while (block >= 0) {
-      const blocks = bitmap.runLength(block, layout.blocks);
-      runs.push(block, blocks);
-      if (runs.length === MAX_DIRTY_NUMBERS) {
-        this.#say({ type: "DIRTY", session, runs, last: false });
-        runs = [];
-      }
-      block = bitmap.next(block + blocks);
-    }
-    this.#say({ type: "DIRTY", session, runs, last: true });
+  /** Consistent data may first be kept as a snapshot. */
+  #prepareSync(inconsistent: boolean, blocks: number): void {
+    const { io: { layer }, superblock: { value: own } } = this.#context;
+    const link = this.#link;
+    const sync = () => link === this.#link && this.#sync(inconsistent, blocks);
+    if (layer === undefined || !inconsistent || own.inconsistent || own.blank !== "no") sync();
+    else layer.beforeResync(own.discard === true, sync);
   }
 
   /** The source holds the union of both bitmaps durably: ours has done its duty. */
@@ -398,10 +397,7 @@ export class TargetLink {
       context.changed = true;
       this.#say({ type: "SYNCREADY", session });
     };
-    if (!change && !blank) {
-      context.bitmapWriter.flush(go);
-      return;
-    }
+    if (!change && !blank) return context.bitmapWriter.flush(go);
     superblock.update(
       { inconsistent: superblock.value.inconsistent || inconsistent, blank: "no" },
       () => context.bitmapWriter.flush(go),

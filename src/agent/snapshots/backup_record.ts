@@ -1,0 +1,44 @@
+/** The file in which the `backup` or `offsite` commands leave their results for the local agent. */
+import type { CopyKind } from "../../snapshot/names.ts";
+import { count, list, object, optional } from "../../wire/shape.ts";
+
+/** The exit code of `run --if-due` while the destination is locked: EX_TEMPFAIL of sysexits.h. */
+export const EXIT_BUSY = 75;
+
+const shape = object({
+  /** When the snapshot of the newest backup was taken. Times are milliseconds since 1970. */
+  newestAt: optional(count),
+  /** When a run last succeeded on this node. */
+  succeededAt: optional(count),
+  verifiedAt: optional(count),
+  /** The backups that are known to be damaged. */
+  damaged: optional(list(count)),
+}, "drop");
+
+/** What this node last learned from the repository. */
+export type BackupRecord = ReturnType<typeof shape>;
+
+/** The record of one volume. It is only a cache, because the destination has the facts. */
+export class BackupRecordFile {
+  readonly #path: string;
+
+  constructor(state: string, kind: CopyKind, volume: string) {
+    this.#path = `${state}/${kind}-${volume}.json`;
+  }
+
+  /** A missing or damaged file counts as empty. */
+  async read(): Promise<BackupRecord> {
+    try {
+      return shape(JSON.parse(await Deno.readTextFile(this.#path)), "record");
+    } catch {
+      return {};
+    }
+  }
+
+  /** Changes some fields. The caller must hold the destination's lock. */
+  async update(change: BackupRecord): Promise<void> {
+    const record = { ...await this.read(), ...change };
+    await Deno.writeTextFile(`${this.#path}.new`, JSON.stringify(record));
+    await Deno.rename(`${this.#path}.new`, this.#path);
+  }
+}

@@ -1,0 +1,260 @@
+/**
+ * The main thread's part in snapshots. It follows the schedules, and it runs the hooks and freezes
+ * the file system around a cut.
+ *
+ * @module
+ */
+import { randomBytes } from "node:crypto";
+import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Config, SnapshotSettings } from "../../config/types.ts";
+import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
+import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
+import { runCommand } from "../../resource/process/child.ts";
+import { BEFORE_RESYNC, isCopyKind, nameProblem } from "../../snapshot/names.ts";
+import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
+import type { CopiesStatus } from "../../status/backup_status.ts";
+import type { SnapshotCommand } from "../../status/snapshot_command.ts";
+import type { SnapshotOrder } from "../../volume/layer_types.ts";
+import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import { BackupSchedule, type Timing } from "./backup_schedule.ts";
+
+/** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
+const SCHEDULE_INTERVAL = 10_000;
+const RETRY = 300_000;
+
+/** The present time in UTC, as a part of a snapshot's name. */
+export function timeName(): string {
+  return new Date().toISOString().replace(/[-:]|\.\d+/g, "");
+}
+
+/** What snapshots need from the volumes of this node. */
+export interface SnapshotVolumes {
+  /** The newest report of a volume. */
+  report(volume: string): VolumeReport | null;
+  /** The block device of a volume. */
+  device(volume: string): { readonly path: string | null } | null;
+  /** Resolves to null, or to an error that begins with the name of the volume. */
+  operate(volume: string, order: SnapshotOrder): Promise<string | null>;
+}
+
+/** The snapshots of all volumes that have a store on this node. */
+export class Snapshots {
+  readonly #copies: BackupSchedule[] = [];
+  readonly #config: Config;
+  readonly #node: string;
+  readonly #volumes: SnapshotVolumes;
+  readonly #note: (note: Note) => void;
+  readonly #settings = new Map<string, SnapshotSettings>();
+  readonly #busy = new Map<string, Promise<unknown>>();
+  readonly #attempts = new Map<string, number>();
+  readonly #timers: ReturnType<typeof setInterval>[] = [];
+
+  constructor(
+    { config, node }: { readonly config: Config; readonly node: string },
+    volumes: SnapshotVolumes,
+    note: (note: Note) => void,
+  ) {
+    this.#config = config;
+    this.#node = node;
+    this.#volumes = volumes;
+    this.#note = note;
+    for (const { name, replicas, snapshots, backup, offsite } of config.volumes) {
+      if (snapshots === undefined || !replicas.some((replica) => replica.node === node)) continue;
+      this.#settings.set(name, snapshots);
+      void thawLeftover(this.#marker(name));
+      if (backup?.every !== undefined) {
+        this.#scheduleCopies(name, {
+          kind: "backup",
+          every: backup.every,
+          warnAfter: 2 * backup.every,
+        });
+      }
+      if (offsite !== undefined) this.#scheduleCopies(name, { ...offsite, kind: "offsite" });
+      const { every, keep } = snapshots;
+      if (every === undefined) continue;
+      const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
+      this.#timers.push(setInterval(() => this.#followSchedule(name, every, keep), interval));
+    }
+  }
+
+  /** Whether hooks or a freeze are in progress, which a restart would interrupt. */
+  get isBusy(): boolean {
+    return this.#busy.size > 0;
+  }
+
+  /** Carries out an administrator's command. Resolves to an error or null. */
+  async command({ volume, what, name, undo = true }: SnapshotCommand): Promise<string | null> {
+    if (!this.#settings.has(volume)) {
+      return `the agent on ${this.#node} has no snapshot store for volume ${volume}`;
+    }
+    const problem = nameProblem(name);
+    if (problem !== null) return problem;
+    if (what === "delete" || what === "restore") {
+      return await this.#volumes.operate(volume, { what, name });
+    }
+    if (what === "abandon") return await this.#volumes.operate(volume, { what });
+    if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
+    const report = this.#volumes.report(volume);
+    if (report?.role !== "Primary" && report?.store?.peer !== undefined) {
+      return await this.#volumes.operate(volume, { what: "forward", action: what, name });
+    }
+    const failure = await this.#create(volume, name, kindOf(what));
+    return failure && `volume ${volume}: ${failure}`;
+  }
+
+  /** Creates a snapshot for an administrator on the other node. */
+  async wanted(
+    volume: string,
+    { id, what, name }: VolumeAsk & { type: "snapshotWanted" },
+  ): Promise<void> {
+    const problem = nameProblem(name) ?? await this.#create(volume, name, kindOf(what));
+    await this.#volumes.operate(volume, { what: "reply", to: id, problem });
+  }
+
+  /** The state of those scheduled copies of a volume for which this node is responsible. */
+  copiesOf(volume: string): CopiesStatus {
+    return Object.fromEntries(
+      this.#copies.filter(({ parts }) => parts.volume === volume).flatMap(({ parts, status }) =>
+        status ? [[parts.kind, status]] : []
+      ),
+    );
+  }
+
+  /** Ends the schedules. */
+  close(): void {
+    for (const timer of this.#timers) clearInterval(timer);
+    for (const schedule of this.#copies) schedule.close();
+  }
+
+  #scheduleCopies(volume: string, timing: Timing): void {
+    const schedule = new BackupSchedule({
+      config: this.#config,
+      node: this.#node,
+      volume,
+      ...timing,
+      report: () => this.#volumes.report(volume),
+      note: (level, rule, text) => this.#log(rule, volume, text, level),
+    });
+    this.#copies.push(schedule);
+  }
+
+  async #followSchedule(volume: string, every: number, keep: number): Promise<void> {
+    const { role, frozen, store } = this.#volumes.report(volume) ?? {};
+    if (role !== "Primary" || frozen || store === undefined || this.#busy.has(volume)) return;
+    const isOpening = store.sizeBytes === 0 && store.failure === undefined;
+    if (isOpening || store.rollback !== undefined || store.rollingBack !== undefined) return;
+    const sinceAttempt = performance.now() - (this.#attempts.get(volume) ?? -Infinity);
+    if (isDue(store, every, Date.now()) && sinceAttempt >= Math.min(every, RETRY)) {
+      this.#attempts.set(volume, performance.now());
+      await this.#create(volume, `${SCHEDULED}-${timeName()}`, SCHEDULED);
+    }
+    for (const name of expired(this.#volumes.report(volume)?.store ?? store, keep, Date.now())) {
+      await this.#volumes.operate(volume, { what: "delete", name });
+    }
+  }
+
+  /** The snapshots of one volume are taken one after the other. */
+  async #create(volume: string, name: string, kind: string): Promise<string | null> {
+    while (this.#busy.has(volume)) await this.#busy.get(volume);
+    const refusal = this.#refusal(volume, name);
+    if (refusal !== null) return refusal;
+    const work = this.#take(volume, name, kind).finally(() => this.#busy.delete(volume));
+    this.#busy.set(volume, work);
+    return await work;
+  }
+
+  async #take(volume: string, name: string, kind: string): Promise<string | null> {
+    try {
+      await this.#hook("before", volume, name);
+      return await this.#freezeAndCut(volume, name, kind);
+    } catch (error) {
+      const why = (error as Error).message;
+      if (kind === SCHEDULED) {
+        this.#log("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
+        return await this.#cut(volume, name, kind, false);
+      }
+      const text = `snapshot ${name} was not created: ${why}`;
+      this.#log("snapshot-failed", volume, text);
+      return text;
+    } finally {
+      await this.#hook("after", volume, name)
+        .catch((error) => this.#log("snapshot-hook", volume, error.message));
+    }
+  }
+
+  /** Finds the obvious obstacles before an application is disturbed. */
+  #refusal(volume: string, name: string): string | null {
+    if (name === BEFORE_RESYNC) return `the name ${name} is reserved`;
+    const { role, frozen, store } = this.#volumes.report(volume) ?? {};
+    if (role !== "Primary" || frozen || store === undefined) {
+      return `${this.#node} is neither serving the volume nor connected to a node that serves it`;
+    }
+    if (store.rollback !== undefined) return "a rollback or restore has not finished";
+    const stores = [store, ...store.peer ? [store.peer] : []];
+    if (stores.every(({ failure }) => failure !== undefined)) {
+      return `the snapshot store on ${this.#node} cannot be used: ${store.failure}`;
+    }
+    const exists = stores.some(({ snapshots }) => snapshots.some((each) => each.name === name));
+    return exists ? `snapshot ${name} already exists` : null;
+  }
+
+  async #freezeAndCut(volume: string, name: string, kind: string): Promise<string | null> {
+    const path = this.#settings.get(volume)!.freeze ? await this.#mountPoint(volume) : undefined;
+    if (path === undefined) return await this.#cut(volume, name, kind, false);
+    let result!: Promise<string | null>;
+    const stayedFrozen = await whileFrozen(path, this.#marker(volume), () => {
+      result = this.#cut(volume, name, kind, true);
+      // The file system does not wait for the stores.
+      return this.#volumes.operate(volume, { what: "ping" });
+    });
+    if (stayedFrozen || await result !== null) return await result;
+    await this.#volumes.operate(volume, { what: "delete", name });
+    throw new Error(`${path} was thawed too early`);
+  }
+
+  async #cut(volume: string, name: string, kind: string, frozen: boolean): Promise<string | null> {
+    const label = {
+      id: randomBytes(8).toString("hex"),
+      name,
+      at: Date.now(),
+      kind,
+      frozen,
+    };
+    const error = await this.#volumes.operate(volume, { what: "cut", label });
+    return error && error.replace(`volume ${volume}: `, "");
+  }
+
+  async #mountPoint(volume: string): Promise<string | undefined> {
+    const device = this.#volumes.device(volume)?.path;
+    if (!device) return undefined;
+    const [number, table] = [await blockDeviceNumber(device), await mountTable()];
+    return table.find((mount) =>
+      deviceOf(mount) === number && table.findLast(({ path }) => path === mount.path) === mount
+    )?.path;
+  }
+
+  async #hook(when: "before" | "after", volume: string, name: string): Promise<void> {
+    const hook = this.#settings.get(volume)![when];
+    if (hook === undefined) return;
+    const { code, text } = await runCommand({
+      command: hook.command,
+      title: `the "${when}" command on ${this.#node}`,
+      environment: { BASCULE_NODE: this.#node, BASCULE_VOLUME: volume, BASCULE_SNAPSHOT: name },
+      onLine: () => {},
+    }, AbortSignal.timeout(hook.timeout));
+    if (code !== 0) throw new Error(text);
+  }
+
+  #marker(volume: string): string {
+    return `${this.#config.paths.runtime}/${volume}.frozen`;
+  }
+
+  #log(rule: Note["rule"], volume: string, what: string, level: Note["level"] = "warning"): void {
+    const text = `volume ${volume}: ${what}`;
+    this.#note({ level, rule, node: this.#node, text, known: { volume } });
+  }
+}
+
+function kindOf(action: string): string {
+  return isCopyKind(action) ? action : "manual";
+}

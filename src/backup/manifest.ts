@@ -1,0 +1,98 @@
+/**
+ * The file that describes one backup. It has a line of JSON, an entry for each range of the volume,
+ * and the SHA-256 of everything before. An entry has the number of the range's patches (1 byte), and
+ * for each of them its SHA-256 and its uncompressed size (4 bytes, big-endian).
+ */
+import { Buffer } from "node:buffer";
+import { concat, encode, uint32 } from "../wire/link_messages.ts";
+import { count, name, object } from "../wire/shape.ts";
+import { labelShape } from "../wire/snapshot_frames.ts";
+import { RANGE_BYTES, SUM_BYTES, sumOf } from "./patch.ts";
+
+const REFERENCE_BYTES = SUM_BYTES + 4;
+const NO_PATCHES = Uint8Array.of(0);
+
+const headShape = object({
+  cluster: name,
+  /** It changes when the volume is created again or is promoted by force. */
+  lineage: name,
+  snapshot: labelShape,
+  /** The number of backups since the last one that read the whole volume. */
+  increments: count,
+}, "drop");
+
+/** The first line of a manifest. */
+export type BackupHead = ReturnType<typeof headShape>;
+
+/** Refers to an *object*, which is a patch in a repository. */
+export interface Reference {
+  readonly sum: string;
+  readonly bytes: number;
+}
+
+/** One backup. It names all objects that it needs, so it does not depend on another manifest. */
+export class Manifest {
+  readonly head: BackupHead;
+  readonly #entries: Uint8Array[];
+
+  /** Describes the content of an earlier backup that is not larger, followed by zeroes. */
+  constructor(head: BackupHead, earlier: Manifest | null = null) {
+    this.head = head;
+    const entries = earlier === null ? [] : earlier.#entries;
+    const length = Math.ceil(head.snapshot.size / RANGE_BYTES);
+    this.#entries = Array.from({ length }, (_, index) => entries[index] ?? NO_PATCHES);
+  }
+
+  /** Returns null if the bytes are damaged. */
+  static decode(bytes: Uint8Array): Manifest | null {
+    const content = bytes.subarray(0, -SUM_BYTES);
+    if (sumOf(content) !== bytes.subarray(-SUM_BYTES).toHex()) return null;
+    let at = content.indexOf(10) + 1;
+    try {
+      const head = headShape(
+        JSON.parse(new TextDecoder().decode(content.subarray(0, at))),
+        "backup",
+      );
+      if (head.snapshot.size > content.length * RANGE_BYTES) return null;
+      const manifest = new Manifest(head);
+      for (const index of manifest.#entries.keys()) {
+        manifest.#entries[index] = content.subarray(at, at += 1 + content[at]! * REFERENCE_BYTES);
+      }
+      return at === content.length ? manifest : null;
+    } catch {
+      return null;
+    }
+  }
+
+  /** The content of the file. */
+  encode(): Uint8Array {
+    const content = Buffer.concat([encode(`${JSON.stringify(this.head)}\n`), ...this.#entries]);
+    return concat(content, Uint8Array.fromHex(sumOf(content)));
+  }
+
+  /** The patches that turn zeroes into the range at this offset, in the order of their application. */
+  get(offset: number): Reference[] {
+    const entry = this.#entries[offset / RANGE_BYTES]!;
+    const view = new DataView(entry.buffer, entry.byteOffset);
+    return Array.from({ length: entry[0]! }, (_, index) => {
+      const at = 1 + index * REFERENCE_BYTES;
+      return {
+        sum: entry.subarray(at, at + SUM_BYTES).toHex(),
+        bytes: view.getUint32(at + SUM_BYTES),
+      };
+    });
+  }
+
+  /** Records the patches of the range at this offset. */
+  set(offset: number, patches: readonly Reference[]): void {
+    const parts = patches.flatMap(({ sum, bytes }) => [Uint8Array.fromHex(sum), uint32(bytes)]);
+    this.#entries[offset / RANGE_BYTES] = concat(Uint8Array.of(patches.length), ...parts);
+  }
+
+  /** The objects that this backup needs. One may occur several times. */
+  *objects(): Generator<string> {
+    for (const index of this.#entries.keys()) {
+      for (const { sum } of this.get(index * RANGE_BYTES)) yield sum;
+    }
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Backups and the off-site copy. They run in a process of their own, which reads a snapshot as an
+ * NBD client.
+ *
+ * - `patch.ts`, `manifest.ts` and `folder.ts` define the stored format of backups.
+ * - `repository.ts` sends requests through `session.ts` and `stream.ts` to `receiver.ts`.
+ * - `offsite/` maintains a plain image through the same kind of session.
+ * - This file copies an image into a repository and back.
+ *
+ * @module
+ */
+import { forEachRange, type Image, type Progress, type Source } from "./image.ts";
+import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
+import {
+  assemble,
+  BackupError,
+  differences,
+  encodePatch,
+  type Extent,
+  pack,
+  sumOf,
+  unmatched,
+} from "./patch.ts";
+import type { Repository } from "./repository.ts";
+
+/** The most patches of one range, which bounds the work of a restore. */
+const MAX_PATCHES = 8;
+/** Milliseconds between two checkpoints of a backup that reads the whole volume. */
+const CHECKPOINT = 60_000;
+
+/** Makes a backup and resolves to its id. The source's changes must be those since `previous`. */
+export async function backUp(
+  repository: Repository,
+  source: Source,
+  head: BackupHead,
+  previous: Manifest | null,
+  progress: Progress,
+): Promise<number> {
+  const { size } = head.snapshot;
+  const usable = (earlier: Manifest | null) =>
+    earlier !== null && earlier.head.snapshot.size <= size ? earlier : null;
+  const readChanges = usable(previous) && source.readChanges;
+  // A comparison is correct whatever it starts from, so it can continue an interrupted backup.
+  const unfinished = readChanges === null ? await repository.unfinished() : null;
+  const manifest = new Manifest(head, usable(unfinished) ?? usable(previous));
+  const lost = await repository.missing(manifest.objects());
+  const checkpoint = async () => readChanges === null && await repository.checkpoint(manifest);
+  let savedAt = performance.now();
+  await forEachRange(size, progress, async (offset, length) => {
+    const older = manifest.get(offset);
+    const extents = older.some(({ sum }) => lost.has(sum))
+      ? null
+      : await (readChanges?.(offset, length) ?? compare(repository, source, older, offset, length));
+    if (extents?.length === 0) return;
+    const patches = extents && await extend(repository, older, extents, length);
+    // If older data is missing or damaged, the range is stored again.
+    manifest.set(
+      offset,
+      patches ?? await store(repository, differences(await source.read(offset, length))),
+    );
+    if (performance.now() - savedAt < CHECKPOINT) return;
+    savedAt = performance.now();
+    await checkpoint();
+  }).catch(async (error) => {
+    await checkpoint().catch(() => {});
+    throw error;
+  });
+  return await repository.commit(manifest);
+}
+
+/** Returns the manifest of a backup whose objects are all present. */
+export async function restorable(repository: Repository, id: number): Promise<Manifest> {
+  const manifest = await repository.manifest(id);
+  if ((await repository.missing(manifest.objects())).size === 0) return manifest;
+  throw new BackupError(
+    `backup ${id} cannot be restored, because some of its objects are missing or damaged. ` +
+      'To restore the rest, use "--to FILE --salvage"',
+  );
+}
+
+/** Reads a whole backup at the receiver, and returns the offsets of its damaged ranges in order. */
+export async function damagedRanges(
+  repository: Repository,
+  manifest: Manifest,
+  progress: Progress,
+): Promise<number[]> {
+  const offsets: number[] = [];
+  await forEachRange(manifest.head.snapshot.size, progress, async (offset) => {
+    const checks = manifest.get(offset).map(({ sum }) => repository.isIntact(sum));
+    if ((await Promise.all(checks)).includes(false)) offsets.push(offset);
+  });
+  return offsets.sort((one, other) => one - other);
+}
+
+/** Writes the blocks in which the image differs from the backup, so a repetition resumes. */
+export function restore(
+  repository: Repository,
+  manifest: Manifest,
+  image: Image,
+  progress: Progress,
+): Promise<void> {
+  return forEachRange(manifest.head.snapshot.size, progress, async (start, length) => {
+    const [patches, present] = [manifest.get(start), await image.read(start, length)];
+    const sums = differences(present).length > 0 ? await repository.sums(patches, length) : null;
+    if (sums !== null && unmatched(present, sums).length === 0) return;
+    const extents = await Promise.all(patches.map(({ sum }) => repository.get(sum)));
+    const changes = differences(assemble(length, extents.flat()), present);
+    await Promise.all(changes.map(({ offset, data }) => image.write(start + offset, data)));
+  });
+}
+
+/** Resolves to null if the older patches are damaged. */
+async function compare(
+  repository: Repository,
+  source: Source,
+  older: readonly Reference[],
+  offset: number,
+  length: number,
+): Promise<Extent[] | null> {
+  if (older.length === 0) return differences(await source.read(offset, length));
+  const sums = await repository.sums(older, length);
+  return sums && unmatched(await source.read(offset, length), sums);
+}
+
+/** Adds a patch to a range. Resolves to null if the older patches turn out to be damaged. */
+async function extend(
+  repository: Repository,
+  older: readonly Reference[],
+  extents: readonly Extent[],
+  length: number,
+): Promise<Reference[] | null> {
+  if (extents[0]!.data.length === length) return await store(repository, extents);
+  const patches = [...older, ...await store(repository, extents)];
+  const isLarge = patches.slice(1).reduce((total, { bytes }) => total + bytes, 0) > length / 2;
+  if (!isLarge && patches.length <= MAX_PATCHES) return patches;
+  // The first patch usually holds most of the range, and is shared with older backups.
+  const kept = isLarge ? 0 : 1;
+  const merged = await repository.merge(patches, kept);
+  return merged && [...patches.slice(0, kept), merged];
+}
+
+async function store(repository: Repository, extents: readonly Extent[]): Promise<Reference[]> {
+  if (extents.length === 0) return [];
+  const patch = encodePatch(extents);
+  const sum = sumOf(patch);
+  if (!await repository.isIntact(sum)) await repository.put(sum, pack(patch));
+  return [{ sum, bytes: patch.length }];
+}

@@ -1,0 +1,45 @@
+/** Event rules about snapshots. */
+import { news, now, soon } from "./explanation.ts";
+
+/** Snapshots and their stores. */
+export const SNAPSHOT_RULES = {
+  "snapshot-created": news("The replica has stored a new snapshot."),
+  "snapshot-deleted": news("A snapshot was deleted on request, or because it is no longer needed."),
+  "snapshot-failed": soon(
+    "A snapshot could not be created on this node. The volume is not affected.",
+    "Remove the cause that the message reports, and create the snapshot again.",
+  ),
+  "snapshot-dropped": soon(
+    "A snapshot was lost on this node, usually because its store was full, slow or damaged.",
+    "Check with `bascule snapshot list` whether the other node still has it. Use a larger or " +
+      "faster store, or keep fewer snapshots.",
+  ),
+  "snapshot-hook": soon(
+    "A command that runs before or after a snapshot has failed, or the freeze has.",
+    "Check that the application has resumed its work, and correct the command.",
+  ),
+  "snapshot-export": soon(
+    "The socket for reading snapshots is not available. The snapshots are still maintained.",
+    "Remove the cause that the message reports, and run `bascule restart`.",
+  ),
+  "store-failed": soon(
+    "The snapshot store cannot be used, so this node has no snapshots. The volume is not affected.",
+    "Run `bascule health`, which shows how to repair the store.",
+  ),
+  "store-available": news("A snapshot store that had failed is in use again. It is empty."),
+  "rollback": news("A rollback to a snapshot has begun or finished."),
+  "rollback-failed": now(
+    "A rollback stopped before its end. The volume is a mixture of two states.",
+    "Repeat the rollback, if necessary after moving the group to the other node.",
+  ),
+  "backup-done": news("A scheduled backup has finished, or the other node had already made it."),
+  "backup-error": soon(
+    "A scheduled backup has failed. It is retried automatically.",
+    "Remove the cause that the message reports, and run `bascule backup run`.",
+  ),
+  "offsite-done": news("The off-site copy is being updated again after a failure."),
+  "offsite-error": soon(
+    "An update of the off-site copy has failed. It is retried automatically.",
+    "Remove the cause that the message reports, and run `bascule offsite run`.",
+  ),
+} as const;

@@ -1,0 +1,277 @@
+/**
+ * Snapshots by copy-before-write, as a pure layer around a volume. A volume without a snapshot store
+ * does not have this layer. A full, slow or broken store loses snapshots, but never fails a write.
+ *
+ * - `format.ts` and `slot_table.ts` define the store, and `medium.ts` performs its I/O.
+ * - `store.ts` maintains the snapshots, `gate.ts` holds writes back, and `reader.ts` reads.
+ * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
+ * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
+ * - This file inserts them between the data plane and the volume, in both directions.
+ *
+ * @module
+ */
+import { EIO } from "../volume/context.ts";
+import { TAG_LIMIT } from "../volume/tags.ts";
+import {
+  type BufferHandle,
+  RequestKind,
+  type VolumeInit,
+  type VolumeIo,
+  type VolumeOrder,
+  type VolumeReport,
+} from "../volume/types.ts";
+import type { Volume } from "../volume/volume.ts";
+import type { ControlMessage } from "../wire/link_frames.ts";
+import type { DataHeader } from "../wire/replication.ts";
+import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
+import { Coordinator } from "./coordinator.ts";
+import { Keeper } from "./keeper.ts";
+import type { ChunkReceiver } from "./reader.ts";
+import { FIRST_REQUEST, Rollback } from "./rollback.ts";
+import { Safeguard } from "./safeguard.ts";
+import type { StoreIo } from "./types.ts";
+
+/** Added to the tag of an operation that changes data, so that its completion is recognized. */
+const CHANGES = TAG_LIMIT;
+const EPERM = 1;
+
+/** A volume with snapshots. */
+export class SnapshotLayer implements Volume {
+  readonly #io: VolumeIo;
+  readonly #keeper: Keeper;
+  readonly #coordinator: Coordinator;
+  readonly #safeguard: Safeguard;
+  readonly #rollback: Rollback;
+  readonly #volume: Volume;
+  #lastReport: VolumeReport | null = null;
+
+  /** `open` opens the volume on the interface that it is given. */
+  constructor(io: VolumeIo, store: StoreIo, init: VolumeInit, open: (io: VolumeIo) => Volume) {
+    this.#io = io;
+    this.#keeper = new Keeper(store, init, () => {
+      this.#coordinator.announce();
+      this.#publish();
+    });
+    this.#coordinator = new Coordinator(this.#keeper, io, () => this.#publish());
+    this.#safeguard = new Safeguard(this.#keeper);
+    const request: Volume["request"] = (...all) => this.#volume.request(...all);
+    this.#rollback = new Rollback(this.#keeper, this.#coordinator, io, request);
+    this.#volume = open({ ...passedThrough(io), ...this.#intercepted(io) });
+  }
+
+  /** Whether writes are being held back. Their time limits then need frequent ticks. */
+  get isWaiting(): boolean {
+    const { heldSince, cutSince } = this.#keeper.gate;
+    return Math.min(heldSince, cutSince) < Infinity;
+  }
+
+  /** The snapshots that this replica has. */
+  get snapshots(): readonly SnapshotLabel[] {
+    return this.#keeper.store.report.snapshots;
+  }
+
+  /** See `SnapshotReader.read`. */
+  readChunk(id: string, chunk: number, done: ChunkReceiver, from?: number, end?: number): void {
+    this.#keeper.reader.read(id, chunk, done, from, end);
+  }
+
+  /** See `SnapshotReader.changes`. */
+  changes(olderId: string, newerId: string): (chunk: number) => number {
+    return this.#keeper.reader.changes(olderId, newerId);
+  }
+
+  /** Starts no further I/O on the store. */
+  close(): void {
+    this.#keeper.close();
+  }
+
+  request(
+    id: number,
+    kind: RequestKind,
+    offset: number,
+    length: number,
+    fua: boolean,
+    buffer: BufferHandle,
+    bufferOffset: number,
+  ): void {
+    if (this.#rollback.isRunning && kind !== RequestKind.Read && kind !== RequestKind.Flush) {
+      return this.#io.answer(id, EPERM);
+    }
+    // TRIM is only a hint. One run of fstrim would otherwise copy all free space to the stores.
+    if (kind === RequestKind.Trim && this.#hasSnapshots) length = 0;
+    this.#volume.request(id, kind, offset, length, fua, buffer, bufferOffset);
+  }
+
+  done(tag: number, errno: number): void {
+    if (tag >= CHANGES) this.#keeper.gate.finished(errno);
+    this.#volume.done(tag % CHANGES, errno);
+    this.#keeper.review();
+    this.#rollback.review();
+  }
+
+  silent(milliseconds: number): void {
+    this.#volume.silent(milliseconds);
+    this.#keeper.review();
+  }
+
+  bufferFree(): void {
+    this.#volume.bufferFree();
+  }
+
+  connected(peer: number, version?: number): void {
+    this.#coordinator.disconnected();
+    this.#volume.connected(peer, version);
+    this.#coordinator.announce();
+  }
+
+  accepted(peer: number): void {
+    this.#coordinator.disconnected();
+    this.#volume.accepted(peer);
+    this.#coordinator.announce();
+  }
+
+  disconnected(peer: number, why: string): void {
+    this.#volume.disconnected(peer, why);
+    this.#coordinator.disconnected();
+  }
+
+  frame(peer: number, header: DataHeader, buffer: BufferHandle, head?: Uint8Array): void {
+    this.#volume.frame(peer, header, buffer, head);
+    this.#rollback.review();
+  }
+
+  control(peer: number, message: ControlMessage): void {
+    if (!this.#coordinator.receive(message)) this.#volume.control(peer, message);
+  }
+
+  order(order: VolumeOrder): void {
+    if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
+    if (order.type !== "snapshot") return this.#volume.order(order);
+    const { id } = order;
+    const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });
+    if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done);
+    else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
+    else if (order.what === "abandon") this.#rollback.abandon(done);
+    else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
+    else if (order.what === "cut" && this.#keeper.port.rollback() !== undefined) {
+      // A restore may have begun while the agent was running the hook for this snapshot.
+      done("a rollback or restore has not finished");
+    } else this.#coordinator.order(order, done);
+  }
+
+  lease(epoch: number, until: number): void {
+    this.#volume.lease(epoch, until);
+  }
+
+  tick(now: number): void {
+    this.#keeper.tick(now);
+    this.#safeguard.review();
+    this.#volume.tick(now);
+    this.#coordinator.review();
+    this.#rollback.review();
+  }
+
+  dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
+    return this.#volume.dirty(offset, length, extents, most);
+  }
+
+  report(): VolumeReport {
+    return this.#extended(this.#volume.report());
+  }
+
+  get #hasSnapshots(): boolean {
+    return !this.#keeper.store.isEmpty || (this.#coordinator.peer?.snapshots.length ?? 0) > 0;
+  }
+
+  #extended(report: VolumeReport): VolumeReport {
+    const { peer } = this.#coordinator;
+    const store = { ...this.#keeper.report, ...this.#rollback.report, ...(peer && { peer }) };
+    return { ...report, store: { ...store, ...(report.lineage && { lineage: report.lineage }) } };
+  }
+
+  #publish(): void {
+    // Repeating an outdated report in the middle of a promotion would close the export again.
+    if (this.#lastReport === null || this.#keeper.port.willReport()) return;
+    this.#io.report(this.#extended(this.#lastReport));
+  }
+
+  #intercepted(io: VolumeIo): Omit<VolumeIo, keyof ReturnType<typeof passedThrough>> {
+    const keeper = this.#keeper;
+    const clear = (tag: number, offset: number, length: number, start: () => void) => {
+      if (keeper.gate.admits(offset, length)) start();
+      else this.#hold(tag, offset, length, -1, start);
+    };
+    // A closure in `write` itself would allocate memory even for the writes that are admitted.
+    const holdWrite: VolumeIo["write"] = (tag, offset, length, buffer, at, durable) => {
+      const kept = keeper.io.retain(buffer);
+      const start = () => io.write(tag + CHANGES, offset, length, kept, at, durable);
+      this.#hold(tag, offset, length, kept, start);
+    };
+    return {
+      layer: {
+        bind: (port) => keeper.port = port,
+        beforeResync: (discards, proceed) => this.#safeguard.request(discards, proceed),
+      },
+      write: (tag, offset, length, buffer, at, durable) => {
+        if (!keeper.gate.admits(offset, length)) {
+          holdWrite(tag, offset, length, buffer, at, durable);
+        } else io.write(tag + CHANGES, offset, length, buffer, at, durable);
+      },
+      discard: (tag, offset, length) =>
+        clear(tag, offset, length, () => io.discard(tag + CHANGES, offset, length)),
+      zero: (tag, offset, length, keepAllocated) =>
+        clear(tag, offset, length, () => io.zero(tag + CHANGES, offset, length, keepAllocated)),
+      began: (request) => request < FIRST_REQUEST && io.began?.(request),
+      answer: (request, errno) =>
+        (request < FIRST_REQUEST ? io : this.#rollback).answer(request, errno),
+      hangUp: (peer) => {
+        io.hangUp(peer);
+        this.#coordinator.disconnected();
+      },
+      report: (report) => {
+        this.#lastReport = report;
+        this.#publish();
+      },
+      ask: (ask) => {
+        if (ask.type === "closed") keeper.close();
+        if (ask.type !== "closed" || keeper.port.hasFailed()) return io.ask(ask);
+        // This waits for any change of the token, which must not be in progress at the end.
+        keeper.port.setToken(keeper.port.token(), () => io.ask(ask));
+      },
+    };
+  }
+
+  #hold(tag: number, offset: number, length: number, kept: BufferHandle, start: () => void): void {
+    const releasing = (action: () => void) => () => {
+      action();
+      if (kept >= 0) this.#io.release(kept);
+    };
+    this.#keeper.gate.hold({
+      offset,
+      end: offset + length,
+      since: this.#keeper.clock,
+      start: releasing(start),
+      refuse: releasing(() => this.#volume.done(tag, EIO)),
+    });
+  }
+}
+
+function passedThrough(io: VolumeIo) {
+  return {
+    read: io.read.bind(io),
+    flush: io.flush.bind(io),
+    writeMeta: io.writeMeta.bind(io),
+    room: io.room.bind(io),
+    dial: io.dial.bind(io),
+    sendData: io.sendData.bind(io),
+    sendControl: io.sendControl.bind(io),
+    sums: io.sums.bind(io),
+    digest: io.digest.bind(io),
+    gather: io.gather.bind(io),
+    acquire: io.acquire.bind(io),
+    release: io.release.bind(io),
+    copy: io.copy.bind(io),
+    renew: io.renew.bind(io),
+    note: io.note.bind(io),
+  };
+}

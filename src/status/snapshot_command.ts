@@ -1,0 +1,17 @@
+/** The command about snapshots in the agent's API. */
+import { flag, name, object, oneOf, optional } from "../wire/shape.ts";
+
+/** Validates the command. */
+export const snapshotCommand = object(
+  {
+    type: oneOf("snapshot"),
+    volume: name,
+    what: oneOf("create", "backup", "offsite", "delete", "rollback", "restore", "abandon"),
+    name,
+    undo: optional(flag),
+  },
+  "refuse",
+);
+
+/** Acts on a snapshot on all connected replicas. */
+export type SnapshotCommand = ReturnType<typeof snapshotCommand>;

@@ -1,0 +1,87 @@
+/** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
+import type { Note } from "../cluster/protocol/messages.ts";
+import type { SnapshotAction, SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+
+/** What the volume calls in the layer. */
+export interface LayerHooks {
+  /** Called once, before any I/O. */
+  bind(port: LayerPort): void;
+  /** A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain. */
+  beforeResync(discards: boolean, proceed: () => void): void;
+}
+
+/** What the layer calls in the volume. A callback is never called if the disk fails. */
+export interface LayerPort {
+  /** Whether the recovery after the start has finished. */
+  isOpen(): boolean;
+  /** Whether the last report is out of date, so that another one is about to follow. */
+  willReport(): boolean;
+  /** Whether the disk is no longer used. */
+  hasFailed(): boolean;
+  /** Whether the replica is Primary and acknowledges writes. */
+  isServing(): boolean;
+  /** Whether the replica is Inconsistent, or would be after a crash. */
+  isInconsistent(): boolean;
+  /** Milliseconds since 1970. */
+  wall(): number;
+  /** The size of the volume in bytes. */
+  size(): number;
+  /** Why no snapshot can be taken now, or null. */
+  obstacle(): string | null;
+  /** The session, if the peer has received or will receive every write so far. Otherwise 0. */
+  mirroredSession(): number;
+  /** The session whose writes this replica applies, or 0. */
+  followedSession(): number;
+  /** See `Superblock.store`. */
+  token(): string | undefined;
+  /** Changes the token durably. */
+  setToken(token: string | undefined, done: () => void): void;
+  /** See `Superblock.rollback`. */
+  rollback(): string | undefined;
+  /** Changes that mark durably. */
+  setRollback(name: string | undefined, done: () => void): void;
+  /** Flushes the disk. */
+  flush(done: () => void): void;
+  /** Logs an event of the volume. */
+  note(level: Note["level"], rule: Note["rule"], text: string): void;
+}
+
+/** The latest rollback that this node has led. */
+export interface RollbackProgress {
+  /** Present while it runs. */
+  readonly rollingBack?: { readonly doneBytes: number; readonly totalBytes: number };
+  /** Why it stopped before its end. */
+  readonly rollbackFailure?: string;
+}
+
+/** The snapshots of a volume as one node sees them. */
+export interface SnapshotsReport extends StoreReport, RollbackProgress {
+  /** The number of snapshots that were lost since the replica was opened. */
+  readonly droppedTotal: number;
+  /** Describes the latest loss, until an administrator creates another snapshot. */
+  readonly lastDrop?: string;
+  /** The history to which the data belongs. */
+  readonly lineage?: string;
+  /** The store has failed, and the kernel has not yet finished its operations. */
+  readonly hung?: true;
+  /** The store of the other replica, while it is connected. */
+  readonly peer?: StoreReport;
+}
+
+/** An order of the agent to the layer. */
+export type SnapshotOrder =
+  /** Takes a snapshot on the Primary, and on the Secondary if it is in sync. */
+  | { readonly what: "cut"; readonly label: Omit<SnapshotLabel, "size"> }
+  /** Does nothing. Its reply shows that an earlier cut has its place among the writes. */
+  | { readonly what: "ping" }
+  | { readonly what: "delete"; readonly name: string }
+  /** Begins a rollback. With `undo`, the present state is first kept as a snapshot. */
+  | { readonly what: "rollback"; readonly name: string; readonly undo: boolean }
+  /** Sets the mark of a rollback for the restore of the backup with this id. */
+  | { readonly what: "restore"; readonly name: string }
+  /** Removes the mark of an unfinished rollback. */
+  | { readonly what: "abandon" }
+  /** Asks the agent of the Primary to create a snapshot. */
+  | { readonly what: "forward"; readonly action: SnapshotAction; readonly name: string }
+  /** The result of a `snapshotWanted`. */
+  | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

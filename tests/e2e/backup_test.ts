@@ -1,0 +1,110 @@
+/** Backups with real agents. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { Manifest } from "../../src/backup/manifest.ts";
+import { sumOf } from "../../src/backup/patch.ts";
+import { FULL } from "../size.ts";
+import { withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+import {
+  addStores,
+  digest,
+  fill,
+  listed,
+  refused,
+  SNAPSHOT_TOOLS,
+  waitForProblem,
+  waitForStores,
+} from "./snapshots.ts";
+import { prepareSsh } from "./vault.ts";
+
+const backup = (node: Node, what: string, ...args: string[]) =>
+  must(node.command("backup", what, "data", ...args));
+
+e2eTest(
+  "backups over ssh are incremental from either node, survive faults, and can be restored",
+  [...SNAPSHOT_TOOLS, "ssh", "sshd"],
+  () =>
+    withCluster({ sizeMiB: 16 }, async (cluster) => {
+      const { alpha, beta, network: { directory: dir } } = cluster;
+      addStores(cluster, 'size = "32MiB"', ...await prepareSsh(cluster, "backup"));
+      await cluster.start();
+      await waitForStores(cluster, alpha);
+      await fill(alpha, 1, "0 9M");
+      const first = await digest(alpha);
+      assert.match(await backup(beta, "run"), /created backup 1 on beta; read 16 MiB/);
+      const client = await alpha.nbd();
+      await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
+      await Deno.writeTextFile(`${dir}/fault`, `mount -t tmpfs -o size=64k full ${dir}/vault`);
+      await refused(beta, "backup run data", /No space left on device.*backup prune/);
+      await Deno.writeTextFile(`${dir}/fault`, "");
+      await backup(beta, "run");
+      await fill(alpha, 2, "2047k 2k");
+      assert.match(await backup(alpha, "run"), /created backup 3 on alpha; read 8(\.0)? KiB/);
+      assert.match((await listed(alpha)).join(), /^backup-\w+ alpha beta$/);
+      assert.match(await backup(beta, "verify"), /3 backups[^]*intact/);
+      assert.match(await backup(beta, "list"), /^3 .* 16 MiB +crash-consistent/m);
+
+      const elsewhere = [
+        "--config",
+        `${dir}/none`,
+        "--from",
+        `${dir}/vault`,
+        "--to",
+        `${dir}/image`,
+      ];
+      await must([alpha.executable, "backup", "restore", "data", "3", ...elsewhere]);
+      assert.equal(sumOf(await Deno.readFile(`${dir}/image`)), await digest(alpha));
+      await refused(alpha, "backup restore data 1 --yes", /Run "bascule stop web" first/);
+      await must(alpha.command("stop", "web"));
+      await cluster.waitInSync(alpha);
+      const { sum } = Manifest.decode(await Deno.readFile(`${dir}/vault/data/backups/1`))!.get(
+        0,
+      )[0]!;
+      const object = `${dir}/vault/data/objects/${sum.slice(0, 2)}/${sum}`;
+      const intact = await Deno.readFile(object);
+      await Deno.truncate(object, 10);
+      await refused(
+        alpha,
+        "backup restore data 1 --yes",
+        /damaged, so volume data was not changed/,
+      );
+      assert.equal((await alpha.volume())!.store!.rollback, undefined);
+      await Deno.writeFile(object, intact);
+      await backup(alpha, "restore", "1", "--yes");
+      await must(alpha.command("start", "web"));
+      assert.equal(await digest(alpha), first);
+      assert.ok(await cluster.sameData());
+    }),
+);
+
+if (FULL) {
+  e2eTest(
+    "the passive node runs the scheduled backups, and the active node does without it",
+    [],
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta, network: { directory } } = cluster;
+        const settings = [
+          `to = "${directory}/vault"`,
+          'every = "1s"',
+          "keep = 1",
+          'verify = "daily"',
+        ];
+        addStores(cluster, "[volumes.data.backup]", ...settings);
+        await cluster.start();
+        await waitForProblem(cluster, "backup-failed:data:beta");
+        await waitForProblem(cluster, "backup-overdue:data:beta");
+        await Deno.mkdir(`${directory}/vault`);
+        for (const node of [beta, alpha]) {
+          await cluster.until(
+            `${node.name} has made a backup`,
+            () => node.journal().some(({ text }) => text.includes("created backup")),
+          );
+          await node.stop();
+        }
+        assert.notEqual(JSON.parse(await backup(alpha, "list", "--json"))[0].id, 1);
+      }),
+  );
+}
