@@ -8,6 +8,7 @@ import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 import { Prometheus } from "./prometheus.ts";
 import { say } from "./restarts.ts";
+import { addStores } from "./snapshots.ts";
 
 const APP = '{ kind = "process", name = "app", command = ["sleep", "infinity"] }';
 /** The resync is so slow that it is still running when the test ends. */
@@ -105,6 +106,11 @@ async function resourceRestart({ network }: Cluster, prometheus: Prometheus): Pr
 }
 
 async function failover({ alpha, beta }: Cluster, prometheus: Prometheus): Promise<void> {
+  // An interrupted backup would raise a second alert.
+  await prometheus.sees(
+    "bascule_backup_newest_timestamp_seconds > 0",
+    "bascule_offsite_timestamp_seconds > 0",
+  );
   await alpha.powerCut();
   await prometheus.sees(
     times(2, 'bascule_group_running{owner="beta"} == 1'),
@@ -144,6 +150,8 @@ e2eTest(
   () =>
     withCluster({ resources: [APP] }, async (cluster) => {
       cluster.reconfigure(["[groups.web]\n", TABLES]);
+      const daily = `to = "${cluster.network.directory}"\nevery = "24h"`;
+      addStores(cluster, "[volumes.data.backup]", daily, "[volumes.data.offsite]", daily);
       await using ups = new Nut(CLIENT_ADDRESS, 3493, cluster.network.on("client", []));
       await ups.start();
       const prometheus = await Prometheus.start(cluster);
