@@ -122,7 +122,7 @@ test("damage is never restored, and a backup after its discovery is intact", asy
   await assert.rejects(restorable(repository, 1), /objects are missing/);
   await save(repository, bytes, sourceOf(bytes, bytes));
   await expectBackup(repository, 1, bytes);
-  // A backup that reads everything finds the damage by itself.
+  // A backup that reads everything also detects the damage.
   await damage(repository, root, 2, 0);
   await save(repository, bytes);
   await expectBackup(repository, 3, bytes);
