@@ -319,3 +319,20 @@ Deno.test("a client between two requests is let go at once", () =>
     }
     assert.ok(took < 1500, `${took} ms`);
   }));
+
+Deno.test("the new role is reported before a promotion or demotion is answered", () =>
+  withRig(async (rig) => {
+    const pair = await Pair.start(rig, {});
+    const { a } = pair;
+    const roles: string[] = [];
+    const answer = a.onAsk;
+    a.onAsk = (ask) => {
+      if (ask.type === "promoted" || ask.type === "demoted") roles.push(a.report.role);
+      answer(ask);
+    };
+    await pair.promote(a);
+    await pair.connected();
+    a.worker.order({ type: "demote", forced: false });
+    await a.until("the demotion is answered", () => roles.length === 2);
+    assert.deepEqual(roles, ["Primary", "Secondary"]);
+  }));

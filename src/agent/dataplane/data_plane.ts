@@ -322,9 +322,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
-    const { pool } = this;
-    const at = pool.offset(from) + fromOffset;
-    pool.slab.bytes.copyWithin(pool.offset(to) + toOffset, at, at + length);
+    const at = this.pool.offset(from) + fromOffset;
+    this.pool.slab.bytes.copyWithin(this.pool.offset(to) + toOffset, at, at + length);
   }
 
   // VolumeIo: clients and cluster.
@@ -365,8 +364,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     try {
       this.#replica[event](size);
     } catch (error) {
-      const text = `cannot save the replica's state in ${this.#init.state}: ${error}`;
-      this.note("error", "state", text);
+      this.note("error", "state", `cannot save the replica state in ${this.#init.state}: ${error}`);
     }
   }
 
@@ -377,6 +375,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.isOver = true;
       if (this.#report !== null && this.#report.disk !== "Diskless") this.#remember("closed");
     }
+    // The main thread acts on the answer at once, so it must already know the new role.
+    const leavesPrimary = ask.type === "demoted" && this.#report?.role === "Primary";
+    if (ask.type === "promoted" || leavesPrimary) this.report(this.#volume.report());
     this.#post({ type: "ask", ask });
   }
 
@@ -408,9 +409,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
-    const disk = this.#report?.disk;
     // Otherwise the data are elsewhere, and nobody asks what is a hole there.
-    const isHere = disk === "UpToDate" || disk === "Consistent";
+    const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
     const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
     // A block device has no holes, and asking it would wait for its writes.
     const { fd, block } = this.#replica.disk;
