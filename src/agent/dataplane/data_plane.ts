@@ -370,6 +370,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.isOver = true;
       this.#notes.closed(this.#report);
     }
+    // The main thread acts on the answer at once, so it must already know the new role.
+    const leavesPrimary = ask.type === "demoted" && this.#report?.role === "Primary";
+    if (ask.type === "promoted" || leavesPrimary) this.report(this.#volume.report());
     this.#post({ type: "ask", ask });
   }
 
@@ -401,9 +404,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
-    const disk = this.#report?.disk;
     // Otherwise the data are elsewhere, and nobody asks what is a hole there.
-    const isHere = disk === "UpToDate" || disk === "Consistent";
+    const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
     const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
     // A block device has no holes, and asking it would wait for its writes.
     const { fd, block } = this.#replica.disk;
