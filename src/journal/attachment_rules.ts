@@ -16,6 +16,11 @@ export const ATTACHMENT_RULES = {
     "An attachment cannot continue, so its group is stopped by force and then started again.",
     "If the Primary was unreachable, check that the node can connect to the replication addresses.",
   ),
+  "primary-blocked": soon(
+    "The I/O thread of a shared volume's Primary is blocked. The attached groups wait.",
+    "Check the Primary's disk. If the other replica is up to date, the Primary fails over after " +
+      "`disk_timeout`.",
+  ),
   "awaits-primary": news("The group starts when each of its shared volumes has a Primary."),
   "evicted": soon(
     "An instance has lost its lease and can no longer write to its shared volumes.",

@@ -127,6 +127,7 @@ const replicaHealth = shapeOf<ReplicaHealth>()(object({
   mark: optional(count),
   aheadOf: optional(list(id)),
   changed: optional(text(0, TEXT_MAX)),
+  blocked: optional(flag),
 }, "drop"));
 
 const groupFailure = shapeOf<GroupFailure>()(object({

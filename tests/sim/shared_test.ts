@@ -95,3 +95,19 @@ Deno.test("an instance gives up if it has never heard the current run of the Pri
     "n2",
   );
 });
+
+Deno.test("attach_timeout does not apply while the Primary reports that its thread is blocked", () => {
+  const shared = after(LAYOUTS.everywhere, 0, { fault: "cut", routes: ["n1-n3/r"], for: null });
+  const { world } = shared;
+  const machine = world.machine("n1");
+  const reportFor = (time: number, blocked: boolean) => {
+    for (const end = world.now + time; world.now < end; world.schedule.run(world.now + 500)) {
+      const report = { ...machine.agent!.state.replicas.get("data")!, blocked };
+      machine.onMain(() => machine.agent!.dispatch({ type: "replica", volume: "data", report }));
+    }
+  };
+  reportFor(8000, true);
+  assert.deepEqual(shared.interrupted, []);
+  reportFor(6000, false);
+  assert.deepEqual(shared.interrupted, ["n3"]);
+});

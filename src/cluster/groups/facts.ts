@@ -76,6 +76,7 @@ export function replicaHealth(
     ...(mark !== undefined && { mark }),
     ...(aheadOf && { aheadOf }),
     ...(changed !== undefined && { changed }),
+    ...(report.blocked && { blocked: true }),
   };
 }
 

@@ -110,7 +110,7 @@ function assignmentOf(
   return {
     primary: served?.owner ? { node: served.owner.node, epoch: served.epoch } : null,
     ticket,
-    mustReach: mayGiveUp && mayBeWaiting(state, primary),
+    mustReach: mayGiveUp && mayBeWaiting(state, primary) && !isStalled(state, primary, volume),
     probes: isCutOff(user, volume),
   };
 }
@@ -132,6 +132,17 @@ function mayBeWaiting(state: ClusterState, primary: Group): boolean {
   ) =>
     seen !== undefined && sameRun(seen.grant, owner) && state.now - seen.at < state.timing.deadtime
   );
+}
+
+/**
+ * Whether the Primary's node reports that the volume's thread is blocked or has ended. Stopping the
+ * users would not help, because no other node could reach the Primary either.
+ */
+function isStalled(state: ClusterState, primary: Group, volume: string): boolean {
+  const peer = state.membership.peers.get(knownGroup(state, primary)!.owner!.node);
+  if (peer !== undefined && !isAlive(peer)) return false;
+  const replica = peer ? peer.heartbeat?.replicas[volume] : state.replicas.get(volume);
+  return replica?.blocked === true || replica?.replicaId === "";
 }
 
 /**

@@ -147,6 +147,8 @@ export interface ReplicaHealth {
   readonly aheadOf?: readonly string[];
   /** Why the disk is Inconsistent, if another program has used it. For display only. */
   readonly changed?: string;
+  /** The I/O thread of a shared volume's Primary is blocked, so it responds to no attachment. */
+  readonly blocked?: boolean;
 }
 
 /** What keeps a group off a node that failed it, as that node tells the others. */

@@ -4,8 +4,11 @@ import { array, boolean, duration, placed, type TableReader, text } from "../syn
 import type { GroupConfig, QuorumMode, VolumeConfig } from "../types.ts";
 import { failback } from "../values/failback.ts";
 
-/** The default of `attach_timeout` in milliseconds, and its minimum as a multiple of deadtime. */
-const ATTACH_TIMEOUT = { default: 10_000, deadtimes: 4 } as const;
+/**
+ * The default of `attach_timeout` in milliseconds, and its two lower limits. A Primary needs up to 3 s to
+ * report that its thread is blocked.
+ */
+const ATTACH_TIMEOUT = { default: 10_000, least: 4000, deadtimes: 4 } as const;
 
 /** Where the Primary of a shared volume runs. */
 export type PrimaryPlacement = Pick<GroupConfig, "candidates" | "prefer" | "failback">;
@@ -29,7 +32,7 @@ export function readSharing(
     for (const key of ["prefer", "failback"]) reader.refused(key, `${only}; move it to the group`);
     return undefined;
   }
-  const least = ATTACH_TIMEOUT.deadtimes * deadtime;
+  const least = Math.max(ATTACH_TIMEOUT.least, ATTACH_TIMEOUT.deadtimes * deadtime);
   const attachTimeout = reader.optional("attach_timeout", duration(least))?.value ??
     Math.max(ATTACH_TIMEOUT.default, least);
   const listed = reader.optional("prefer", array(placed(text), 0, "node names"))?.value ?? [];

@@ -49,6 +49,7 @@ import { OrderPipe } from "./order_pipe.ts";
 import type { SharedThreads } from "./shared_threads.ts";
 import { startOwnThread } from "./thread.ts";
 import { attachmentSettings, type AttachmentStatus } from "../../../attachment/types.ts";
+import { StallWatch } from "../../../attachment/stall_watch.ts";
 import type { Roster } from "../../../cluster/protocol/shared.ts";
 
 /** What {@linkcode VolumeWorker.start} needs. */
@@ -117,6 +118,7 @@ export class VolumeWorker {
   readonly #stats = new IoStats();
   readonly #ended = Promise.withResolvers<void>();
   readonly #silence = new Silence(2 * LOOK);
+  readonly #stall: StallWatch | undefined;
   /** How long the kernel may hold the Worker's thread, milliseconds. */
   readonly #patience: number;
   readonly #stopLooking = every(LOOK, () => this.#look());
@@ -139,6 +141,7 @@ export class VolumeWorker {
     this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
     this.#store = init.store;
+    this.#stall = init.sharing && new StallWatch(init.sharing, this);
     const hear = (message: WorkerMessage) => this.#message(message);
     this.#abandon = options.threads?.start(init, hear) ??
       startOwnThread(init, hear, options.moduleUrl);
@@ -252,6 +255,7 @@ export class VolumeWorker {
       case "report": {
         const { role, peers } = message.report;
         this.#replaceable = role === "Primary" && peers.some(({ disk }) => disk === "UpToDate");
+        if (this.#stall) this.#stall.report = message.report;
         return this.onReport(message.report);
       }
       case "ask":
@@ -276,6 +280,7 @@ export class VolumeWorker {
    * whatever else would notice.
    */
   #look(): void {
+    this.#stall?.check(this.#stats.signs);
     const still = this.#silence.look(boottimeMs(), this.#replaceable, this.#stats.signs);
     if (still >= this.#patience) {
       this.#fatal("the I/O thread is blocked in the kernel, probably because the disk hangs");
