@@ -149,6 +149,28 @@ e2eTest(
 
 if (FULL) {
   e2eTest(
+    "the thread of a relay is replaced after a crash, while the other instances keep running",
+    [],
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { alpha, beta } = cluster;
+        // The thread throws when it cannot create its socket.
+        Deno.mkdirSync(`${beta.socket}/obstacle`, { recursive: true, mode: 0o700 });
+        await startShared(cluster, "everywhere = true");
+        await waitForInstance(cluster, alpha);
+        const client = await alpha.nbd();
+        await underLoad([client], async () => {
+          await cluster.until("the relay crashes", () => beta.log.includes("I/O thread failed"));
+          Deno.removeSync(beta.socket, { recursive: true });
+          await waitForInstance(cluster, beta);
+        });
+        const clients = [client, await beta.nbd()];
+        await underLoad(clients, () => Promise.resolve());
+        for (const each of clients) await each.disconnect();
+      }),
+  );
+
+  e2eTest(
     "an instance that is paused or cannot reach the Primary is evicted, and returns automatically",
     [],
     () =>

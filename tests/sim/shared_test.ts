@@ -111,3 +111,16 @@ Deno.test("attach_timeout does not apply while the Primary reports that its thre
   reportFor(6000, false);
   assert.deepEqual(shared.interrupted, ["n3"]);
 });
+
+Deno.test("an instance whose relay has crashed starts again before its ban expires", () => {
+  const shared = new SharedWorld(LAYOUTS.everywhere);
+  const machine = shared.world.machine("n3");
+  const group = machine.agent!.state.groups.get("web@n3")!;
+  const crash = { volume: "data", epoch: group.epoch, fault: "crashed" } as const;
+  machine.onMain(() => machine.agent!.dispatch({ type: "attachmentFailed", ...crash }));
+  const expiry = shared.world.now + group.config.failureTimeout;
+  shared.until(() => group.epoch > crash.epoch ? null : "n3 has no new epoch");
+  assert.ok(shared.world.now < expiry);
+  shared.recover();
+  assert.deepEqual(shared.interrupted, ["n3"]);
+});

@@ -204,9 +204,9 @@ export class Attachment {
       this.#inherited = "";
     }
     this.#worker = this.status = null;
+    this.#pending?.reject(new Error(reason));
     const text = `the attachment on ${node} has failed: ${reason}`;
     events.note(noteAbout({ volume, node }, "error", "attachment-failed", text));
     events.attachment({ type: "attachmentFailed", volume, epoch, fault: "crashed" });
-    this.#pending?.reject(new Error(reason));
   }
 }

@@ -83,11 +83,14 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
   return `attachment:${volume}: ${FAULT_TEXTS[fault]}`;
 }
 
+/** Whether the group has a ban that can end as soon as the relay reaches the Primary. */
 function isCutOff({ failed }: Group, volume: string): boolean {
-  // The start_timeout may be shorter than attach_timeout.
-  return [reasonOf(volume, "unreachable"), `attachment:${volume} did not start: timed out`].some((
-    reason,
-  ) => failed?.reason.startsWith(reason));
+  return failed !== null && [
+    reasonOf(volume, "unreachable"),
+    reasonOf(volume, "crashed"),
+    // The start_timeout may be shorter than attach_timeout.
+    `attachment:${volume} did not start: timed out`,
+  ].some((reason) => failed.reason.startsWith(reason));
 }
 
 function assignmentOf(
