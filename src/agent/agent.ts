@@ -34,6 +34,7 @@ import { linkNote, Links } from "./links/links.ts";
 import { NetworkWatch } from "./network/network_watch.ts";
 import { KnownFiles } from "./state/known_files.ts";
 import { PushWatch } from "./push_watch.ts";
+import { withDetachments } from "./groups/shared_commands.ts";
 import { Readiness } from "./groups/readiness.ts";
 import { Reception } from "./links/reception.ts";
 import { recoverState } from "./state/recovery.ts";
@@ -198,8 +199,8 @@ export class Agent {
       status: () => this.status(),
       secrets: this.#init.secrets,
       config: () => {
-        this.readFile();
-        return this.status().config!;
+        const { refused } = this.readFile().differences;
+        return { ...this.status().config!, refused };
       },
       command: (command) => this.#requests.command(command),
       journal: this.#init.journal,
@@ -265,7 +266,7 @@ export class Agent {
   /** SIGHUP, or before a push: reads the configuration and the keys now. */
   readFile(): FileState {
     this.#keys.read();
-    return this.#file.read();
+    return withDetachments(this.#shell.state, this.#file.read());
   }
 
   #fencePorts(): FencePorts {

@@ -1,5 +1,6 @@
 /** Volumes with `shared = true`, and the groups that are generated for them. */
 import assert from "node:assert/strict";
+import { detachingChange } from "../../src/config/changes/attachment_changes.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { configOf, type Edit, edited, problemsOf, SAMPLE } from "./sample.ts";
 
@@ -69,4 +70,21 @@ Deno.test("a push changes shared only while no group uses the volume", () => {
   assert.match(diffConfigs(next, plain, "a").refused.join(), /shared cannot change/);
   const unused = configOf(edited(['  "volume:data",\n', ""]));
   assert.deepEqual(diffConfigs(unused, next, "a").refused, []);
+});
+
+Deno.test("a group must be stopped for the changes that would disconnect its attachment", () => {
+  const affected = (before: string, after: string) => {
+    const [running, next] = [configOf(before), configOf(after)];
+    return running.groups.filter((each) => detachingChange(running, next, each))
+      .map(({ name }) => name).join();
+  };
+  const everywhere = `${TEXT}everywhere = true\n`;
+  const moved = TEXT.replace("1:6941", "1:6942");
+  for (const next of [everywhere, moved, key("encrypt = true"), TEXT.replace("files", "other")]) {
+    assert.equal(affected(TEXT, next), "files");
+  }
+  assert.equal(affected(everywhere, `${everywhere}nodes = ["a", "b"]`), "files@c");
+  const both = TEXT.replace('"192.0.2.1:6941"', '[$&, "192.0.2.1:6942"]');
+  assert.equal(affected(TEXT, both) + affected(both, moved), "");
+  assert.equal(affected(TEXT, `${TEXT}nodes = ["c"]`), "");
 });

@@ -224,7 +224,10 @@ if (FULL) {
           await fill(owner, text.length % 256, "0 8M");
           const written = await digest(owner);
           await assert.rejects(push(text), /shared cannot change while a group uses the volume/);
-          await push(text.slice(0, text.indexOf("[groups.web]")));
+          const unused = text.slice(0, text.indexOf("[groups.web]"));
+          if (text === plain) await assert.rejects(push(unused), /"bascule stop web" first/);
+          await must(alpha.command("stop", "web"));
+          await push(unused);
           for (const node of [witness, beta, alpha]) {
             await node.stop();
             node.start();
@@ -234,6 +237,7 @@ if (FULL) {
             );
           }
           await push(text);
+          await must(alpha.command("start", "web"));
           owner = await cluster.waitForAnyOwner();
           assert.equal(await digest(owner), written);
         }

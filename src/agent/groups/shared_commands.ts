@@ -11,6 +11,8 @@ import {
   usersOf,
 } from "../../config/ties/shared.ts";
 import { groupsMeant, writtenName } from "../../config/ties/instances.ts";
+import { detachingChange } from "../../config/changes/attachment_changes.ts";
+import type { FileState } from "../config_file.ts";
 import { holderOf } from "../../cluster/groups/whereabouts.ts";
 
 /** Carries out a command with `proceed`, and the commands that it implies with `ask`. Resolves to an error or null. */
@@ -38,10 +40,24 @@ export async function withSharedVolumes(
 
 /** The written name of the group that uses a shared volume, unless it is stopped on every node. */
 function activeUser(state: ClusterState, volume: string): string | undefined {
-  const user = usersOf(state.config.groups, volume).find(({ name }) => {
-    const group = state.groups.get(name)!;
-    const record = knownGroup(state, group);
-    return record !== null && (!record.stopped || holderOf(state, group) !== null);
-  });
+  const user = usersOf(state.config.groups, volume).find(({ name }) => isActive(state, name));
   return user && writtenName(user.name);
+}
+
+/** Adds the changes that cannot be pushed until a group has been stopped to the refused ones. */
+export function withDetachments(state: ClusterState, file: FileState): FileState {
+  const { found, differences } = file;
+  const more = state.pushed.groups.flatMap((group) => {
+    const change = found && detachingChange(state.pushed, found, group);
+    if (change === null || !isActive(state, group.name)) return [];
+    return `${change}, so the group's I/O would fail. Run "bascule stop ${group.name}" first`;
+  });
+  return { ...file, differences: { ...differences, refused: [...differences.refused, ...more] } };
+}
+
+/** Whether a group is running, or could start again without a command. */
+function isActive(state: ClusterState, name: string): boolean {
+  const group = state.groups.get(name);
+  const record = group && knownGroup(state, group);
+  return !!record && (!record.stopped || holderOf(state, group) !== null);
 }

@@ -9,6 +9,7 @@
  * offline does not need to remember anything.
  */
 import { createHash } from "node:crypto";
+import { providesVolume } from "../../config/ties/shared.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { ConfigHints, PushedGroups } from "../protocol/config_hints.ts";
 import { type ClusterState, knownCluster, note, rememberFiles } from "../state/cluster_state.ts";
@@ -85,7 +86,7 @@ export function statedPush(state: ClusterState): Pick<ConfigHints, "pushed" | "o
 /** Part of the protocol: other releases compare it with their own. */
 function digestOf({ name, resources }: GroupConfig): string {
   const parts = resources.flatMap((each) =>
-    each.kind === "ip" ? [`ip:${each.address}`] : each.kind === "volume" ? [each.id] : []
+    each.kind === "ip" ? [`ip:${each.address}`] : providesVolume(each.kind) ? [each.id] : []
   );
   return createHash("sha256").update([name, ...parts.sort()].join(" ")).digest("hex").slice(0, 8);
 }

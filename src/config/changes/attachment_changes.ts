@@ -1,0 +1,35 @@
+/**
+ * Finds the changes that would disconnect a running group from its shared volume. Agents apply them one
+ * at a time, so the Primary and the attachment would have different configurations in between.
+ */
+import { attachedVolumes } from "../ties/shared.ts";
+import type { Config, GroupConfig, ReplicaConfig, VolumeConfig } from "../types.ts";
+
+/** Describes the change for which a group must be stopped first. Returns null if there is none. */
+export function detachingChange(running: Config, next: Config, group: GroupConfig): string | null {
+  const successor = next.groups.find(({ name }) => name === group.name);
+  for (const volume of attachedVolumes(group)) {
+    if (successor === undefined || !attachedVolumes(successor).includes(volume)) {
+      return `${group.name} would no longer use shared volume ${volume}`;
+    }
+    const [before, after] = [running, next].map(({ volumes }) =>
+      volumes.find(({ name }) => name === volume)!
+    );
+    const change = connectionChange(before!, after!);
+    if (change !== null) return `${change} of shared volume ${volume} would change`;
+  }
+  return null;
+}
+
+function connectionChange(before: VolumeConfig, after: VolumeConfig): string | null {
+  const key = (["encrypt", "authenticate"] as const).find((key) => before[key] !== after[key]);
+  if (key !== undefined) return `the setting "${key}"`;
+  const moved = before.replicas.find((old) =>
+    after.replicas.some((now) => now.node === old.node && endpoints(old).isDisjointFrom(endpoints(now)))
+  );
+  return moved === undefined ? null : `every replication address on ${moved.node}`;
+}
+
+function endpoints(replica: ReplicaConfig): Set<string> {
+  return new Set([replica, ...replica.more ?? []].map(({ host, port }) => `${host} ${port}`));
+}
