@@ -19,14 +19,14 @@ const FAILS_WITHIN = 15_000;
  * Runs `work` while no node can attach the volume, and then starts what it has stopped. A group that
  * has failed must be stopped too, because it could be retried in the middle of the work.
  *
- * @throws {CommandError} if the group is running on any node
+ * @throws {CommandError} if the group is running on any node, or does not start again
  */
 export async function withUsersStopped(
   config: Config,
   volume: string,
   work: () => Promise<void>,
 ): Promise<void> {
-  const users = await whenNotRunning(config, volume);
+  const { users, status } = await whenNotRunning(config, volume);
   const tell = (type: string, group: string) =>
     askAgent(config.paths.runtime, "POST", "/v1/command", { type, group });
   const group = writtenName(users[0]?.name ?? primaryGroupName(volume));
@@ -36,15 +36,33 @@ export async function withUsersStopped(
       `stopping group ${group}. If you interrupt this command, run "bascule start ${group}"`,
     );
   }
+  let hasStarted = true;
   try {
     await tell("stop", group);
     await work();
     if (users.some(hasFailed)) await tell("cleanup", group);
   } finally {
     await Promise.all(
-      wanted.map(({ name }) => tell("start", name).catch((error) => printError(error.message))),
+      wanted.map((each) =>
+        tell("start", each.name).catch((error) => {
+          printError(error.message);
+          hasStarted &&= isAbsent(status, each);
+        })
+      ),
     );
   }
+  if (hasStarted) return;
+  throw new CommandError(
+    `the work on volume ${volume} is complete, but group ${group} has not started again. Run ` +
+      '"bascule health" for the reason',
+  );
+}
+
+/** Whether all nodes of a group are offline or in standby mode, so that it can only start later. */
+function isAbsent({ nodes }: StatusDocument, { candidates = [] }: GroupStatus): boolean {
+  return !candidates.some(({ node }) =>
+    nodes.some(({ name, state }) => name === node && state === "online")
+  );
 }
 
 function hasFailed({ failed = {} }: GroupStatus): boolean {
@@ -52,7 +70,7 @@ function hasFailed({ failed = {} }: GroupStatus): boolean {
 }
 
 /** Waits until the volume has a Primary and every start that is in progress has failed. */
-async function whenNotRunning({ groups, paths }: Config, volume: string): Promise<GroupStatus[]> {
+async function whenNotRunning({ groups, paths }: Config, volume: string): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
   const names = usersOf(groups, volume).map(({ name }) => name);
   const began = performance.now();
   for (let idle = began, told = "";; await pause(INTERVAL)) {
@@ -68,16 +86,12 @@ async function whenNotRunning({ groups, paths }: Config, volume: string): Promis
           `"bascule stop ${writtenName(running.name)}" first`,
       );
     }
-    const isAbsent = ({ candidates = [] }: GroupStatus) =>
-      !candidates.some(({ node }) =>
-        status.nodes.some(({ name, state }) => name === node && state === "online")
-      );
     const pending = running ??
       status.groups.find(({ name, owner }) =>
         name === primaryGroupName(volume) && owner === null
       ) ??
-      users.find((each) => !hasFailed(each) && !isStoppedByOperator(each) && !isAbsent(each));
-    if (pending === undefined) return users;
+      users.find((each) => !hasFailed(each) && !isStoppedByOperator(each) && !isAbsent(status, each));
+    if (pending === undefined) return { users, status };
     const reason = `${pending.name} is ${pending.state}${
       pending.reason ? ` (${pending.reason})` : ""
     }`;

@@ -174,9 +174,11 @@ async function administer(lab: Lab): Promise<void> {
   await a.must("bascule volume fsck data -- mkfs.ocfs2 -q -F -x -M local");
   assert.notEqual((await a.run("bascule start web")).code, 0);
   await lab.everywhere("! grep ' /srv ' /proc/mounts");
-  await a.must(
+  const foreign = await a.run(
     "bascule volume fsck data -- mkfs.ocfs2 -q -F -x -b 4096 --cluster-stack=pcmk --cluster-name=old",
   );
+  assert.equal(foreign.code, 1);
+  assert.match(foreign.stderr, /is complete, but group web has not started again/);
   await a.must("echo y | bascule volume fsck data -- tunefs.ocfs2 --update-cluster-stack");
   await waitForMounts(lab);
   // A killed mount leaves such a reference, which keeps the heartbeat running after the unmount.
