@@ -1,5 +1,6 @@
 /** Volumes with `shared = true`, and the groups that are generated for them. */
 import assert from "node:assert/strict";
+import { stopTimeOf } from "../../src/cluster/groups/stop_time.ts";
 import { detachingChange } from "../../src/config/changes/attachment_changes.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { configOf, type Edit, edited, problemsOf, SAMPLE } from "./sample.ts";
@@ -87,4 +88,9 @@ Deno.test("a group must be stopped for the changes that would disconnect its att
   const both = TEXT.replace('"192.0.2.1:6941"', '[$&, "192.0.2.1:6942"]');
   assert.equal(affected(TEXT, both) + affected(both, moved), "");
   assert.equal(affected(TEXT, `${TEXT}nodes = ["c"]`), "");
+});
+
+Deno.test("the stop of an attachment outlasts the Primary's wait for a silent replica", () => {
+  const { groups, volumes } = configOf(key('timeout = "1m"'));
+  assert.equal(stopTimeOf(groups[0]!.resources[0]!, volumes), 240_000);
 });
