@@ -1,5 +1,5 @@
 /**
- * The end of all attachments beside the Primary of a shared volume.
+ * The server side of all attachments, which runs in the thread of a shared volume's Primary.
  *
  * The volume carries out overlapping requests in the order of their submission. To keep an old write
  * from landing on a newer one, it is therefore enough to submit nothing more from a connection once its

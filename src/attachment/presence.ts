@@ -1,6 +1,6 @@
 /**
  * Tracks which instances a Primary must wait for. A cluster file system considers a node dead when its
- * heartbeat on the volume stands still. No other node may observe that while the instance can return.
+ * heartbeat on the volume stops. No other node may observe that while the instance can return.
  */
 import type { RosterEntry } from "../cluster/protocol/shared.ts";
 import { isInstance } from "../config/ties/instances.ts";
@@ -11,7 +11,7 @@ export class Presence {
   /** When each was last heard. Infinity: it has not been attached since it last had no owner. */
   readonly #heardAt = new Map<string, number>();
 
-  /** An instance is missing after `limit` without a sign of life. */
+  /** An instance is missing after `limit` without a message. */
   constructor(limit: number) {
     this.#limit = limit;
   }

@@ -1,5 +1,5 @@
 /**
- * The end of an attachment on the node that uses a shared volume. The relay caches nothing. It is
+ * The client side of an attachment, on the node that uses a shared volume. The relay caches nothing. It is
  * connected for the whole epoch of its group, even without clients, because the Primary waits for every
  * instance that has an owner.
  */

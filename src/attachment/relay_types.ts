@@ -41,6 +41,6 @@ export interface RelayIo extends BacklogIo, Pick<VolumeIo, "release" | "note"> {
   sendControl(message: ControlMessage): void;
   /** Offers clients a volume of this many bytes, or with null, ends the export. */
   offer(size: number | null): void;
-  /** Passes news to the main thread. */
+  /** Sends a report to the main thread. */
   tell(news: RelayNews): void;
 }

@@ -30,7 +30,7 @@ export class Attachment {
   /** The export and the device belong to the attachment, from `inherit` or `open` until `close`. */
   isInUse = false;
   readonly #parts: AttachmentParts;
-  /** Has the continuity that the clients have seen, for a run that adopts them. */
+  /** Stores the continuity that the clients have seen, for a restarted agent that adopts them. */
   readonly #file: string;
   #volume: VolumeConfig;
   #worker: RelayWorker | null;

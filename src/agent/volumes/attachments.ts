@@ -77,14 +77,14 @@ export class Attachments {
     return served.map((each) => each.node === node && each.state !== "unresponsive" ? own : each);
   }
 
-  /** Disconnects the devices that an earlier run left of volumes without a local replica. */
+  /** Disconnects the devices that the previous agent process left for volumes without a local replica. */
   async sweepDevices(spared: readonly string[]): Promise<void> {
     for (const [name, { attachment }] of this.#own) {
       if (!spared.includes(name) && !this.#replicas.has(name)) await attachment.device?.sweep();
     }
   }
 
-  /** Ends all Workers. With `park`, the requests of the devices wait for the next run. */
+  /** Ends all Workers. With `park`, the requests of the devices wait for the restarted agent. */
   async end(devices: "park" | "close"): Promise<void> {
     await Promise.all(
       this.#own.values().map(async ({ attachment }) => {

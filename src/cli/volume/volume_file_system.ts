@@ -209,7 +209,7 @@ async function clusterLocks(
   const { node } = await placeOf(config, name);
   if (!settings.nodes.some((each) => each.name === node)) {
     throw new CommandError(
-      `${node} needs a number to run the tools of OCFS2. Add it to nodes in [ocfs2]`,
+      `${node} needs a number to run the OCFS2 tools. Add it to nodes in [ocfs2]`,
     );
   }
   const { signal } = new AbortController();

@@ -24,7 +24,7 @@ export function attributesOf(
 ): Map<string, string> {
   const attributes = new Map([
     ["heartbeat/dead_threshold", `${Math.ceil(deadAfter / O2CB_INTERVAL) + 1}`],
-    // The count of missed heartbeats stands still during a failover, but this timer does not. If it
+    // The count of missed heartbeats pauses during a failover, but this timer does not. If it
     // were shorter than the pause, the survivor would assume a network partition and reset itself.
     ["idle_timeout_ms", `${deadAfter}`],
   ]);
@@ -66,7 +66,7 @@ export async function checkO2cbFree(config: O2cbConfig, self: string): Promise<v
   const regions = await heartbeats();
   if (regions.length === 0 || await hasAttributes(attributesOf(config, self))) return;
   throw new Lacking(
-    `${regions[0]!.device} is mounted with different settings of [ocfs2]. Stop all groups that ` +
+    `${regions[0]!.device} is mounted with different [ocfs2] settings. Stop all groups that ` +
       `mount OCFS2 on ${self}, and start them again`,
   );
 }

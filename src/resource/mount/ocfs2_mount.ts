@@ -45,7 +45,7 @@ export class Ocfs2MountKind extends MountKind {
     const [old] = await heartbeatsOf(this.#volume, this.#device());
     if (old === undefined) return;
     throw new Lacking(
-      `an earlier mount of OCFS2 is still using ${old.device}. If that device is disconnected, ` +
+      `an earlier OCFS2 mount is still using ${old.device}. If that device is disconnected, ` +
         `o2cb is about to reset ${this.#node}`,
     );
   }
@@ -72,7 +72,7 @@ export async function ocfs2Findings(): Promise<string[]> {
   const isOff = async (name: string) =>
     (await Deno.readTextFile(`/proc/sys/kernel/${name}`)).trim() === "0";
   return !await isOff("panic") && !await isOff("panic_on_oops") ? [] : [
-    "a fatal error of OCFS2 would leave this machine hanging instead of rebooting it. Set " +
+    "a fatal OCFS2 error would leave this machine hanging instead of rebooting it. Set " +
     "kernel.panic = 30 and kernel.panic_on_oops = 1 in /etc/sysctl.d",
   ];
 }

@@ -21,7 +21,7 @@ export const ATTACHMENT_METRICS: Metrics = {
   ),
   attachment_waiting_requests: gauge(
     ATTACHMENTS,
-    "Number of requests that the Primary has not answered.",
+    "Number of requests that wait for a connection to the Primary.",
     ({ waiting }) => waiting,
   ),
 };
