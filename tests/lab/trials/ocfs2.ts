@@ -17,6 +17,8 @@ const PLAN: Plan = {
   packages: ["ocfs2-tools"],
 };
 const FILE = "/etc/bascule/bascule.toml";
+/** The files of all rounds, because a later failure must not lose earlier files either. */
+const WRITTEN = new WeakMap<Lab, SyncedFiles[]>();
 
 async function waitForMounts(lab: Lab): Promise<void> {
   for (const guest of [lab.a, lab.b]) {
@@ -90,6 +92,7 @@ async function underLoad(
   await progress(survivors);
   await Promise.all(writers.map((writer) => writer.stop()));
   for (const { guest, files } of writers) await files.verify(lab.other(guest));
+  WRITTEN.set(lab, [...WRITTEN.get(lab) ?? [], ...writers.map(({ files }) => files)]);
   return { "longest write": Math.max(...survivors.map(({ longest }) => longest)) };
 }
 
@@ -98,7 +101,7 @@ async function stoppedPrimary(lab: Lab): Promise<Guest> {
   return (await lab.status(lab.a))?.volumes[0]?.role === "Primary" ? lab.a : lab.b;
 }
 
-/** Stops the group, checks the file system and the replicas, and starts the group again. */
+/** Stops the group, checks the file system and the replicas, starts it again, and reads all files. */
 async function checkOffline(lab: Lab): Promise<void> {
   await lab.a.must("bascule stop web");
   for (const guest of [lab.a, lab.b]) {
@@ -114,6 +117,7 @@ async function checkOffline(lab: Lab): Promise<void> {
   assert.doesNotMatch(report, /^\[[A-Z_]+\]/m);
   await must(["cmp", "-n", `${lab.sizeMiB << 20}`, lab.a.disk, lab.b.disk]);
   await lab.a.must("bascule start web");
+  for (const files of WRITTEN.get(lab) ?? []) await files.verify(lab.a);
 }
 
 /** The rounds alternate between the servers. The victim has the Primary in two of every four. */
@@ -170,6 +174,7 @@ async function administer(lab: Lab): Promise<void> {
 
   await a.must("bascule stop web && bascule volume fsck data -- tunefs.ocfs2 -N 5");
   await a.must("bascule volume fsck data --yes");
+  WRITTEN.delete(lab);
   // Breaks when a file system without cluster locks can be mounted on both servers.
   await a.must("bascule volume fsck data -- mkfs.ocfs2 -q -F -x -M local");
   assert.notEqual((await a.run("bascule start web")).code, 0);
@@ -234,7 +239,7 @@ export const OCFS2: readonly Trial[] = [
   },
   {
     name: "ocfs2-fsck",
-    about: "after the preceding trials, the file system is clean and the replicas are identical",
+    about: "after the preceding trials, the file system is clean, complete and identical on both replicas",
     plan: PLAN,
     play: checkOffline,
   },
