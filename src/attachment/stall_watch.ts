@@ -36,7 +36,8 @@ export class StallWatch {
     if (this.report?.role !== "Primary" || blocked === (this.report.blocked ?? false)) return;
     this.#listener.onReport(this.report = { ...this.report, blocked });
     if (!blocked) return;
-    const text = `the I/O thread on ${this.#settings.node} is blocked, so I/O is paused on all nodes`;
+    const text =
+      `the I/O thread on ${this.#settings.node} is blocked, so I/O is paused on all nodes`;
     this.#listener.onNote(noteAbout(this.#settings, "warning", "primary-blocked", text));
   }
 }

@@ -188,7 +188,9 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
   if (!owner || state === "stopped" || state === "failed") {
     return `${group} is not running and will use the new resources when it next starts`;
   }
-  if ([...change.stops, ...change.restarts, ...starts].some((id) => /^(volume|attachment):/.test(id))) {
+  if (
+    [...change.stops, ...change.restarts, ...starts].some((id) => /^(volume|attachment):/.test(id))
+  ) {
     return `${group}: ${owner} stops the whole group, because the change affects a volume`;
   }
   const steps = (["keeps", "stops", "restarts", "starts"] as const)

@@ -70,7 +70,10 @@ function hasFailed({ failed = {} }: GroupStatus): boolean {
 }
 
 /** Waits until the volume has a Primary and every start that is in progress has failed. */
-async function whenNotRunning({ groups, paths }: Config, volume: string): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
+async function whenNotRunning(
+  { groups, paths }: Config,
+  volume: string,
+): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
   const names = usersOf(groups, volume).map(({ name }) => name);
   const began = performance.now();
   for (let idle = began, told = "";; await pause(INTERVAL)) {
@@ -90,7 +93,9 @@ async function whenNotRunning({ groups, paths }: Config, volume: string): Promis
       status.groups.find(({ name, owner }) =>
         name === primaryGroupName(volume) && owner === null
       ) ??
-      users.find((each) => !hasFailed(each) && !isStoppedByOperator(each) && !isAbsent(status, each));
+      users.find((each) =>
+        !hasFailed(each) && !isStoppedByOperator(each) && !isAbsent(status, each)
+      );
     if (pending === undefined) return { users, status };
     const reason = `${pending.name} is ${pending.state}${
       pending.reason ? ` (${pending.reason})` : ""

@@ -22,7 +22,9 @@ export function replicaWait(volumes: Volumes, volume: string): number {
  * must not cost the node that is left its group.
  */
 export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
-  const least = resource.kind === "volume" || resource.kind === "attachment" ? replicaWait(volumes, resource.volume) : 0;
+  const least = resource.kind === "volume" || resource.kind === "attachment"
+    ? replicaWait(volumes, resource.volume)
+    : 0;
   return Math.max(resource.stopTimeout, least);
 }
 

@@ -25,7 +25,9 @@ function connectionChange(before: VolumeConfig, after: VolumeConfig): string | n
   const key = (["encrypt", "authenticate"] as const).find((key) => before[key] !== after[key]);
   if (key !== undefined) return `the setting "${key}"`;
   const moved = before.replicas.find((old) =>
-    after.replicas.some((now) => now.node === old.node && endpoints(old).isDisjointFrom(endpoints(now)))
+    after.replicas.some((now) =>
+      now.node === old.node && endpoints(old).isDisjointFrom(endpoints(now))
+    )
   );
   return moved === undefined ? null : `every replication address on ${moved.node}`;
 }

@@ -68,7 +68,8 @@ const TWICE =
   "the resource could start in the new group before it has stopped in the old one; remove it " +
   'and run "bascule config push", then add it to the new group and push again';
 
-const SHARING = "shared cannot change while a group uses the volume; stop the group, remove it or its " +
+const SHARING =
+  "shared cannot change while a group uses the volume; stop the group, remove it or its " +
   'volume, run "bascule config push" and restart the agents, then add it again with the new setting';
 
 const SHRINKS =

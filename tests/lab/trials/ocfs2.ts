@@ -239,7 +239,8 @@ export const OCFS2: readonly Trial[] = [
   },
   {
     name: "ocfs2-fsck",
-    about: "after the preceding trials, the file system is clean, complete and identical on both replicas",
+    about:
+      "after the preceding trials, the file system is clean, complete and identical on both replicas",
     plan: PLAN,
     play: checkOffline,
   },
