@@ -85,7 +85,8 @@ export function lacksFile(state: ClusterState, config: Config): string | null {
       const { configHash, fileHash } = peer.heartbeat;
       if (configHash !== config.hash && fileHash !== config.hash) {
         return `${peer.node} does not have this configuration. Copy the configuration file to ` +
-          `${peer.node}; its agent checks for changes every second`;
+          `${peer.node}; its agent checks for changes every second. If the file is already ` +
+          `there, run "bascule check" on ${peer.node}, because an older version may reject it`;
       }
     }
   }

@@ -16,7 +16,7 @@ export function detachingChange(running: Config, next: Config, group: GroupConfi
       volumes.find(({ name }) => name === volume)!
     );
     const change = connectionChange(before!, after!);
-    if (change !== null) return `${change} of shared volume ${volume} would change`;
+    if (change !== null) return `${change} would change for shared volume ${volume}`;
   }
   return null;
 }
@@ -29,7 +29,7 @@ function connectionChange(before: VolumeConfig, after: VolumeConfig): string | n
       now.node === old.node && endpoints(old).isDisjointFrom(endpoints(now))
     )
   );
-  return moved === undefined ? null : `every replication address on ${moved.node}`;
+  return moved === undefined ? null : `every replication address of ${moved.node}`;
 }
 
 function endpoints(replica: ReplicaConfig): Set<string> {
