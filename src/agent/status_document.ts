@@ -78,6 +78,7 @@ export function statusDocument(
         ...(volume.shared && {
           shared: {
             primary: recordOf(name, config, seen)?.owner?.node ?? null,
+            ...(volumes.report(name)?.blocked && { blocked: true }),
             attachments: volumes.attachments?.status(name) ?? [],
           },
         }),

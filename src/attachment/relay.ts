@@ -64,7 +64,7 @@ export class Relay {
     const epoch = ticket?.epoch ?? 0;
     const fault = this.#fault ?? this.#clients?.fault;
     if (fault) return { epoch, state: "failed", reason: FAULT_TEXTS[fault] };
-    if (this.#attached !== null) return { epoch, state: "attached" };
+    if (this.#attached !== null) return { epoch, state: "attached", waiting: 0 };
     const reason = primary === null ? "the volume has no Primary" : this.#problem;
     return { epoch, state: "connecting", waiting: this.#backlog.size, ...(reason && { reason }) };
   }

@@ -37,6 +37,8 @@ export interface AttachmentStatus {
 /** A shared volume, as the status shows it. */
 export interface SharedStatus {
   readonly primary: string | null;
+  /** The Primary is on this node, and its I/O thread is blocked. */
+  readonly blocked?: boolean;
   /** The Primary's node lists all attachments, and every other node lists its own. */
   readonly attachments: readonly AttachmentStatus[];
 }

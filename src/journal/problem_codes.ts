@@ -109,6 +109,7 @@ const TABLE = {
     "A node that has attached a shared volume is not responding, so I/O waits on all nodes.",
   ),
   "attachment-disconnected": critical("A node cannot reach the Primary of a shared volume."),
+  "primary-blocked": critical("The I/O thread of a shared volume's Primary is blocked."),
   "volume-cannot-grow": warning("A volume cannot grow to its configured size."),
   "replication-down": warning("The replicas of a volume cannot connect although both are online."),
   "replication-stopped": warning(

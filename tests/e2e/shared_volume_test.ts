@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { metricsText } from "../../src/status/metrics/text.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -82,7 +83,13 @@ e2eTest(
       const clients = await Promise.all([alpha, diskless, beta].map((node) => node.nbd()));
       await underLoad(clients, () => must(diskless.command("move", "@data", "beta")));
       const status = await must(beta.command("volume", "status", "data"));
-      assert.match(status, /its Primary is on beta\nGROUP.*\n(web@\w+ +\w+ +1 +- +attached\n){3}/);
+      assert.match(
+        status,
+        /its Primary is on beta\nGROUP.*\n(web@\w+ +\w+ +1 +[-0] +attached\n){3}/,
+      );
+      const metrics = metricsText((await beta.status())!);
+      assert.equal(metrics.match(/^bascule_attachment_up\{.*\} 1$/gm)?.length, 3);
+      assert.match(metrics, /^bascule_attachment_waiting_requests\{.*node="beta"\} 0$/m);
 
       await cluster.waitInSync(beta);
       await clients.pop()!.disconnect();

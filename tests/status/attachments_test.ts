@@ -96,3 +96,12 @@ Deno.test("a drill of a Primary requires that its users stay attached and keep r
   const groups = healthy.groups.map((each, index) => ({ ...each, epoch: 1 + index }));
   assert.deepEqual(restartedUsers(healthy, { ...healthy, groups }, "@data"), ["web@node2"]);
 });
+
+Deno.test("a blocked Primary is reported instead of its disconnected attachments", () => {
+  const document = documentWith(["connecting"]);
+  const volumes = document.volumes.map((each) => (
+    { ...each, shared: { ...each.shared!, blocked: true } }
+  ));
+  const { problems } = healthOf({ ...document, volumes });
+  assert.deepEqual(problems.map(({ id }) => id), ["primary-blocked:data:node1"]);
+});

@@ -12,6 +12,10 @@ export function attachmentProblems(survey: Survey, volume: VolumeStatus): Proble
   const users = attachingGroups(survey.document, primary).filter((group) =>
     survey.isServing(group)
   );
+  const blocked = survey.reports("primary-blocked", name).find(({ node }) =>
+    node === primary.owner
+  );
+  if (blocked) return [blockedPrimary(name, blocked.node, users.map((group) => group.name))];
   const repair = (node: string) => [remedy(
     "Restore the connection",
     manual(
@@ -43,4 +47,17 @@ export function attachmentProblems(survey: Survey, volume: VolumeStatus): Proble
       })
     ),
   ];
+}
+
+function blockedPrimary(volume: string, node: string, stops: readonly string[]): Problem {
+  return problem("primary-blocked", "volume", volume, {
+    at: node,
+    summary: `The I/O thread of volume ${volume} on ${node} is blocked, probably by a hung disk`,
+    consequence: "I/O waits on all nodes. If the other replica is up to date, the Primary fails " +
+      "over after disk_timeout",
+    remedies: [
+      remedy("Repair the storage", manual(node, 'Check the disk and the output of "dmesg"')),
+    ],
+    stops,
+  });
 }

@@ -91,6 +91,7 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
 }
 
 function attachmentFindings({ name, shared }: VolumeStatus, self: string): Finding[] {
+  if (shared?.blocked) return [found("primary-blocked", name)];
   return (shared?.attachments ?? []).flatMap(({ node, state }) => {
     if (state === "unresponsive") return [found("attachment-unresponsive", name, node)];
     return node === self && state === "connecting" ? [found("attachment-disconnected", name)] : [];
