@@ -19,6 +19,7 @@ extern char tick[];
 
 enum { SERIAL = 0x3f8, IDE = 0x1f0, ACPI = 0x600, TICKS_PER_RECORD = 5 };
 enum { READ = 0x20, WRITE = 0x30, FLUSH = 0xe7, POWER_BUTTON = 0x100, POWER_OFF = 0x2000 };
+enum { SECTORS_LEFT = IDE + 2, STATUS = IDE + 7, BUSY = 0x80, WANTS_DATA = 8, FAILED = 1 };
 /* Pages of 256 bytes in the memory of the NE2000 card. */
 enum { SEND_PAGE = 0x40, RING_START = 0x46, RING_END = 0x80 };
 
@@ -123,22 +124,27 @@ static void idle(void) {
     }
 }
 
-static void await_disk(uint32_t sector) {
-    while (IN(uint8_t, IDE + 7) & 0x80) idle();
-    if (IN(uint8_t, IDE + 7) & 1) report("error", sector);
+/*
+ * Waits until these bits of a register have this value, and the disk is not busy. The busy flag alone is
+ * not enough: QEMU clears it for a failed request just before it pauses the guest to retry that request.
+ */
+static void await_disk(uint32_t sector, int port, int mask, int value) {
+    while ((IN(uint8_t, port) & mask) != value && !(IN(uint8_t, STATUS) & FAILED)) idle();
+    while (IN(uint8_t, STATUS) & BUSY) idle();
+    if (IN(uint8_t, STATUS) & FAILED) report("error", sector);
 }
 
 /* A record is its number in every word of the sector with that number. Returns the word read. */
 static uint32_t disk(int command, uint32_t sector) {
     uint32_t word = 0;
     OUT8(IDE + 6, 0xe0);
-    OUT8(IDE + 2, 1);
+    OUT8(SECTORS_LEFT, command != FLUSH);
     for (int i = 0; i < 3; i++) OUT8(IDE + 3 + i, sector >> 8 * i);
     OUT8(IDE + 7, command);
-    await_disk(sector);
+    if (command != FLUSH) await_disk(sector, STATUS, WANTS_DATA, WANTS_DATA);
     for (int i = 0; i < 128 && command == READ; i++) word = IN(uint32_t, IDE);
     for (int i = 0; i < 128 && command == WRITE; i++) OUT(uint32_t, IDE, sector);
-    await_disk(sector);
+    await_disk(sector, SECTORS_LEFT, 0xff, 0);
     return word;
 }
 
