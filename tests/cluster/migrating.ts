@@ -10,6 +10,7 @@ export const MOVE = { type: "move", group: "web", to: "b" } as const;
 export const STANDBY = { type: "standby", node: "a", on: true } as const;
 export const MIGRATE_TIMEOUT = 4 * DEADTIME;
 
+/** Further groups are guests if their names begin with `vm`. Otherwise they start before `web`. */
 export function vmConfig(shape: Shape = {}): Config {
   return edited(makeConfig({ volume: false, ...shape }), "hash", ({ name, resources }) => {
     const vm: VmResource = {
@@ -17,7 +18,9 @@ export function vmConfig(shape: Shape = {}): Config {
       ...{ kind: "vm", id: "vm:web", name: "web", xml: "/web.xml", restarts: 3 },
       migration: { uri: "qemu://{node}/system", timeout: MIGRATE_TIMEOUT, options: [] },
     };
-    return name === "web" ? { resources: [vm], after: shape.groups ?? [] } : {};
+    if (name.startsWith("vm")) return { resources: [{ ...vm, id: `vm:${name}`, name }] };
+    const after = shape.groups?.filter((each) => !each.startsWith("vm")) ?? [];
+    return name === "web" ? { resources: [vm], after } : {};
   });
 }
 

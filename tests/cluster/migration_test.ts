@@ -152,3 +152,12 @@ Deno.test("the source does not restart a guest that has left while virsh is slow
   assert.equal(execute(world, "w", MOVE), null);
   assert.deepEqual([guest.runsOn, guest.boots], [["b"], 1]);
 });
+
+Deno.test("a migrated guest does not stay paused while an earlier group starts", () => {
+  const { world, guest } = withGuest({ groups: ["storage"] });
+  // This start never finishes.
+  world.node("b").agent!.groups.get("storage")!.services[0]!.run = () => () => {};
+  submit(world, "w", STANDBY);
+  world.until("the guest has moved", () => guest.runsOn[0] === "b", DEADTIME);
+  assert.deepEqual([guest.boots, logged(world, "out-of-order")], [1, 0]);
+});

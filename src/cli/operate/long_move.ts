@@ -20,13 +20,14 @@ export async function awaitMove(
   } catch (error) {
     if (!isStillRunning(error as Error)) throw error;
     const { groups } = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
-    const group = groups.find(({ name, owner, why }) =>
+    const migrating = groups.filter(({ name, owner, why }) =>
       why?.rule === "migrating" &&
       (command.type === "move" ? name === command.group : owner === command.node)
     );
+    const [group] = migrating;
     if (group === undefined) throw error;
     const to = String(group.why!.known.to);
-    printLine(`${group.name} is still migrating to ${to}`);
+    printLine(`Waiting for the migration of ${migrating.map(({ name }) => name).join(", ")}`);
     await awaitMove(runtime, command.type === "move" ? { to, ...command } : command);
   }
 }

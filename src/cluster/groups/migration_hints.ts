@@ -76,14 +76,18 @@ export function migrationError(
 
 /** The decision that a migration stands for, as `status` and `explain` show it. */
 export function describeDeparture({ step, to, reason }: StatedDeparture): Decision {
+  const verb = step === "queued" ? "is queued for migration" : "is migrating";
   return step === "failed"
     ? none("migration-postponed", `The live migration to ${to} failed: ${reason}`, { to })
-    : wait("migrating", `The virtual machine is migrating to ${to}`, { to });
+    : wait("migrating", `The virtual machine ${verb} to ${to}`, { to });
 }
 
 function ownRequests(state: ClusterState): MoveRequest[] {
   const migrates = (group?: Group) => group !== undefined && migrationOf(group.config);
-  return state.commands.flatMap((pending): MoveRequest[] => {
+  const distinct = state.commands.filter(({ firstId }, index, all) =>
+    all.findIndex((each) => each.firstId === firstId) === index
+  );
+  return distinct.flatMap((pending): MoveRequest[] => {
     const { command } = pending;
     const id = requestId(state, pending);
     if (command.type === "move" && migrates(state.groups.get(command.group))) {
@@ -96,6 +100,6 @@ function ownRequests(state: ClusterState): MoveRequest[] {
   });
 }
 
-function requestId({ self }: ClusterState, { id }: PendingCommand): string {
-  return `${self.node}/${self.incarnation}/${id}`;
+function requestId({ self }: ClusterState, { firstId }: PendingCommand): string {
+  return `${self.node}/${self.incarnation}/${firstId}`;
 }

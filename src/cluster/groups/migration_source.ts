@@ -3,6 +3,9 @@
  * owner offers the guest, sends it when the target is ready, and then stops and releases the group.
  * The guest arrives paused, so the leases alone decide where it runs. `migration_target.ts` decides
  * whether the paused copy may be resumed.
+ *
+ * A node sends one guest at a time. Guests that share the bandwidth would all be throttled, and might
+ * all exceed their time limit. Each migration also occupies one of libvirt's few worker threads.
  */
 import type { Rule } from "../../journal/rules.ts";
 import { serving } from "../ownership/decide.ts";
@@ -12,7 +15,7 @@ import { type MigrationEvent, migrationOf } from "../protocol/migration.ts";
 import { seconds } from "../protocol/wording.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
-import { type Departure, isUnderWay } from "../state/migration_state.ts";
+import { type Departure, isActive, isUnderWay } from "../state/migration_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { beginStop } from "./ending.ts";
 import { gatherStanding, REASON_MOST } from "./facts.ts";
@@ -41,6 +44,7 @@ export function withMigration(state: ClusterState, group: Group, decision: Decis
   if (isUnderWay(departure) && !(isLive && decision.to === departure!.to)) {
     cancel(state, group, `the move was cancelled, or ${departure!.to} can no longer run the group`);
   }
+  if (group.departure?.step === "queued") offerInTurn(state, group, group.departure);
   if (isUnderWay(group.departure)) return describeDeparture(group.departure!);
   if (!isLive) return decision;
   if (failureStands(state, group, decision)) {
@@ -48,30 +52,42 @@ export function withMigration(state: ClusterState, group: Group, decision: Decis
   }
   if (decision.to === undefined || phase === "taken" && !isAdoptable(group)) return decision;
   if (phase !== "running" || state.restart !== null) return serving(gatherStanding(state, group));
-  return describeDeparture(offer(state, group, decision, decision.to));
+  return describeDeparture(enqueue(state, group, decision, decision.to));
 }
 
 function isCold(state: ClusterState, group: Group, to: string | undefined): boolean {
   return to !== undefined && requestsFor(state, group).some(({ coldTo }) => coldTo === to);
 }
 
-/** A new command, another target or the passing of time justifies another attempt. */
+/**
+ * A new command, another target or the passing of time justifies another attempt. Time does not while
+ * a command is waiting for other guests, because that command would never end.
+ */
 function failureStands(state: ClusterState, group: Group, { to, why }: Decision): boolean {
   const failed = group.departure;
   if (failed === null) return false;
-  if (requestsFor(state, group).some(({ id }) => !failed.answers?.includes(id))) return false;
+  const requests = requestsFor(state, group);
+  if (requests.some(({ id }) => !failed.answers?.includes(id))) return false;
   if (why.rule === "moved" && knownGroup(state, group)?.version !== failed.version) return false;
-  return to === undefined || to === failed.to && state.now - failed.since < RETRY_AFTER;
+  const isDue = requests.length === 0 && state.now - failed.since >= RETRY_AFTER;
+  return to === undefined || to === failed.to && !isDue;
 }
 
-function offer(state: ClusterState, group: Group, decision: Decision, to: string): Departure {
+function enqueue(state: ClusterState, group: Group, decision: Decision, to: string): Departure {
   const { epoch, config: { name } } = group;
   const id = `${state.self.incarnation}/${epoch}/${++group.departures}`;
   note(state, "info", decision.why.rule, decision.why.text, decision.why.known, { group: name });
+  offerInTurn(state, group, advance(state, group, { id, epoch, to, decision, step: "queued" }));
+  return group.departure!;
+}
+
+function offerInTurn(state: ClusterState, group: Group, queued: Departure): void {
+  if (state.groups.values().some(({ departure }) => isActive(departure))) return;
+  const [{ to }, { name }] = [queued, group.config];
   note(state, "info", "migrating", `Migrating ${name} from ${state.self.node} to ${to}`, { to }, {
     group: name,
   });
-  return advance(state, group, { id, epoch, to, decision, step: "offered" });
+  advance(state, group, { ...queued, step: "offered" });
 }
 
 function advance(
@@ -99,6 +115,7 @@ export function driveDeparture(state: ClusterState, group: Group): void {
   const stated = hintsOf(state, to).arrivals?.[name];
   const answer = stated?.id === id ? stated : undefined;
   const elapsed = state.now - departure.since;
+  const limit = migrationOf(group.config)?.timeout ?? Infinity;
   const isRunning = group.phase === "running" && group.epoch === departure.epoch;
   if (step === "sent") {
     if (answer === undefined || group.epoch !== departure.epoch) group.departure = null;
@@ -110,8 +127,10 @@ export function driveDeparture(state: ClusterState, group: Group): void {
     // The reason for a move can disappear for a moment, for example with the quorum.
     const isOver = group.decision.why.rule === "serving" && elapsed >= state.timing.deadtime;
     if (isOver && requestsFor(state, group).length === 0) group.departure = null;
+  } else if (step === "queued") {
+    if (elapsed < limit || OPTIONAL.includes(departure.decision.why.rule)) return;
+    fail(state, group, `it waited ${seconds(limit)} (migrate_timeout) for other migrations`);
   } else if (step === "sending") {
-    const limit = migrationOf(group.config)?.timeout ?? Infinity;
     if (answer === undefined) cancel(state, group, `${to} is unreachable or has restarted`);
     else if (elapsed >= limit) {
       cancel(state, group, `it did not finish within ${seconds(limit)} (migrate_timeout)`);
@@ -129,8 +148,8 @@ export function driveDeparture(state: ClusterState, group: Group): void {
 /** The target keeps its copy until the shell has answered, because it may be the only one by then. */
 function cancel(state: ClusterState, group: Group, reason: string): void {
   const departure = group.departure!;
-  if (departure.step === "offered") return fail(state, group, reason);
   if (departure.reason !== undefined) return;
+  if (departure.step !== "sending") return fail(state, group, reason);
   group.departure = { ...departure, reason };
   emit(state, { type: "migration", action: "cancel", group: group.config.name, id: departure.id });
 }

@@ -73,6 +73,8 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
     })`;
     return wait("awaits-primary", text, { volume: unserved });
   }
+  // A migrated guest has already started, and would stay paused during the wait.
+  if (group.arrival?.step === "complete") return null;
   const earlier = earlierOn(state, group, node);
   const missing = earlier.filter((each) =>
     !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
@@ -100,7 +102,7 @@ function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
 export function noteStartWithout(state: ClusterState, group: Group): void {
   const names = earlierOn(state, group).filter((each) => !isUp(state, each))
     .map(({ config }) => config.name).join(", ");
-  if (names === "") return;
+  if (names === "" || group.arrival !== null) return;
   const { name } = group.config;
   const text =
     `Group ${name} is starting on ${state.self.node} without ${names}, which should start ` +

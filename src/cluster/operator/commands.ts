@@ -56,8 +56,10 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     known,
   );
   const deadline = state.now + patience;
+  const text = JSON.stringify(command);
   state.commands.push({
     id,
+    firstId: state.commands.find((each) => JSON.stringify(each.command) === text)?.firstId ?? id,
     command,
     at: state.now,
     deadline,

@@ -2,7 +2,7 @@
 import type { GroupConfig, MigrationSettings } from "../../config/types.ts";
 
 /** The steps of a migration on its source. */
-export const DEPARTURE_STEPS = ["offered", "sending", "sent", "failed"] as const;
+export const DEPARTURE_STEPS = ["queued", "offered", "sending", "sent", "failed"] as const;
 
 /** A migration as its source reports it. */
 export interface StatedDeparture {

@@ -7,6 +7,11 @@ import type { Change } from "./register_state.ts";
 /** A command that is not answered yet. */
 export interface PendingCommand {
   readonly id: number;
+  /**
+   * The ID of the pending command that this one repeats, or else its own. A client repeats a command to
+   * keep waiting for it, which must not repeat a live migration that has failed in the meantime.
+   */
+  readonly firstId: number;
   readonly command: OperatorCommand;
   readonly at: number;
   /** It is given up then. */

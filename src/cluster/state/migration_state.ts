@@ -25,5 +25,10 @@ export interface Arrival {
 
 /** Whether the guest is still on its source, and is about to leave. */
 export function isUnderWay(departure: StatedDeparture | null | undefined): boolean {
+  return departure?.step === "queued" || isActive(departure);
+}
+
+/** Whether the migration has left the queue of its source, and has not ended yet. */
+export function isActive(departure: StatedDeparture | null | undefined): boolean {
   return departure?.step === "offered" || departure?.step === "sending";
 }
