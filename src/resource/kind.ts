@@ -137,6 +137,8 @@ export interface ResourceContext {
   readonly addressLifetime?: number;
   /** Mount points of the group: what is under them comes with it. */
   readonly mounts?: readonly string[];
+  /** The disks of this node's replicas, to which only the agent may write. */
+  readonly backingDisks?: readonly string[];
   /** What tells the cluster's addresses from the machine's own. */
   readonly addresses?: AddressRecord;
   /** Whether the group's lease holds at this moment; asked before an address is renewed. */

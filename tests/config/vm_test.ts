@@ -3,13 +3,15 @@ import assert from "node:assert/strict";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VmResource } from "../../src/config/types.ts";
-import { flawsOf, readDefinition } from "../../src/resource/vm/definition.ts";
+import { checkDisks, flawsOf, readDefinition } from "../../src/resource/vm/definition.ts";
 import { blocksOf } from "../docs/pages.ts";
 
 const BLOCKS = blocksOf("docs/guides/virtual-machines.md");
 const [TOML, XML] = ["toml", "xml"].map((it) =>
   BLOCKS.find(({ language }) => language === it)!.text
 );
+
+const OTHER = '[groups.other]\nresources = ["systemd:other"]\n';
 
 const parsed = (from = "", to = "") => parseConfig(TOML!.replace(from, to), "bascule.toml");
 const resourcesOf = ({ config }: ReturnType<typeof parsed>) =>
@@ -32,6 +34,8 @@ Deno.test("vm: invalid settings are refused with the reason", () => {
     ["migrate = true", 'migrate = "qemu+ssh://node2/system"', /\{node\} stands for/],
     ["migrate = true", 'migrate_timeout = "1m"', /add migrate = true/],
     ["migrate = true", 'migrate = true, migrate_options = ["--postcopy"]', /not supported/],
+    ["[groups.guest]", `${OTHER}together_with = ["guest"]\n[groups.guest]`, /migrates live/],
+    ["[groups.guest]", `${OTHER}[groups.guest]\ntogether_with = ["other"]`, /migrates live/],
     ["shared = true", "", /add shared = true to \[volumes.data\]/],
     ['"volume:data",', '"volume:data", "ip:192.0.2.3/24",', /ip:\S+ cannot move with it/],
     ['prefer = ["node1", "node2"]', "everywhere = true", /vm:guest must not be active on several/],
@@ -72,5 +76,24 @@ Deno.test("vm: check --host reports a definition that would lose data or its ide
     assert.match(await check("</domain>", ""), /is not valid XML/);
   } finally {
     await Deno.remove(xml);
+  }
+});
+
+Deno.test("vm: starts that time out reach the default restart limit", () => {
+  const { restarts, startTimeout, restartWindow } = resourcesOf(parsed())[1]!;
+  assert.ok((restarts + 1) * startTimeout < restartWindow);
+});
+
+Deno.test("vm: a backing disk is refused under any of its names", async () => {
+  const directory = await Deno.makeTempDir();
+  const vm = { ...resourcesOf(parsed())[1] as VmResource, xml: `${directory}/xml` };
+  try {
+    Deno.writeTextFileSync(`${directory}/disk`, "");
+    Deno.symlinkSync("disk", `${directory}/alias`);
+    Deno.writeTextFileSync(vm.xml, XML!.replace("/run/bascule/data.dev", `${directory}/alias`));
+    await checkDisks(vm, [`${directory}/other`]);
+    await assert.rejects(checkDisks(vm, [`${directory}/disk`]), /bypasses replication/);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
   }
 });

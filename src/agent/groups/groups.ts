@@ -329,6 +329,8 @@ export class Groups {
       runtimeDir: this.#runtimeDir,
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
+      backingDisks: this.#volumes.flatMap(({ replicas }) => replicas)
+        .filter((replica) => replica.node === node).map(({ disk }) => disk),
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),

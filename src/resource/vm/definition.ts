@@ -11,7 +11,9 @@ export type Storage = Pick<Config, "volumes" | "paths">;
 
 /** Rejects with the reason if libvirt does not answer, or starts the domain at boot. */
 export async function checkLibvirt({ name }: VmResource, signal: AbortSignal): Promise<void> {
-  const names = await virsh(["list", "--all", "--autostart", "--name"], signal);
+  const names = await virsh(["list", "--all", "--autostart", "--name"], signal).catch((error) => {
+    throw signal.aborted ? new Error(`libvirt has not responded: ${signal.reason}`) : error;
+  });
   if (!names.split("\n").includes(name)) return;
   throw new Error(
     `libvirt starts ${name} at boot, even while the group runs on another node. Run ` +
@@ -49,6 +51,28 @@ export async function readDefinition({ name, xml }: VmResource): Promise<XmlElem
   );
 }
 
+/** Rejects if the XML file is unusable, or lets the guest write to one of these disks under any name. */
+export async function checkDisks(vm: VmResource, backingDisks: readonly string[]): Promise<void> {
+  const resolve = (path: string) => Deno.realPath(path).catch(() => path);
+  const forbidden = await Promise.all(backingDisks.map(resolve));
+  for (const path of select(await readDefinition(vm), "devices", "disk").map(writablePath)) {
+    if (path === undefined || !forbidden.includes(await resolve(path))) continue;
+    throw new Error(
+      `${vm.xml} uses ${path}, the backing disk of a volume, which bypasses replication. ${USE}`,
+    );
+  }
+}
+
+function writablePath(disk: XmlElement): string | undefined {
+  const { dev, file } = select(disk, "source")[0]?.attributes ?? {};
+  const isReadOnly = disk.attributes.device === "cdrom" || select(disk, "readonly").length > 0;
+  return isReadOnly ? undefined : dev ?? file ?? socketOf(disk);
+}
+
+function socketOf(disk: XmlElement): string | undefined {
+  return select(disk, "source", "host")[0]?.attributes.socket;
+}
+
 /**
  * Lists the parts of a definition that would lose data or change the guest's identity in a failover.
  *
@@ -77,18 +101,15 @@ function flawsOfDisk(
   before: readonly ResourceConfig[],
   storage: Storage,
 ): string[] {
-  const { dev, file } = select(disk, "source")[0]?.attributes ?? {};
-  const socket = select(disk, "source", "host")[0]?.attributes.socket;
-  const path = dev ?? file ?? socket;
-  const isReadOnly = disk.attributes.device === "cdrom" || select(disk, "readonly").length > 0;
-  if (path === undefined || isReadOnly) return [];
+  const path = writablePath(disk);
+  if (path === undefined) return [];
   const flaws = flawsOfSource(path, before, storage);
   const { cache, error_policy: onError, rerror_policy: onReadError = onError } =
     select(disk, "driver")[0]?.attributes ?? {};
   if (cache !== "none" && cache !== "directsync") {
     flaws.push("may keep writes in the memory of its host. Set cache='none' in its <driver>");
   }
-  if (socket !== undefined && (onError !== "stop" || onReadError !== "stop")) {
+  if (socketOf(disk) !== undefined && (onError !== "stop" || onReadError !== "stop")) {
     flaws.push("would fail when the agent restarts. Set error_policy='stop' in its <driver>");
   }
   return flaws;

@@ -14,13 +14,17 @@ import {
   type ProcessIdentity,
 } from "../../os/process/process.ts";
 import { runCommand } from "../process/child.ts";
-import { endAll, within } from "../process/process_group.ts";
+import { endAll, pause, within } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
 
 /** Where libvirt's system daemon keeps the pid files of QEMU. */
 const PID_FILES = "/run/libvirt/qemu";
 /** How long libvirt may take to remove a domain before QEMU is sent SIGKILL, in milliseconds. */
 const DESTROY_PATIENCE = 3_000;
+/** How long a guest may take to resume, in milliseconds. It allows for a restart of the daemon. */
+const RESUME_PATIENCE = 20_000;
+/** The time between two attempts of a command, in milliseconds. */
+export const RETRY_INTERVAL = 200;
 
 /** Runs a command of `virsh` and returns its output. Rejects with libvirt's error messages. */
 export async function virsh(
@@ -61,6 +65,30 @@ export function qemuOf(name: string): ProcessIdentity | undefined {
 /** The state of a domain with its reason, such as `running (booted)` or `paused (I/O error)`. */
 export function stateOf(name: string, signal: AbortSignal): Promise<string> {
   return virsh(["domstate", name, "--reason"], signal);
+}
+
+/** Resumes a domain unless it is running. It retries, because a paused guest has the only copy of its memory. */
+export function resume(
+  name: string,
+  qemu: ProcessIdentity,
+  enclosure: Enclosure | undefined,
+  cancel?: AbortSignal,
+): Promise<void> {
+  return within(RESUME_PATIENCE, async (limit) => {
+    const signal = cancel ? AbortSignal.any([cancel, limit]) : limit;
+    let failure: unknown;
+    // A later process of the same domain may have stale memory.
+    while (!signal.aborted && isRunning(qemu)) {
+      try {
+        return void await virsh(["resume", name], signal, enclosure);
+      } catch (error) {
+        failure ??= error;
+      }
+      if ((await stateOf(name, signal).catch(() => "")).startsWith("running")) return;
+      await pause(RETRY_INTERVAL, signal);
+    }
+    throw failure ?? new Error(signal.aborted ? "the guest was not resumed" : "QEMU has exited");
+  });
 }
 
 /** Powers a domain off, with or without the help of libvirt. Rejects if QEMU survives. */

@@ -1,14 +1,16 @@
 /** Copies a running guest to another node, where it arrives paused. */
 import type { MigrationSettings } from "../../config/types.ts";
-import { pause, within } from "../process/process_group.ts";
+import { pause } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
-import { destroy, qemuOf, stateOf, virsh } from "./domain.ts";
+import { destroy, qemuOf, resume, RETRY_INTERVAL, stateOf, virsh } from "./domain.ts";
 
 /** How long a cancelled migration may take to end before `virsh` is killed, in milliseconds. */
 const CANCEL_PATIENCE = 3_000;
-/** How long libvirt may take to continue the guest after a failure, in milliseconds. */
-const RECOVERY_PATIENCE = 20_000;
-const RETRY_INTERVAL = 200;
+/** The additional time if QEMU has exited, because the migration has then probably succeeded. */
+const CONFIRM_PATIENCE = 30_000;
+/** How long the last phase of a migration may keep the guest paused, in milliseconds. */
+const PAUSE_LIMIT = 10_000;
+const WATCH_INTERVAL = 2_000;
 
 /** One migration of the domain `name` to the node `to`. */
 export interface Transfer {
@@ -32,41 +34,54 @@ export async function transfer(
     .map((word) => word.replaceAll("{node}", to));
   const command = ["migrate", name, "--live", "--suspend", "--auto-converge", ...words];
   const migrating = virsh(command, over.signal, enclosure).finally(() => over.abort());
-  let cancelling = Promise.resolve();
-  const onCancel = () => cancelling = abortJob(name, over);
-  cancel.addEventListener("abort", onCancel, { signal: over.signal });
+  const supervising = supervise(name, cancel, over);
   try {
     await migrating;
   } catch (error) {
-    await cancelling;
-    await recover(name);
-    throw error;
+    const stall = await supervising;
+    // libvirt leaves the guest paused if it cannot tell whether the target has started it. The target
+    // never does after a failure. If this attempt fails too, the health check resumes the guest.
+    if (qemu !== undefined) await resume(name, qemu, enclosure).catch(() => {});
+    throw stall ?? error;
   }
   // virsh also reports success if only the removal of the paused original has failed.
   if (qemuOf(name) !== undefined) await destroy(name, qemu);
 }
 
-/** Asks libvirt first, because only a `virsh` that exits normally tells where the guest is. */
-async function abortJob(name: string, over: AbortController): Promise<void> {
-  const timer = setTimeout(() => over.abort("it was cancelled"), CANCEL_PATIENCE);
-  while (!over.signal.aborted) {
-    // This fails until the job has begun.
-    await virsh(["domjobabort", name], over.signal).catch(() => {});
-    await pause(RETRY_INTERVAL, over.signal);
-  }
-  clearTimeout(timer);
+/** Aborts the migration when it is cancelled or has stalled. Returns the error for a stall. */
+async function supervise(
+  name: string,
+  cancel: AbortSignal,
+  over: AbortController,
+): Promise<Error | null> {
+  const hasStalled = await staysPaused(name, AbortSignal.any([cancel, over.signal]));
+  await Promise.all([abortJob(name, over.signal), killLater(name, over)]);
+  const text = `the target did not respond while the guest was paused for ${PAUSE_LIMIT / 1000} s`;
+  return hasStalled ? new Error(text) : null;
 }
 
-/**
- * libvirt leaves the guest paused if it cannot tell whether the target has started it. The target
- * never does after a failure.
- */
-function recover(name: string): Promise<void> {
-  return within(RECOVERY_PATIENCE, async (limit) => {
-    while (!limit.aborted && qemuOf(name) !== undefined) {
-      const state = await stateOf(name, limit).catch(() => "paused");
-      if (!state.startsWith("paused")) return;
-      await virsh(["resume", name], limit).catch(() => pause(RETRY_INTERVAL, limit));
-    }
-  });
+/** libvirt has no time limit for the last phase. Returns false when the signal is aborted. */
+async function staysPaused(name: string, signal: AbortSignal): Promise<boolean> {
+  for (let since = Infinity;;) {
+    await pause(WATCH_INTERVAL, signal);
+    if (signal.aborted) return false;
+    const isPaused = await stateOf(name, signal).catch(() => "") === "paused (migrating)";
+    since = isPaused ? Math.min(since, performance.now()) : Infinity;
+    if (performance.now() - since >= PAUSE_LIMIT) return true;
+  }
+}
+
+async function abortJob(name: string, over: AbortSignal): Promise<void> {
+  while (!over.aborted) {
+    // This fails until the job has begun.
+    await virsh(["domjobabort", name], over).catch(() => {});
+    await pause(RETRY_INTERVAL, over);
+  }
+}
+
+/** This is the last resort, because only a `virsh` that exits normally reports where the guest is. */
+async function killLater(name: string, over: AbortController): Promise<void> {
+  await pause(CANCEL_PATIENCE, over.signal);
+  if (qemuOf(name) === undefined) await pause(CONFIRM_PATIENCE, over.signal);
+  over.abort("it was cancelled");
 }

@@ -12,8 +12,8 @@ import { EndWatch } from "../process/end_watch.ts";
 import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
-import { checkLibvirt, readDefinition } from "./definition.ts";
-import { destroy, qemuOf, stateOf, virsh } from "./domain.ts";
+import { checkDisks, checkLibvirt } from "./definition.ts";
+import { destroy, qemuOf, resume, stateOf, virsh } from "./domain.ts";
 
 /** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
 const SHUTDOWN_INTERVAL = 5_000;
@@ -26,7 +26,7 @@ const IO_PATIENCE = 30_000;
 const IO_ERROR = "paused (I/O error)";
 const BROKEN = /^crashed|^paused \((I\/O error|crashed|watchdog)\)/;
 /** A migration has ended without a result, because the agent or the libvirt daemon was restarted. */
-const STRANDED = /^paused \((migrating|unknown)\)/;
+const STRANDED = /^paused \((migrating|unknown|api error)\)/;
 
 /** `"vm:NAME"`. */
 export class VmKind implements ResourceKind {
@@ -61,15 +61,23 @@ export class VmKind implements ResourceKind {
       const qemu = migration?.claimArrival() && qemuOf(name) || await this.#create(signal);
       await guard?.admit(signal);
       this.#enclose(qemu);
-      await this.#resume(signal);
+      await resume(name, qemu, guard?.enclosure(), signal).catch(async (error) => {
+        // The stop that follows would wait for a shutdown that libvirt cannot request.
+        if (!signal.aborted) await destroy(name, qemu);
+        throw error;
+      });
     }
     this.#watch.begin(this.#own!.pid);
   }
 
   async ready(signal: AbortSignal): Promise<void> {
     const isOnMount = this.#context.mounts?.some((path) => isWithin(this.#config.xml, path));
-    if (!isOnMount) await readDefinition(this.#config);
-    await checkLibvirt(this.#config, signal);
+    if (!isOnMount) await this.#checkDefinition();
+    // A daemon that hangs must not delay the failover by a full start_timeout for each restart.
+    await within(
+      this.#config.startTimeout / 4,
+      (limit) => checkLibvirt(this.#config, AbortSignal.any([signal, limit])),
+    );
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -116,13 +124,17 @@ export class VmKind implements ResourceKind {
     return this.#guest ?? qemuOf(this.#config.name);
   }
 
+  async #checkDefinition(): Promise<void> {
+    await checkDisks(this.#config, this.#context.backingDisks ?? []);
+  }
+
   async #create(signal: AbortSignal): Promise<ProcessIdentity> {
     const { name, xml } = this.#config;
     // At boot, the libvirt daemon may start later than the agent.
     await this.ready(signal).catch((error) => {
       throw signal.aborted ? error : new Lacking(error.message);
     });
-    await readDefinition(this.#config);
+    await this.#checkDefinition();
     await this.stop(signal, false);
     this.#isCreating = true;
     await virsh(["create", xml, "--paused"], signal);
