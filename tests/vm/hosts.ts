@@ -148,7 +148,7 @@ export class Hosts {
     );
   }
 
-  async signalLibvirt(node: Node, signal: "STOP" | "KILL"): Promise<void> {
+  async signalLibvirt(node: Node, signal: "STOP" | "CONT" | "KILL"): Promise<void> {
     await this.shell(node, `kill -${signal} $(cat /run/libvirtd.pid)`);
   }
 

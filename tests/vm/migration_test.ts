@@ -102,6 +102,12 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
         await hosts.signalLibvirt(owner, "KILL");
         await hosts.startLibvirt(owner);
       });
+      await fail("hang of the target's libvirt", async () => {
+        await hosts.signalLibvirt(alpha, "STOP");
+        await hosts.shell(owner, "nft flush table ip slow");
+        await cluster.until("the pause ends", () => owner.log.includes("guest was paused for"));
+        await hosts.signalLibvirt(alpha, "CONT");
+      });
       await cluster.until("all is healthy", async () =>
         (await witness.status())?.health?.verdict === "OK");
       await migrate("update", "--run=true", "--watch=1s", "--yes", ssh);
@@ -110,9 +116,54 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
       await migrate("move", "web");
     }
 
-    await interrupted(cluster, hosts, owner, () =>
-      owner.powerCut());
-    await hosts.assertRuns(cluster.other(owner), 2);
+    await pinged(cluster, "crash of the host", async () => {
+      await interrupted(cluster, hosts, owner, () =>
+        owner.powerCut());
+      await hosts.assertRuns(cluster.other(owner), 2);
+    });
     const records = hosts.assertRecords(cluster.other(owner));
     if (ROUNDS > 1) printLine(`all ${records} acknowledged records are on the disk`);
   }));
+
+/** Operations that take too long for the default run. */
+async function operate(cluster: Cluster): Promise<void> {
+  const { alpha, beta, witness } = cluster;
+  const hosts = new Hosts(cluster);
+  await hosts.prepare('migrate = "qemu+tcp://{node}/system", start_timeout = "40s", restarts = 1');
+  cluster.reconfigure(["[volumes.data]", "[volumes.data]\nshared = true"]);
+  await cluster.start();
+  await hosts.assertRuns(alpha, 1);
+  assert.match(await must(alpha.command("drill", "web", "--yes")), /pauses briefly/);
+  await hosts.assertRuns(alpha, 1);
+
+  const error = await interrupted(cluster, hosts, alpha, async () => {
+    for (const [node, word] of [[alpha, "web"], [beta, "--disconnect"]] as const) {
+      assert.match((await node.bascule("restart", word)).stderr, /web is migrating/);
+    }
+    const standby = must(witness.command("standby", "alpha"));
+    await cluster.until(
+      "the status warns of the guest",
+      async () => JSON.stringify(await witness.status()).includes("Do not power alpha off"),
+    );
+    await hosts.shell(alpha, "nft flush table ip slow");
+    await standby;
+  });
+  assert.equal(error, "");
+  await must(witness.command("unstandby", "alpha"));
+  await hosts.assertRuns(beta, 1);
+
+  await must(witness.command("move", "web", "--cold"));
+  await hosts.assertRuns(alpha, 2);
+  assert.equal(hosts.reported("shutdown").length, 1);
+
+  await hosts.signalLibvirt(alpha, "STOP");
+  Deno.kill((await hosts.qemu(alpha))!, "SIGKILL");
+  await hosts.assertRuns(beta, 3);
+  assert.match(alpha.log, /timed out after 10 s/);
+  hosts.assertRecords(beta);
+}
+
+if (ROUNDS > 1) {
+  const name = "a drill, a cold move, and a failover from a host whose libvirt hangs";
+  e2eTest(name, [...NEEDS, "nft"], () => withCluster({}, operate));
+}

@@ -5,6 +5,7 @@
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
+import { isUnderWay } from "../../cluster/state/migration_state.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import type { Groups } from "../groups/groups.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
@@ -35,6 +36,9 @@ export async function restartGroup(
   }
   if (owner !== state.self.node) {
     return `${name} is running on ${owner}. Run this command on ${owner}`;
+  }
+  if (isUnderWay(group.departure)) {
+    return `${name} is migrating to ${group.departure!.to}. Repeat the command afterwards`;
   }
   const runner = groups.running.find(({ config }) => config.name === name)?.runner;
   const isUp = () => runner?.resources().every(({ state }) => state === "running");

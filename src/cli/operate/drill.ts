@@ -76,6 +76,9 @@ export async function runDrill(
   printLine(
     isPrimaryGroup(options.group)
       ? "During each move, I/O on the volume pauses. The groups that use it keep running."
+      : before.resources.some(({ kind }) => kind === "vm")
+      ? "During each move, a virtual machine pauses briefly if it has live migration enabled. " +
+        "Otherwise it shuts down and boots on the next node."
       : "During each move, the group is unavailable while it stops on one node and starts on the next.",
   );
   const others = before.ties?.placed.filter((name) => name !== options.group) ?? [];

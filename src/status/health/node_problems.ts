@@ -71,9 +71,16 @@ function maintenance({ document, offline }: Survey): Problem {
 function roleProblems({ document }: Survey, { name, state, voter, config }: NodeStatus): Problem[] {
   const found: Problem[] = [];
   if (state === "standby") {
+    const guests = document.groups.filter(({ owner, why }) =>
+      owner === name && (why?.rule === "migrating" || why?.rule === "migration-postponed")
+    ).map((group) => group.name);
     found.push(problem("node-standby", "node", name, {
       summary: `${name} is in standby mode`,
-      consequence: `${name} runs no groups, and no group can fail over to it`,
+      consequence: guests.length > 0
+        ? `Do not power ${name} off, because these groups have not migrated yet: ${
+          guests.join(", ")
+        }`
+        : `${name} runs no groups, and no group can fail over to it`,
       remedies: [remedy(
         "When the work is finished, end standby mode",
         run(name, "End standby mode", `bascule unstandby ${name}`),
