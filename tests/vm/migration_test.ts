@@ -43,9 +43,12 @@ async function interrupted(
     add rule ip slow out tcp dport 49152-49215 tcp sport > 32767 meta length > 1000 counter drop'`,
   );
   const move = cluster.witness.bascule("move", "web");
+  // The counter alone also sees the retransmissions of earlier, closed connections.
+  const progress =
+    "ss -Htn state established 'dport >= 49152 and dport <= 49215'; nft list table ip slow";
   await cluster.until(
     "the memory is being sent",
-    async () => /packets [1-9]/.test(await hosts.shell(source, "nft list table ip slow")),
+    async () => /^\d.*packets [1-9]/s.test(await hosts.shell(source, progress)),
   );
   await interrupt();
   const { code, stderr } = await move;
@@ -83,11 +86,14 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
           /failed, so the group stays/,
         );
         await hosts.assertRuns(owner, 1);
+        await cluster.until("libvirt has ended its job", async () =>
+          /None/.test((await hosts.virsh(owner, "domjobinfo", "guest")).stdout));
       });
 
     await migrate("standby", "alpha");
     await must(witness.command("unstandby", "alpha"));
-    await fail("cancelled migration", () => must(witness.command("unmove", "web")));
+    await fail("cancelled migration", () =>
+      must(witness.command("unmove", "web")));
     if (ROUNDS > 1) {
       await fail("crash of the target", () => alpha.powerCut());
       await hosts.startLibvirt(alpha);
@@ -120,9 +126,13 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
       await interrupted(cluster, hosts, owner, () =>
         owner.powerCut());
       await hosts.assertRuns(cluster.other(owner), 2);
+      // Unlike a real system, this guest sends nothing at boot, so the switch needs ARP to find it.
+      await must(network.on("client", entry.replace("add", "del").split(" ")));
     });
     const records = hosts.assertRecords(cluster.other(owner));
-    if (ROUNDS > 1) printLine(`all ${records} acknowledged records are on the disk`);
+    if (ROUNDS > 1) {
+      printLine(`all ${records} acknowledged records are on the disk`);
+    }
   }));
 
 /** Operations that take too long for the default run. */

@@ -68,7 +68,7 @@ export function stateOf(name: string, signal: AbortSignal): Promise<string> {
 }
 
 /** Resumes a domain unless it is running. It retries, because a paused guest has the only copy of its memory. */
-export function resume(
+export function ensureRunning(
   name: string,
   qemu: ProcessIdentity,
   enclosure: Enclosure | undefined,
@@ -80,11 +80,12 @@ export function resume(
     // A later process of the same domain may have stale memory.
     while (!signal.aborted && isRunning(qemu)) {
       try {
+        // Unlike the query, a resume waits for any job that libvirt is still cancelling.
+        if ((await stateOf(name, signal)).startsWith("running")) return;
         return void await virsh(["resume", name], signal, enclosure);
       } catch (error) {
         failure ??= error;
       }
-      if ((await stateOf(name, signal).catch(() => "")).startsWith("running")) return;
       await pause(RETRY_INTERVAL, signal);
     }
     throw failure ?? new Error(signal.aborted ? "the guest was not resumed" : "QEMU has exited");

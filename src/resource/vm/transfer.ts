@@ -2,7 +2,7 @@
 import type { MigrationSettings } from "../../config/types.ts";
 import { pause } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
-import { destroy, qemuOf, resume, RETRY_INTERVAL, stateOf, virsh } from "./domain.ts";
+import { destroy, ensureRunning, qemuOf, RETRY_INTERVAL, stateOf, virsh } from "./domain.ts";
 
 /** How long a cancelled migration may take to end before `virsh` is killed, in milliseconds. */
 const CANCEL_PATIENCE = 3_000;
@@ -41,7 +41,7 @@ export async function transfer(
     const stall = await supervising;
     // libvirt leaves the guest paused if it cannot tell whether the target has started it. The target
     // never does after a failure. If this attempt fails too, the health check resumes the guest.
-    if (qemu !== undefined) await resume(name, qemu, enclosure).catch(() => {});
+    if (qemu !== undefined) await ensureRunning(name, qemu, enclosure).catch(() => {});
     throw stall ?? error;
   }
   // virsh also reports success if only the removal of the paused original has failed.

@@ -13,7 +13,7 @@ import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
 import { checkDisks, checkLibvirt } from "./definition.ts";
-import { destroy, qemuOf, resume, stateOf, virsh } from "./domain.ts";
+import { destroy, ensureRunning, qemuOf, stateOf, virsh } from "./domain.ts";
 
 /** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
 const SHUTDOWN_INTERVAL = 5_000;
@@ -23,6 +23,8 @@ const RETRY_TIME = 300;
 const RETRIES = 3;
 /** How long I/O errors may persist, in milliseconds. QEMU waits up to 16 s between its connections. */
 const IO_PATIENCE = 30_000;
+/** The time limit of the first resume, which skips the query of the state to keep the pause short. */
+const FIRST_RESUME = 5_000;
 const IO_ERROR = "paused (I/O error)";
 const BROKEN = /^crashed|^paused \((I\/O error|crashed|watchdog)\)/;
 /** A migration has ended without a result, because the agent or the libvirt daemon was restarted. */
@@ -61,11 +63,14 @@ export class VmKind implements ResourceKind {
       const qemu = migration?.claimArrival() && qemuOf(name) || await this.#create(signal);
       await guard?.admit(signal);
       this.#enclose(qemu);
-      await resume(name, qemu, guard?.enclosure(), signal).catch(async (error) => {
+      try {
+        await within(FIRST_RESUME, (limit) => this.#resume(AbortSignal.any([signal, limit])))
+          .catch(() => ensureRunning(name, qemu, guard?.enclosure(), signal));
+      } catch (error) {
         // The stop that follows would wait for a shutdown that libvirt cannot request.
         if (!signal.aborted) await destroy(name, qemu);
         throw error;
-      });
+      }
     }
     this.#watch.begin(this.#own!.pid);
   }
