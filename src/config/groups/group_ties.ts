@@ -2,7 +2,6 @@
  * Reads the ordering and colocation constraints of groups (`after`, `together_with` and
  * `never_with`), and rejects constraints that can never be satisfied.
  */
-import { migrationOf } from "../../cluster/protocol/migration.ts";
 import { MOST_PLACED, place } from "../ties/placement.ts";
 import { tiesOf } from "../ties/ties.ts";
 import type { Problems } from "../syntax/problem.ts";
@@ -69,7 +68,9 @@ function objection(
   if (value === group) return `${group} cannot refer to itself; specify a different group`;
   const list = groups.find(({ name }) => name === group)![key]!;
   if (list.indexOf(value) < list.length - 1) return `${value} is listed twice; remove one`;
-  const live = groups.find((each) => [group, value].includes(each.name) && migrationOf(each));
+  const live = groups.find(({ name, resources }) =>
+    [group, value].includes(name) && resources.some((each) => each.kind === "vm" && each.migration)
+  );
   if (key === "togetherWith" && live !== undefined) {
     return `${live.name} migrates live, so a colocated group would be down until the migration has ` +
       "succeeded; give both groups the same prefer list instead, or remove migrate";
