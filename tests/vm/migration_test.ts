@@ -126,7 +126,7 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
       await interrupted(cluster, hosts, owner, () =>
         owner.powerCut());
       await hosts.assertRuns(cluster.other(owner), 2);
-      // Unlike a real system, this guest sends nothing at boot, so the switch needs ARP to find it.
+      // Unlike a real system, this guest sends nothing at boot, so the bridges need ARP to find it.
       await must(network.on("client", entry.replace("add", "del").split(" ")));
     });
     const records = hosts.assertRecords(cluster.other(owner));
