@@ -48,6 +48,13 @@ Deno.test("each unsafe or incomplete OCFS2 setting is one error", () => {
     [['"ocfs2"', '"gfs2"'], /only supported cluster file system/],
     [['"ocfs2"', '"ocfs2", fsck = "always"'], /cannot be checked/],
     [['"ocfs2"', '"ocfs2", options = "noatime,nocluster"'], /option nocluster/],
+    [
+      [
+        '"ocfs2" }',
+        '"ocfs2" }, { kind = "ocf", agent = "heartbeat:Filesystem", parameters.device = "/dev/nbd0" }',
+      ],
+      /without cluster locks/,
+    ],
     [[", b = 2", ""], /ocfs2.nodes.b: this key is missing/],
     [["b = 2", "b = 1"], /node number 1 is already used/],
     [["b = 2", "b = 17"], /not between 1 and 16/],
@@ -83,4 +90,9 @@ Deno.test("o2cb watches every node number, and its network timeout is not the sh
   assert.deepEqual(named("/local").filter(([, value]) => value === "1"), [["node/2-b/local", "1"]]);
   assert.equal(attributes.get("heartbeat/dead_threshold"), "31");
   assert.equal(attributes.get("idle_timeout_ms"), "60000");
+});
+
+Deno.test("a dead_after that a hung disk would outlast is a warning", () => {
+  assert.match(problemsOf(text(setting('dead_after = "30s"'))).join(), /warning: .*disk_timeout/);
+  assert.deepEqual(problemsOf(text(setting('dead_after = "40s"'))), []);
 });

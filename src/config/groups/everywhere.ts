@@ -32,6 +32,13 @@ export function checkEverywhere(
         `everywhere = true${kind === "volume" ? ", or set shared = true on the volume" : ""}`,
     );
   }
+  for (const { id } of resources.filter((each) => mountsByAgent(each, shared))) {
+    problems.error(
+      at,
+      `${id} would mount a shared volume on several nodes without cluster locks; use a resource ` +
+        'with kind = "mount" and type = "ocfs2" instead',
+    );
+  }
   const long = candidates.find((node) => instanceName(name, node).length > LONGEST_NAME);
   if (long === undefined) return;
   reader.refused(
@@ -43,6 +50,15 @@ export function checkEverywhere(
 function isExclusive(resource: ResourceConfig, shared: readonly string[]): boolean {
   if (resource.kind !== "mount") return ["ip", "volume", "vm"].includes(resource.kind);
   return !isBind(resource) && !shared.includes(resource.volume ?? "");
+}
+
+/** Whether this is the resource agent Filesystem on the device of one of these volumes. */
+function mountsByAgent(resource: ResourceConfig, shared: readonly string[]): boolean {
+  if (resource.kind !== "ocf" || resource.agent !== "Filesystem") return false;
+  const { device = "" } = resource.parameters;
+  return shared.some((volume) =>
+    device.endsWith(`/${volume}.dev`) || device.startsWith("/dev/nbd")
+  );
 }
 
 /** Whether a constraint is allowed. Reports a colocation that involves one of these groups. */

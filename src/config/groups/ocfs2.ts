@@ -15,7 +15,12 @@ import {
 import type { TomlTable } from "../syntax/toml.ts";
 import { formatDuration } from "../syntax/units.ts";
 import { isInstance, writtenName } from "../ties/instances.ts";
-import type { GroupConfig, MountResource, VolumeConfig } from "../types.ts";
+import {
+  DEFAULT_DISK_TIMEOUT,
+  type GroupConfig,
+  type MountResource,
+  type VolumeConfig,
+} from "../types.ts";
 import { parseIp } from "../values/address.ts";
 import type { Claims } from "../values/claims.ts";
 
@@ -23,6 +28,8 @@ import type { Claims } from "../values/claims.ts";
 const PORT = 7777;
 const DEAD_AFTER = 60_000;
 const LONGEST = 3_600_000;
+/** The time for a failover after a timeout has expired, in milliseconds. */
+const MARGIN = 10_000;
 
 /** What the table is checked against. */
 export interface Ocfs2Context {
@@ -68,6 +75,16 @@ export function withOcfs2(
   }
   const volumes = uses.map(({ mount }) => volumeOf(mount)!);
   const ocfs2 = readSettings(written, users, { ...context, volumes });
+  const slow = volumes.find(({ diskTimeout = DEFAULT_DISK_TIMEOUT }) =>
+    diskTimeout !== Infinity && diskTimeout + MARGIN > ocfs2.deadAfter
+  );
+  if (slow !== undefined && !problems.failed) {
+    problems.warning(
+      written.at,
+      `if a disk of volume ${slow.name} hangs, o2cb may reset nodes before the volume fails over; ` +
+        "make dead_after at least 10 s longer than the volume's disk_timeout",
+    );
+  }
   return groups.map((group) => ({
     ...group,
     resources: group.resources.map((each) =>
@@ -120,7 +137,7 @@ function readSettings(
     const port = reader.optional("port", integer(1, 65_535));
     const deadAfter = reader.optional("dead_after", duration());
     // I/O waits for a silent attachment or replica, and o2cb resets a node whose I/O waits for too long.
-    const least = 10_000 +
+    const least = MARGIN +
       2 *
         Math.max(
           2_000,
