@@ -18,6 +18,7 @@
  * - `operator/`: administrators' commands, including the forced ones.
  *
  * `liveness.ts` tracks which nodes are reachable, and `heartbeat.ts` builds and reads heartbeats.
+ * `drive.ts` applies the rules, and `scope.ts` selects the groups for that.
  * `effect_queue.ts` holds effects back while a vote is being written, `wake.ts` computes the next
  * deadline, and `view.ts` presents the state as plain data.
  *
@@ -30,19 +31,16 @@
  *
  * @module
  */
-import { drivePower, handleUps } from "./groups/battery_shutdown.ts";
+import { handleUps } from "./groups/battery_shutdown.ts";
 import { failedBefore, failureMended } from "./groups/failures.ts";
 import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease.ts";
-import { driveGroup, groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
-import { followMaintenance } from "./groups/maintenance.ts";
-import { driveMissedPush } from "./groups/missed_push.ts";
-import { driveSearch, handleSearched } from "./groups/search.ts";
+import { groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
+import { handleSearched } from "./groups/search.ts";
 import { beginShutdown } from "./groups/shutdown_plan.ts";
-import { driveLeaving } from "./groups/stop_order.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
-import { driveCommands, handleCommand } from "./operator/commands.ts";
+import { handleCommand } from "./operator/commands.ts";
 import { handlePause } from "./pause.ts";
 import type { ClusterEffect, ClusterEvent } from "./protocol/events.ts";
 import type { Frame, Message, RegisterName } from "./protocol/messages.ts";
@@ -59,13 +57,12 @@ import {
   handleRefused,
   tickRegister,
 } from "./register/proposer.ts";
-import { hasQuorum } from "./register/quorum.ts";
-import { driveShutdown } from "./shutdown.ts";
 import {
   type ClusterInit,
   type ClusterState,
   configureGroups,
   forgetSendingTimes,
+  groupOfRegister,
 } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
@@ -77,15 +74,14 @@ import {
   type Outcome,
   type Register,
 } from "./state/register_state.ts";
-import { followPush } from "./voters/config_push.ts";
-import { driveFencing, handleFenced } from "./voters/fencing.ts";
-import { drivePair } from "./voters/joint.ts";
-import { askNowAndThen, votesOf } from "./voters/seen_votes.ts";
-import { driveRead, driveVoters } from "./voters/voters.ts";
+import { handleFenced } from "./voters/fencing.ts";
+import { votesOf } from "./voters/seen_votes.ts";
 import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
-import { forgetHold, handleHoldKept } from "./register/windows.ts";
-import { driveSharedVolumes, handleAttachment } from "./groups/shared_volumes.ts";
+import { handleHoldKept } from "./register/windows.ts";
+import { handleAttachment } from "./groups/shared_volumes.ts";
 import { noteEviction } from "./groups/eviction.ts";
+import { including, isNodeUnchanged, planReview, type Scope, scopeOf } from "./scope.ts";
+import { drive } from "./drive.ts";
 import { handleVoteTime } from "./vote_time.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
@@ -119,7 +115,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   // Until the record is read: hands off what an operator may have begun.
   const maintenance = accepted?.maintenance ?? false;
   // Nodes that start together shall not read all at the same time.
-  const { registers, groups } = createRegisters(init, nextBetween(random, 0, keepalive / 2));
+  const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2));
   return {
     config,
     self: { node, incarnation },
@@ -141,9 +137,11 @@ export function createCluster(init: ClusterInit): ClusterState {
     seenVotes: new Map(Object.entries(init.seenVotes ?? {})),
     pair: createPair(),
     fencing: createFencing(),
-    registers,
+    registers: tables.registers,
+    groups: tables.groups,
+    groupOfVolume: tables.groupOfVolume,
     outcomes: [],
-    groups,
+    review: null,
     replicas: new Map(),
     commands: [],
     quorumSince: null,
@@ -178,10 +176,11 @@ function createRegisters({ config, now, left = {} }: ClusterInit, pause: number)
   const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
   const groups = new Map<string, Group>();
   const epochs = new Map(Object.entries(left));
-  configureGroups({ groups, registers }, config);
+  const tables = { registers, groups, groupOfVolume: new Map<string, Group>() };
+  configureGroups(tables, config);
   for (const [name, group] of groups) group.left = epochs.get(name) ?? null;
   registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
-  return { registers, groups };
+  return tables;
 }
 
 function createVoters(): ClusterState["voters"] {
@@ -200,17 +199,20 @@ export function step(state: ClusterState, now: number, ...events: ClusterEvent[]
   const gap = now - state.now;
   state.now = Math.max(now, state.now);
   if (gap > state.timing.lease) handlePause(state, gap);
+  let scope = scopeOf(state, events);
   for (const event of events) handleEvent(state, event);
   tickMembership(state);
   listen(state, gap);
   // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
   if (state.urgent && awaitsAdoption(state)) sendHeartbeat(state);
-  settle(state);
+  scope = settle(state, scope);
   if (heartbeatDue(state)) {
+    if (scope !== null) scope = settle(state, null);
     sendHeartbeat(state);
     for (const group of state.groups.values()) updateLease(state, group);
-    settle(state);
+    settle(state, null);
   }
+  planReview(state, scope);
   forgetSendingTimes(state);
   const { effects } = state;
   state.effects = [];
@@ -311,18 +313,27 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
   }
 }
 
-/** Lets everything follow from what is known now, the own voter's answers included. */
-function settle(state: ClusterState): void {
+/**
+ * Draws all conclusions from what is known now, including the local voter's answers. Returns the scope
+ * that this needed in the end.
+ */
+function settle(state: ClusterState, scope: Scope): Scope {
   for (let round = 0; round < MAX_ROUNDS; round++) {
     for (let next = state.inbox.shift(); next; next = state.inbox.shift()) {
+      if ("register" in next) scope = including(state, scope, next.register);
       handleMessage(state, state.self.node, next);
     }
-    for (const register of state.registers.values()) tickRegister(state, register);
+    if (scope !== null && !isNodeUnchanged(state)) scope = null;
+    if (scope === null) tickRegister(state, state.registers.get("cluster")!);
+    for (const { register } of scope ?? state.groups.values()) {
+      tickRegister(state, state.registers.get(register)!);
+    }
     for (let next = state.outcomes.shift(); next; next = state.outcomes.shift()) {
+      scope = including(state, scope, next.register);
       handleOutcome(state, next);
     }
-    drive(state);
-    if (state.inbox.length === 0 && state.outcomes.length === 0) return;
+    drive(state, scope);
+    if (state.inbox.length === 0 && state.outcomes.length === 0) return scope;
   }
   throw new Error(`the core did not come to rest within ${MAX_ROUNDS} rounds of one step`);
 }
@@ -335,9 +346,8 @@ function handleOutcome(state: ClusterState, outcome: Outcome): void {
     if (outcome.failure === "votersVersion") state.voters.alternate = !state.voters.alternate;
     return;
   }
-  for (const group of state.groups.values()) {
-    if (group.register === outcome.register) groupOutcome(state, group, outcome);
-  }
+  const group = groupOfRegister(state, outcome.register);
+  if (group !== undefined) groupOutcome(state, group, outcome);
 }
 
 /** Whoever admitted a voter brings it what the groups' registers hold: it grants nothing before. */
@@ -361,32 +371,4 @@ function spreadFirstReads(state: ClusterState): void {
     const pause = state.timing.keepalive / 4;
     each.notBefore = state.now + rank * pause + nextBetween(state.random, 0, pause / 2);
   }
-}
-
-function drive(state: ClusterState): void {
-  drivePair(state);
-  driveVoters(state);
-  followPush(state);
-  driveMissedPush(state);
-  followMaintenance(state);
-  askNowAndThen(state);
-  drivePower(state);
-  const have = hasQuorum(state);
-  if (have !== (state.quorumSince !== null)) state.urgent = true;
-  state.quorumSince = have ? state.quorumSince ?? state.now : null;
-  if (state.phase === "starting" && have) {
-    state.phase = "running";
-    state.urgent = true;
-  }
-  for (const group of state.groups.values()) {
-    driveRead(state, state.registers.get(group.register)!);
-    driveSearch(state, group);
-    driveGroup(state, group);
-  }
-  driveLeaving(state);
-  driveSharedVolumes(state, driveRead);
-  driveFencing(state);
-  driveCommands(state);
-  forgetHold(state);
-  driveShutdown(state);
 }

@@ -260,17 +260,15 @@ export class EffectQueue {
  * The register that an effect concerns. Effects on the whole node concern `cluster`. Messages concern
  * none, and neither does a promise: whether a record is chosen depends only on accepted values.
  */
-function subjectOf({ groups }: ClusterState, effect: ClusterEffect): RegisterName | undefined {
+function subjectOf(state: ClusterState, effect: ClusterEffect): RegisterName | undefined {
   if (effect.type === "send" || effect.type === "commandDone") return undefined;
   if (effect.type === "persist") {
     if (effect.record.kind === "promise") return undefined;
     return "register" in effect.record ? effect.record.register : "cluster";
   }
   if ("group" in effect) return groupRegister(effect.group);
-  const volume = "volume" in effect ? effect.volume : undefined;
-  return groups.values().find(({ volumes }) => volumes.some(({ name }) => name === volume))
-    ?.register ??
-    "cluster";
+  const group = "volume" in effect ? state.groupOfVolume.get(effect.volume) : undefined;
+  return group?.register ?? "cluster";
 }
 
 /**

@@ -1,9 +1,9 @@
 /**
  * Collects the events of many groups, so that the core handles them in one step.
  *
- * Every step reviews every group. When all groups move at once, one step per message would therefore
- * take a time that grows with the square of their number, and the leases would expire meanwhile. To the
- * protocol, an event that waits here is only a message that arrives a little later.
+ * While a node starts, stops or enters standby, every step reviews every group (`scope.ts`). One step
+ * per message would then take a time that grows with the square of their number, and the leases would
+ * expire meanwhile. To the protocol, an event that waits here is only a message that arrives later.
  */
 import type { ClusterEvent } from "./protocol/events.ts";
 import type { ClusterState } from "./state/cluster_state.ts";

@@ -21,7 +21,7 @@ import { statedReservations } from "./register/reservations.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { noteParted } from "./register/reunion.ts";
-import { broadcast, type ClusterState, note } from "./state/cluster_state.ts";
+import { broadcast, type ClusterState, groupOfRegister, note } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
@@ -166,7 +166,7 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
  */
 function readDelay(state: ClusterState, register: Register): number {
   const { keepalive } = state.timing;
-  const group = state.groups.values().find((each) => each.register === register.name);
+  const group = groupOfRegister(state, register.name);
   if (group && (group.phase !== "idle" || group.left !== null)) return 0;
   const { prefer, candidates } = group?.config ?? { prefer: [], candidates: [] };
   const order = [...new Set([...prefer, ...candidates])];

@@ -5,6 +5,7 @@
 import { ownerLostAt } from "./groups/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
+import type { RegisterName } from "./protocol/messages.ts";
 import { refusalEnds } from "./register/windows.ts";
 import { hasListened, silenceEnds } from "./register/listening.ts";
 import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
@@ -16,8 +17,20 @@ const TICK = { perKeepalive: 4, least: 10 } as const;
 
 /** The next time, of the clock of the steps, at which the core wants a tick; Infinity: never. */
 export function wakeAt(state: ClusterState): number {
-  const { timing, lastHeartbeat } = state;
-  let at = lastHeartbeat + heartbeatSpacing(state);
+  const heartbeat = state.lastHeartbeat + heartbeatSpacing(state);
+  return Math.min(heartbeat, state.review?.at ?? nextDeadline(state, state.groups.values()));
+}
+
+/** The time of the next full step, after a step that has reviewed these groups, or all if null. */
+export function nextReview(state: ClusterState, reviewed: ReadonlySet<Group> | null): number {
+  const isIdle = reviewed === null ? isAtRest(state) : reviewed.size === 0;
+  const deadline = nextDeadline(state, reviewed ?? state.groups.values());
+  return Math.min(deadline, state.now + periodOf(state, isIdle));
+}
+
+function nextDeadline(state: ClusterState, groups: Iterable<Group>): number {
+  const { timing } = state;
+  let at = Infinity;
   const due = (time: number) => {
     if (time > state.now && time < at) at = time;
   };
@@ -28,11 +41,16 @@ export function wakeAt(state: ClusterState): number {
     due(peer.lastHeard + timing.deadtime - WARM_UP_AHEAD);
     due(peer.lastHeard + timing.deadtime);
   }
-  for (const { attempt, notBefore } of state.registers.values()) {
+  const registerDue = (name: RegisterName) => {
+    const { attempt, notBefore } = state.registers.get(name)!;
     due(notBefore);
     if (attempt !== null) due(attempt.sentAt + timing.keepalive);
+  };
+  registerDue("cluster");
+  for (const group of groups) {
+    registerDue(group.register);
+    groupDue(state, group, due);
   }
-  for (const group of state.groups.values()) groupDue(state, group, due);
   return at;
 }
 
@@ -41,8 +59,12 @@ export function wakeAt(state: ClusterState): number {
  * and receive heartbeats are enough.
  */
 export function tickPeriod(state: ClusterState): number {
-  const { keepalive } = state.timing;
-  return Math.max(TICK.least, isAtRest(state) ? keepalive : keepalive / TICK.perKeepalive);
+  // The time of a planned review already accounts for work in progress.
+  return periodOf(state, state.review !== null || isAtRest(state));
+}
+
+function periodOf({ timing: { keepalive } }: ClusterState, isIdle: boolean): number {
+  return Math.max(TICK.least, isIdle ? keepalive : keepalive / TICK.perKeepalive);
 }
 
 function isAtRest(state: ClusterState): boolean {

@@ -23,9 +23,7 @@ export function requestMember(
   event: Extract<ClusterEvent, { type: "shrink" | "grow" }>,
 ): void {
   const { type, volume, replicaId, reason, epoch } = event;
-  const group = [...state.groups.values()].find(({ volumes }) =>
-    volumes.some(({ name }) => name === volume)
-  );
+  const group = state.groupOfVolume.get(volume);
   if (!group || !isServing(group) || group.epoch !== epoch) return;
   const version = event.version ?? state.registers.get(group.register)?.known?.record?.version ?? 0;
   push(group, { kind: type, volume, replicaId, reason, version, at: state.now });

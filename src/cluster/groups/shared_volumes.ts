@@ -3,7 +3,7 @@
  * epoch it may write, and tells the Primary whom to admit.
  */
 import { isInstance } from "../../config/ties/instances.ts";
-import { primaryGroupName, usersOf } from "../../config/ties/shared.ts";
+import { attachedVolumes, isPrimaryGroup } from "../../config/ties/shared.ts";
 import {
   type Assignment,
   type AttachmentEvent,
@@ -27,11 +27,12 @@ import { isAlive } from "../state/peer_state.ts";
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
 export function driveSharedVolumes(
   state: ClusterState,
+  groups: readonly Group[],
   read: (state: ClusterState, register: Register) => void,
 ): void {
-  for (const { name: volume, shared } of state.config.volumes) {
-    const primary = shared && state.groups.get(primaryGroupName(volume));
-    if (primary === undefined) continue;
+  for (const primary of groups) {
+    if (!isPrimaryGroup(primary.config.name)) continue;
+    const volume = primary.volumes[0]!.name;
     const users = groupsUsing(state, volume);
     const own = users.find(({ config }) => config.candidates.includes(state.self.node));
     if (own !== undefined) {
@@ -76,7 +77,8 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
 }
 
 function groupsUsing(state: ClusterState, volume: string): Group[] {
-  return usersOf(state.config.groups, volume).map(({ name }) => state.groups.get(name)!);
+  return (state.groupOfVolume.get(volume)?.related ?? []).map((name) => state.groups.get(name)!)
+    .filter(({ config }) => attachedVolumes(config).includes(volume));
 }
 
 function reasonOf(volume: string, fault: AttachmentFault): string {

@@ -22,8 +22,7 @@ function isStaying(group: Group): boolean {
 }
 
 /** Stops the groups whose turn it is. */
-export function driveLeaving(state: ClusterState): void {
-  const groups = [...state.groups.values()];
+export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
   if (groups.every(({ leaving }) => leaving === null)) return;
   // Those that go for the same cause may not have been asked yet, or still start.
   for (const group of groups) {

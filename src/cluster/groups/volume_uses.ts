@@ -8,25 +8,21 @@ import { ownEra } from "../register/era.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 
-/** Each wanted volume of each record that the local voter holds. */
-function acceptedUses(
-  { acceptor }: ClusterState,
-  isWanted = (_volume: string) => true,
-): VolumeUse[] {
+/** The uses of a volume in the records that the local voter holds. */
+function acceptedUses({ acceptor }: ClusterState, volume: string): VolumeUse[] {
   const uses: VolumeUse[] = [];
-  acceptor.accepted.forEach(({ proposal: { value } }, register) => {
-    if (isClusterRecord(value)) return;
-    for (const volume in value.volumes) {
-      if (!isWanted(volume)) continue;
-      uses.push({ volume, group: register.slice("group:".length), epoch: value.epoch });
-    }
-  });
+  for (const register of acceptor.volumeRegisters.get(volume) ?? []) {
+    const value = acceptor.accepted.get(register)?.proposal.value;
+    if (!value || isClusterRecord(value) || !Object.hasOwn(value.volumes, volume)) continue;
+    uses.push({ volume, group: register.slice("group:".length), epoch: value.epoch });
+  }
   return uses;
 }
 
 /** What a heartbeat states: the latest use of each volume that several records name. */
 export function statedVolumeUses(state: ClusterState): Pick<GroupHints, "volumeUses"> {
-  const volumeUses = [...Map.groupBy(acceptedUses(state), ({ volume }) => volume).values()]
+  const volumeUses = [...state.acceptor.volumeRegisters.keys()]
+    .map((volume) => acceptedUses(state, volume))
     .filter((uses) => uses.length > 1)
     .map((uses) => uses.reduce((latest, use) => use.epoch > latest.epoch ? use : latest));
   return volumeUses.length === 0 ? {} : { volumeUses };
@@ -39,6 +35,6 @@ export function usesElsewhere(state: ClusterState, { config, volumes }: Group): 
     (heartbeat?.era ?? 0) === ownEra(state) ? heartbeat?.volumeUses ?? [] : []
   );
   const isOwn = (volume: string) => volumes.some(({ name }) => name === volume);
-  return [...acceptedUses(state, isOwn), ...told]
+  return [...volumes.flatMap(({ name }) => acceptedUses(state, name)), ...told]
     .filter(({ group, volume }) => group !== config.name && isOwn(volume));
 }

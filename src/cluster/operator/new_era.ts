@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { setAccepted } from "../state/acceptor_state.ts";
 import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
 import { isSole } from "../groups/lease.ts";
@@ -110,7 +111,7 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
     const tagged = register === "cluster" ? record : { ...record, era };
     emit(state, { type: "persist", record: tagged });
     acceptor.promised.set(register, ballot);
-    acceptor.accepted.set(register, { ballot, proposal });
+    setAccepted(acceptor, register, { ballot, proposal });
   };
   for (const each of records) {
     accept(each.group.register, { value: each.value });

@@ -22,7 +22,7 @@ import type {
   Takes,
   VoterLogRecord,
 } from "../protocol/messages.ts";
-import type { Acceptor } from "../state/acceptor_state.ts";
+import { type Acceptor, setAccepted } from "../state/acceptor_state.ts";
 import {
   type ClusterState,
   emit,
@@ -48,6 +48,7 @@ export function createAcceptor(
   let voterId: string | null = null;
   const promised: Acceptor["promised"] = new Map();
   const accepted: Acceptor["accepted"] = new Map();
+  const volumeRegisters: Acceptor["volumeRegisters"] = new Map();
   const eras = new Map<RegisterName, number | undefined>();
   for (const record of log) {
     if (record.kind === "identity") {
@@ -67,7 +68,7 @@ export function createAcceptor(
     }
     if (!overtaken) promised.set(register, ballot);
     if (record.kind !== "accept") continue;
-    accepted.set(register, { ballot, proposal: record.proposal });
+    setAccepted({ accepted, volumeRegisters }, register, { ballot, proposal: record.proposal });
     eras.set(register, record.era);
   }
   const cluster = accepted.get("cluster")?.proposal.value;
@@ -86,6 +87,7 @@ export function createAcceptor(
     voterId,
     promised,
     accepted,
+    volumeRegisters,
     restartedUntil,
     hold: hadHold ? { file: "durable", until: restartedUntil } : { file: "absent", until: 0 },
     granted: new Map(),
@@ -206,7 +208,7 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
     emit(state, { type: "persist", record: tagged });
     const wasListed = isListed(state);
     if (!overtaken) acceptor.promised.set(register, ballot);
-    acceptor.accepted.set(register, { ballot, proposal });
+    setAccepted(acceptor, register, { ballot, proposal });
     const isNews = isClusterRecord(value) && value.votersVersion > 1;
     if (isNews && !wasListed && isListed(state)) refuseAsNewcomer(state);
     if (!isClusterRecord(value)) afterAccept(state, register, ballot, value);

@@ -7,6 +7,8 @@ export interface Acceptor {
   readonly voterId: string;
   readonly promised: Map<RegisterName, Ballot>;
   readonly accepted: Map<RegisterName, { readonly ballot: Ballot; readonly proposal: Proposal }>;
+  /** By volume, the registers whose accepted records have ever named it in this run. */
+  readonly volumeRegisters: Map<string, Set<RegisterName>>;
   /** Until then it does not know whom it granted what, and takes nothing from anybody. */
   restartedUntil: number;
   /** Whether the next run would know that a hold was given, and until when one may be open. */
@@ -27,4 +29,17 @@ export interface KeptReservation extends Reservation {
 export interface Granted {
   readonly grant: Grant;
   readonly at: number;
+}
+
+/** Stores an accepted proposal, and indexes the volumes that it names. */
+export function setAccepted(
+  { accepted, volumeRegisters }: Pick<Acceptor, "accepted" | "volumeRegisters">,
+  register: RegisterName,
+  vote: { readonly ballot: Ballot; readonly proposal: Proposal },
+): void {
+  accepted.set(register, vote);
+  const { value } = vote.proposal;
+  for (const volume of "volumes" in value ? Object.keys(value.volumes) : []) {
+    volumeRegisters.set(volume, (volumeRegisters.get(volume) ?? new Set()).add(register));
+  }
 }

@@ -1,5 +1,5 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
-import { tiesOf } from "../../config/ties/ties.ts";
+import { relatedGroups, tiesOf } from "../../config/ties/ties.ts";
 import type { FileMemory } from "../protocol/config_hints.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
 import type {
@@ -103,6 +103,10 @@ export interface ClusterState {
   readonly registers: Map<RegisterName, Register>;
   readonly outcomes: Outcome[];
   readonly groups: Map<string, Group>;
+  /** The group of each volume in the running configuration. */
+  readonly groupOfVolume: Map<string, Group>;
+  /** When the next full step is due, and what the last one saw. Null forbids partial steps (`scope.ts`). */
+  review: { at: number; readonly facts: string } | null;
   readonly replicas: Map<string, ReplicaReport>;
   readonly commands: PendingCommand[];
   /** Since when a quorum is heard without a break; null: none is. */
@@ -219,11 +223,17 @@ export function groupRegister(group: string): RegisterName {
   return `group:${group}`;
 }
 
+/** The group of a register, unless it is the cluster's register or the group is unknown. */
+export function groupOfRegister({ groups }: ClusterState, name: RegisterName): Group | undefined {
+  return name === "cluster" ? undefined : groups.get(name.slice("group:".length));
+}
+
 /** Gives each group what a configuration says of it; one that is new gets its register. */
 export function configureGroups(
-  { groups, registers }: Pick<ClusterState, "groups" | "registers">,
+  state: Pick<ClusterState, "groups" | "registers" | "groupOfVolume">,
   all: Config,
 ): void {
+  const { groups, registers, groupOfVolume } = state;
   for (const config of all.groups) {
     const register = groupRegister(config.name);
     const volumes = volumesOf(config, all.volumes);
@@ -234,6 +244,11 @@ export function configureGroups(
       registers.set(register, createRegister(register));
       groups.set(config.name, createGroup(config, volumes, register, ties));
     }
+  }
+  for (const [name, related] of relatedGroups(all.groups)) groups.get(name)!.related = related;
+  groupOfVolume.clear();
+  for (const group of groups.values()) {
+    for (const { name } of group.volumes) groupOfVolume.set(name, group);
   }
 }
 

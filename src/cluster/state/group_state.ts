@@ -42,6 +42,8 @@ export interface Group {
   config: GroupConfig;
   volumes: readonly VolumeConfig[];
   ties: Ties;
+  /** The groups that are reviewed for an event of this group, including itself. */
+  related: readonly string[];
   readonly register: RegisterName;
   phase: GroupPhase;
   /** Of the present life, or of the last one. No life ever continues an earlier one's. */
@@ -148,6 +150,7 @@ export function createGroup(
     config,
     volumes,
     ties,
+    related: [config.name],
     register,
     phase: "idle",
     epoch: 0,

@@ -3,6 +3,7 @@
  * and `never_with` keys of all groups.
  */
 import type { GroupConfig } from "../types.ts";
+import { attachedVolumes, primaryGroupName } from "./shared.ts";
 
 /** Names of groups. */
 export interface Ties {
@@ -37,6 +38,27 @@ export function tiesOf(groups: readonly GroupConfig[], name: string): Ties {
     ),
     isTied: placed.length > 1 || either("after", name).length > 0,
   };
+}
+
+/**
+ * For each group, the groups that are connected to it by any chain of constraints and shared volumes.
+ * Each list includes the group itself and has the order of the file.
+ */
+export function relatedGroups(groups: readonly GroupConfig[]): Map<string, readonly string[]> {
+  const neighbours = new Map(groups.map(({ name }) => [name, [] as string[]]));
+  for (const group of groups) {
+    const { name, after = [], togetherWith = [], neverWith = [] } = group;
+    const primaries = attachedVolumes(group).map(primaryGroupName);
+    for (const other of [...after, ...togetherWith, ...neverWith, ...primaries]) {
+      neighbours.get(name)!.push(other);
+      neighbours.get(other)?.push(name);
+    }
+  }
+  const names = [...neighbours.keys()];
+  return new Map(names.map((name) => {
+    const found = new Set(reach([name], (of) => neighbours.get(of) ?? []));
+    return [name, names.filter((each) => found.has(each))];
+  }));
 }
 
 type Next = (name: string) => readonly string[];

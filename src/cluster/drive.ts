@@ -1,0 +1,53 @@
+/** The order in which the core applies its rules after an event. */
+import { drivePower } from "./groups/battery_shutdown.ts";
+import { driveGroup } from "./groups/lifecycle.ts";
+import { followMaintenance } from "./groups/maintenance.ts";
+import { driveMissedPush } from "./groups/missed_push.ts";
+import { driveSearch } from "./groups/search.ts";
+import { driveLeaving } from "./groups/stop_order.ts";
+import { driveCommands } from "./operator/commands.ts";
+import { hasQuorum } from "./register/quorum.ts";
+import { driveShutdown } from "./shutdown.ts";
+import type { ClusterState } from "./state/cluster_state.ts";
+import { followPush } from "./voters/config_push.ts";
+import { driveFencing } from "./voters/fencing.ts";
+import { drivePair } from "./voters/joint.ts";
+import { askNowAndThen } from "./voters/seen_votes.ts";
+import { driveRead, driveVoters } from "./voters/voters.ts";
+import { forgetHold } from "./register/windows.ts";
+import { driveSharedVolumes } from "./groups/shared_volumes.ts";
+import type { Scope } from "./scope.ts";
+
+/** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
+export function drive(state: ClusterState, scope: Scope): void {
+  if (scope === null) driveNode(state);
+  const groups = [...scope ?? state.groups.values()];
+  for (const group of groups) {
+    driveRead(state, state.registers.get(group.register)!);
+    driveSearch(state, group);
+    driveGroup(state, group);
+  }
+  driveLeaving(state, groups);
+  driveSharedVolumes(state, groups, driveRead);
+  if (scope === null) driveFencing(state);
+  driveCommands(state);
+  forgetHold(state);
+  driveShutdown(state);
+}
+
+function driveNode(state: ClusterState): void {
+  drivePair(state);
+  driveVoters(state);
+  followPush(state);
+  driveMissedPush(state);
+  followMaintenance(state);
+  askNowAndThen(state);
+  drivePower(state);
+  const have = hasQuorum(state);
+  if (have !== (state.quorumSince !== null)) state.urgent = true;
+  state.quorumSince = have ? state.quorumSince ?? state.now : null;
+  if (state.phase === "starting" && have) {
+    state.phase = "running";
+    state.urgent = true;
+  }
+}
