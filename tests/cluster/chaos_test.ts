@@ -124,7 +124,7 @@ function campaign(
   prepare?: (world: World) => void,
   also?: (world: World, name: string) => void,
 ): void {
-  for (let seed = 1; seed <= sized(Math.ceil(seeds / 3), seeds); seed++) {
+  for (let seed = 1; seed <= sized(Math.ceil(seeds / 5), seeds); seed++) {
     try {
       const world = chaos(seed, shape, rounds, prepare, also);
       heal(world);

@@ -3,6 +3,7 @@ import { lineageOf } from "../../src/cluster/groups/facts.ts";
 import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
+import { sized } from "../size.ts";
 
 function settled(shape: Shape = {}, seed = 1): World {
   const world = new World({ config: makeConfig(shape), seed });
@@ -352,7 +353,7 @@ Deno.test("promotion: an owner that has lost its disk is not taken for one that 
 Deno.test("promotion: those who return are admitted one after the other, each with what there is", () => {
   // Breaks when voters join faster than they are written to, so that the record cannot be read.
   const nodes = ["a", "b", "u", "v", "w"];
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= sized(1, 5); seed++) {
     const world = settled({ nodes, witnesses: nodes.slice(2) }, seed);
     for (const name of nodes) world.crash(name);
     world.start("b");

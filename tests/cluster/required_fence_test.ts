@@ -15,6 +15,7 @@ import {
   submit,
 } from "./operator.ts";
 import type { World } from "./world.ts";
+import { sized } from "../size.ts";
 
 const fenced = (shape: Shape = { volume: false }) =>
   edited(makeConfig(shape), "fenced", ({ name }) => name === "web" ? { requiresFence: true } : {});
@@ -158,7 +159,7 @@ Deno.test("under every set of one-way cuts, only an owner without a lease is fen
 
 Deno.test("any agent may crash at any time of a fenced failover, and the disk is never shared", () => {
   for (const victim of ["b", "w"]) {
-    for (let time = 900; time <= 1500; time += 40) {
+    for (let time = 900; time <= 1500; time += sized(120, 40)) {
       const { world } = shared();
       world.cut("a", ["b", "w"]);
       world.run(time);

@@ -17,6 +17,7 @@ import {
   voters,
 } from "./voter_world.ts";
 import type { World } from "./world.ts";
+import { isSampled } from "../size.ts";
 
 Deno.test("a note that the voter was filled does not count for a log that lacks a register", () => {
   const world = changedOnce();
@@ -157,7 +158,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
     const { steps, nodes } = stepsOf(kind);
     assert.ok(steps >= 5, `only ${steps} steps`);
     for (let step = 0; step <= steps; step++) {
-      for (const victim of nodes) {
+      for (const victim of nodes.filter((_, index) => isSampled(step + index, 3))) {
         const where = `${victim} dies at step ${step} of ${steps}`;
         let wasForced: boolean;
         try {

@@ -8,7 +8,7 @@ import { sized } from "../size.ts";
 
 const MINUTE = 60_000;
 /** From seed 1 on. Always the same ones: `deno task hunt` looks for others. */
-const WORLDS = sized(10, 250);
+const WORLDS = sized(5, 250);
 
 Deno.test(`no promise is broken in the worlds of the first ${WORLDS} seeds`, async () => {
   const duration = 10 * MINUTE;

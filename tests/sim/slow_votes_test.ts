@@ -53,7 +53,7 @@ function troubleWithSlowVotes(seed: number, most: number): string[] {
 }
 
 Deno.test("votes that take up to a third of deadtime cost no lease", () => {
-  for (let seed = 1; seed <= sized(4, 60); seed++) {
+  for (let seed = 1; seed <= sized(2, 60); seed++) {
     assert.deepEqual(troubleWithSlowVotes(seed, 330), [], `seed ${seed}`);
   }
 });

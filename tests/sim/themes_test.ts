@@ -26,7 +26,7 @@ for (const theme of THEMES) {
   Deno.test(`no promise is broken in the first worlds of the theme ${theme}`, () => {
     const reached = new Set<string>();
     const missing = () => REACHES[theme].filter((rule) => !reached.has(rule));
-    for (let seed = 1; seed <= (missing().length > 0 ? WORLDS : sized(4, WORLDS)); seed++) {
+    for (let seed = 1; seed <= (missing().length > 0 ? WORLDS : sized(2, WORLDS)); seed++) {
       const { violation, rules } = simulate(drawThemed(theme, seed));
       const replay = `bascule simulate --theme ${theme} --seed ${seed} --trace`;
       assert.equal(violation, null, `${violation}\nreplay: ${replay}`);

@@ -102,7 +102,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/restart_database_test.ts": 14,
   "tests/e2e/restart_test.ts": 35,
   "tests/e2e/route_test.ts": 20,
-  "tests/e2e/shared_volume_test.ts": 25,
+  "tests/e2e/shared_volume_test.ts": 50,
   "tests/e2e/shutdown_test.ts": 10,
   "tests/e2e/situations_1_test.ts": 130,
   "tests/e2e/situations_2_test.ts": 130,
