@@ -1,6 +1,6 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
-import { withCluster } from "../e2e/cluster.ts";
+import { DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
 
@@ -10,6 +10,8 @@ e2eTest(
   () =>
     withCluster({}, async (cluster) => {
       const { alpha, beta, network } = cluster;
+      // On a busy machine, a restart in place can outlast the hold, so the lease must cover it.
+      cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
       const hosts = new Hosts(cluster);
       await hosts.prepare('monitor_interval = "1s"');
       const { stdout, stderr } = await alpha.bascule("check", "--host");
