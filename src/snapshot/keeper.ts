@@ -17,6 +17,8 @@ const LONGEST_DELAY = 10_000;
 const CHUNK_ALLOWANCE = 100;
 /** A store has failed if it completes nothing for so long, even if no write is waiting. */
 const LONGEST_SILENCE = 30_000;
+/** After this much silence a restart is refused, because the kernel would wait for the store. */
+const HUNG_AFTER = 1000;
 /** A failed store is tried again after this time. */
 const RETRY_AFTER = 30_000;
 /** A mere change of the used space is reported at most this often. */
@@ -202,7 +204,8 @@ export class Keeper implements StoreHost {
   }
 
   get #isHung(): boolean {
-    return this.store.failure !== null && this.store.medium.pending > 0;
+    const { failure, medium } = this.store;
+    return medium.pending > 0 && (failure !== null || this.clock - this.#progress.at >= HUNG_AFTER);
   }
 
   #retry(): void {

@@ -62,7 +62,7 @@ export interface SnapshotsReport extends StoreReport, RollbackProgress {
   readonly lastDrop?: string;
   /** The history to which the data belongs. */
   readonly lineage?: string;
-  /** The store has failed, and the kernel has not yet finished its operations. */
+  /** The store has failed or is silent, and the kernel has not yet finished its operations. */
   readonly hung?: true;
   /** The store of the other replica, while it is connected. */
   readonly peer?: StoreReport;
