@@ -19,7 +19,7 @@ const TROUBLE = 10 * MINUTE;
 /** Worlds of one kind between two looks at the clock. */
 const BATCH = 50;
 /** The production code that runs in the simulator. Other rules are written only by the daemon. */
-const SIMULATED = /^src\/(cluster\/|volume\/|attachment\/|resource\/runner\.ts$)/;
+const SIMULATED = /^src\/(cluster\/|volume\/|snapshot\/|attachment\/|resource\/runner\.ts$)/;
 const ROOT = new URL("..", import.meta.url).pathname;
 const PROGRAM = [Deno.execPath(), "run", "-A", "--quiet", `${ROOT}main.ts`];
 

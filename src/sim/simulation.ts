@@ -12,6 +12,7 @@
  * - `checks/register_watch.ts` and `checks/register_clients.ts`: the agreed records.
  * - `checks/replica_watch.ts`: replicas contain the acknowledged writes.
  * - `checks/durable.ts`: the state that a power loss at any moment would leave.
+ * - `checks/snapshot_watch.ts`: snapshots are exact or gone, and their stores do not stop writes.
  * - `checks/health.ts`: the cluster becomes healthy again.
  * - `world.ts`: each group has one owner, and events are well formed.
  * - `ending.ts`: the remaining nodes recover from a permanent fault.
@@ -64,10 +65,12 @@ import { Violation } from "./ground/violation.ts";
 import type { Disk } from "./hardware/disk.ts";
 import { Network } from "./hardware/network.ts";
 import { createReplica } from "./hardware/replica.ts";
+import { StoreDisk } from "./hardware/store_disk.ts";
 import { Fences } from "./machine/fences.ts";
 import { Machine } from "./machine/machine.ts";
 import { type Trace, World } from "./world.ts";
 import { SharedClient } from "./shared_client.ts";
+import { SnapshotUser } from "./snapshot_user.ts";
 
 /** How a run ended. */
 export interface Outcome {
@@ -173,8 +176,10 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
     for (const volume of config.volumes) {
       if (!volume.replicas.some(({ node }) => node === name)) continue;
       const nth = disks.size + 1;
-      const { volatileCache } = options;
-      disks.set(volume.name, createReplica(volume, name, nth, false, volatileCache, chance.fork()));
+      const { volatileCache, storeSlots } = options;
+      const disk = createReplica(volume, name, nth, false, volatileCache, chance.fork());
+      if (storeSlots > 0) disk.store = new StoreDisk(volume.name, name, storeSlots);
+      disks.set(volume.name, disk);
     }
     world.machines.push(new Machine(world, index, 1 + drift, disks));
   });
@@ -226,6 +231,8 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
     schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
+  const snapshots = options.storeSlots > 0 ? new SnapshotUser(world) : null;
+  snapshots?.start();
   const trouble = options.lasting
     ? QUIET_START * options.deadtime
     : chance.between(0, 10 * options.deadtime);
@@ -246,7 +253,12 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
     world.fences.repaired = true;
     checkUnderLastingFaults(world);
   }
-  return recover(world, injector, volumes);
+  // The repair is followed by resyncs, whose snapshots should be read too.
+  if (snapshots !== null) schedule.after(2 * options.deadtime, () => snapshots.stop());
+  const recovery = recover(world, injector, volumes);
+  snapshots?.finish();
+  if (!options.lasting) endWorld(world);
+  return recovery;
 }
 
 /** Everything is repaired, and the cluster must become well. Returns how long that took. */
@@ -282,7 +294,6 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
     });
   }
   checkIdentical(world);
-  if (!options.lasting) endWorld(world);
   return recovery;
 }
 

@@ -22,6 +22,7 @@ import type { DataPlane } from "./machine/data_plane.ts";
 import type { Fences } from "./machine/fences.ts";
 import type { Machine } from "./machine/machine.ts";
 import { SharingWatch } from "./checks/sharing_watch.ts";
+import { SnapshotWatch } from "./checks/snapshot_watch.ts";
 
 /** What shows where somebody forgot to say what was meant. */
 const MEANINGLESS = /\bundefined\b|\bNaN\b|\[object /;
@@ -61,6 +62,7 @@ export class World {
   );
   readonly replicas: ReplicaWatch;
   readonly sharing: SharingWatch = new SharingWatch(this);
+  readonly snapshots: SnapshotWatch = new SnapshotWatch(this);
   readonly pair: PairWatch = new PairWatch(this);
   fences!: Fences;
   /** What is still promised where two may serve; null: everything is. */

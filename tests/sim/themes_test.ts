@@ -20,6 +20,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   checks: ["check-required", "check-score"],
   instances: ["instance-waits"],
   shared: ["attached", "evicted", "attachment-awaited"],
+  snapshots: ["snapshot-created", "snapshot-deleted", "snapshot-dropped", "store-available"],
 };
 
 for (const theme of THEMES) {

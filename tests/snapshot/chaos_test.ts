@@ -17,24 +17,23 @@ function act(stores: Stores, step: number): void {
   if (layer === null || nodes[index]!.volume === null) return;
   if (random.is(0.03)) stores.create(index, `s${step}`);
   if (layer.snapshots.length === 0) return;
-  const { id, name, size } = random.pick(layer.snapshots);
+  const label = random.pick(layer.snapshots);
+  const { id, name, size } = label;
   if (random.is(0.002 * layer.snapshots.length)) stores.order(index, { what: "delete", name });
-  if (random.is(0.05)) stores.verifyChanges(index, id, layer.snapshots.at(-1)?.id ?? id);
+  if (random.is(0.05)) stores.sites[index]!.verifyChanges(label, layer.snapshots.at(-1) ?? label);
   if (random.is(0.3)) stores.verify(index, id, random.below(size / EXTENT_BYTES) * EXTENT_BLOCKS);
 }
 
 function disturb({ sites, world: { random } }: Stores): void {
   if (!random.is(0.004)) return;
-  const site = random.pick(sites);
-  const { store } = site;
-  site.isExcused = true;
+  const { store } = random.pick(sites);
   random.pick([
     () => store.repair(),
     () => store.repair(),
     () => store.errno = 5,
     () => store.hangs = true,
-    () => site.isConfigured = !site.isConfigured,
-    () => store.bytes[4096 * random.below(store.bytes.length / 4096) + 3]! ^= 1,
+    () => store.isConfigured = !store.isConfigured,
+    () => store.damage(random.below(1000) / 1000),
   ])();
 }
 

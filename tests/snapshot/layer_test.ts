@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { CHUNK_BLOCKS } from "../../src/sim/checks/store_watch.ts";
 import {
   CHUNK_BYTES,
   emptyStore,
@@ -8,7 +9,6 @@ import {
   TABLE_OFFSET,
 } from "../../src/snapshot/format.ts";
 import { RequestKind } from "../../src/volume/types.ts";
-import { CHUNK_BLOCKS } from "./stores.ts";
 import { Story } from "./story.ts";
 
 for (const protocol of ["A", "C"] as const) {
@@ -130,6 +130,20 @@ Deno.test("a replica whose store never opens takes over and serves", () => {
   assert.deepEqual([write.answered, pair.superblock(1).store], [0, undefined]);
 });
 
+Deno.test("a silent store is reported as hung before it fails, so that a restart is refused", () => {
+  const story = new Story();
+  const { store } = story.sites[1];
+  const report = () => story.world.nodes[1].report!.store!;
+  story.snapshot("one");
+  store.hangs = true;
+  story.snapshot("two");
+  story.pair.settle(1100);
+  assert.deepEqual([report().hung, report().failure], [true, undefined]);
+  store.repair();
+  story.pair.settle(100);
+  assert.deepEqual([report().hung, story.names[1]], [undefined, ["one", "two"]]);
+});
+
 Deno.test("a write bypasses a failed store only after the token is gone", () => {
   const story = new Story();
   story.write(1);
@@ -216,10 +230,10 @@ Deno.test("a replica that is being resynchronized takes no part in a snapshot", 
 Deno.test("an agent that runs without the store voids its snapshots", () => {
   const story = new Story();
   story.snapshot("one");
-  story.restartSecondary(() => story.sites[1].isConfigured = false);
+  story.restartSecondary(() => story.sites[1].store.isConfigured = false);
   story.write(0);
   assert.equal(story.snapshot("two"), null);
-  story.restartSecondary(() => story.sites[1].isConfigured = true);
+  story.restartSecondary(() => story.sites[1].store.isConfigured = true);
   assert.deepEqual(story.names, [["one", "two"], []]);
 });
 
@@ -237,7 +251,7 @@ for (const [what, [damage, left]] of Object.entries(DAMAGE)) {
     const old = site.store.bytes.slice();
     story.write(0);
     story.snapshot("two");
-    site.isExcused = true;
+    site.store.isDamaged = true;
     story.restartSecondary(() => damage(site.store.bytes, old));
     story.verify(1, "one", 0);
     story.snapshot("new");
@@ -250,6 +264,7 @@ Deno.test("foreign data and the store of another volume are never overwritten", 
     const story = new Story();
     const { bytes } = story.sites[1].store;
     bytes.set(start);
+    story.sites[1].store.isDamaged = true;
     const before = bytes.slice();
     story.restartSecondary();
     story.snapshot("one");
@@ -274,7 +289,6 @@ Deno.test("names are unique, and 64 snapshots with the longest names fit into th
   const story = new Story();
   const label = { id: "0".repeat(16), at: 2e12, kind: "manual", frozen: false };
   for (let i = 0; i < 64; i++) {
-    story.sites[0].images.set(label.id, new Map());
     story.order(0, { what: "cut", label: { ...label, name: `${i}`.padEnd(64, "x") } });
     story.pair.settle(10);
   }

@@ -17,8 +17,7 @@ function rollBack(story: Story, index: number, name: string, undo = true) {
   return result();
 }
 
-const imageOf = ({ sites, world }: Story, index: number) =>
-  sites[index]!.imageOf(world.nodes[index]!);
+const imageOf = ({ sites }: Story, index: number) => sites[index]!.image;
 const marks = ({ pair }: Story) => [0, 1].map((index) => pair.superblock(index).rollback);
 
 Deno.test("a rollback reaches both replicas and can be undone", () => {

@@ -1,103 +1,47 @@
-/**
- * Adds snapshot stores to a simulated pair of replicas, and checks these invariants:
- *
- * - A read returns exactly what the volume had submitted to its disk before the cut.
- * - A snapshot has the same content on both replicas.
- * - Every block in which two snapshots differ is reported as changed.
- * - A snapshot can be read until it is deleted, unless a fault explains its loss.
- */
-import assert from "node:assert/strict";
-import { CHUNK_BYTES } from "../../src/snapshot/format.ts";
-import { SnapshotLayer } from "../../src/snapshot/layer.ts";
+/** Adds the simulator's snapshot stores, and its checks of them, to a pair of replicas. */
+import { CHUNK_BLOCKS, type Image, StoreWatch } from "../../src/sim/checks/store_watch.ts";
+import { StoreDisk, valuesOf } from "../../src/sim/hardware/store_disk.ts";
+import type { StoreIo } from "../../src/snapshot/types.ts";
 import type { SnapshotOrder } from "../../src/volume/layer_types.ts";
 import type { VolumeInit, VolumeIo } from "../../src/volume/types.ts";
 import { openVolume, type Volume } from "../../src/volume/volume.ts";
-import { BLOCK } from "../volume/fake_disk.ts";
 import type { FakeNode } from "../volume/fake_node.ts";
 import type { World } from "../volume/harness.ts";
-import { FakeStore, valuesOf } from "./fake_store.ts";
-
-/** The blocks in a chunk. */
-export const CHUNK_BLOCKS = CHUNK_BYTES / BLOCK;
-
-type Image = Map<number, number>;
-
-/** The snapshots of one node. */
-export class Site {
-  readonly store: FakeStore;
-  layer: SnapshotLayer | null = null;
-  /** Whether the next agent has the store in its configuration. */
-  isConfigured = true;
-  /** Whether a fault may have cost snapshots without an event that names them. */
-  isExcused = false;
-  /** The expected content, by the id of the snapshot. */
-  readonly images = new Map<string, Image>();
-  /** The names of the snapshots that were reported, and not reported as lost or deleted. */
-  readonly promised = new Set<string>();
-  /** The changes that the volume has submitted and that are not complete, by tag. */
-  readonly submitted = new Map<number, { left: number; blocks: Image }>();
-
-  constructor(slots: number) {
-    this.store = new FakeStore(slots);
-  }
-
-  /** The names of the snapshots. */
-  get names(): string[] {
-    return this.layer?.snapshots.map(({ name }) => name) ?? [];
-  }
-
-  /** What the disk will hold when all submitted changes are complete. */
-  imageOf({ disk }: FakeNode): Image {
-    const changes = [...this.submitted.values()].flatMap(({ blocks }) => [...blocks]);
-    return new Map([...disk.cache, ...changes].filter(([, value]) => value !== 0));
-  }
-}
 
 /** The stores of both nodes. */
 export class Stores {
-  readonly sites: readonly [Site, Site];
+  readonly sites: readonly [StoreWatch, StoreWatch];
   world!: World;
-  /** The number of chunks that were read and found to be correct. */
-  verified = 0;
-  readonly #reported = new Map<string, Image>();
+  /** The boot in which each node's agent last started. */
+  readonly #boots = [0, 0];
   #orders = 1000;
+  #handles = 1e9;
 
   constructor(slots: number) {
-    this.sites = [new Site(slots), new Site(slots)];
+    const common = new Map<string, Image>();
+    const site = (name: string) => new StoreWatch(new StoreDisk("data", name, slots), common);
+    this.sites = [site("alpha"), site("beta")];
+  }
+
+  /** The number of chunks that were read and found to be correct. */
+  get verified(): number {
+    return this.sites[0].verified + this.sites[1].verified;
   }
 
   /** For `WorldOptions.open`. */
   readonly open = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume => {
     const node = this.world.nodes.find(({ name }) => name === init.node)!;
     const site = this.sites[node.index]!;
-    site.submitted.clear();
-    site.layer = null;
-    if (!site.isConfigured || init.cacheLost) site.isExcused = true;
-    if (!site.isConfigured) return openVolume(io, init, metadata);
-    const store = site.store.open(this.world, node, io);
-    const { randomId } = store;
-    // Any of these ids may become the id of an automatic snapshot.
-    store.randomId = () => {
-      const id = randomId();
-      site.images.set(id, site.imageOf(node));
-      return id;
-    };
-    const layer = new SnapshotLayer(this.#checked(site, io), store, init, (inner) => {
-      const volume = openVolume(recorded(site, node, inner), init, metadata);
-      const done = volume.done.bind(volume);
-      volume.done = (tag, errno) => {
-        const change = site.submitted.get(tag);
-        if (change !== undefined && --change.left === 0) site.submitted.delete(tag);
-        done(tag, errno);
-      };
-      return volume;
+    site.store.crash(node.boots !== this.#boots[node.index], this.world.random);
+    this.#boots[node.index] = node.boots;
+    return site.open({
+      io,
+      init,
+      store: site.store.isConfigured ? this.#storeIo(site.store, node, io) : null,
+      open: (io) => openVolume(io, init, metadata),
+      blocks: () => node.disk.cache,
+      buffer: (handle) => node.buffers.get(handle)!,
     });
-    const control = layer.control.bind(layer);
-    layer.control = (peer, message) => {
-      if (message.type === "CUT") site.images.set(message.label.id, site.imageOf(node));
-      control(peer, message);
-    };
-    return site.layer = layer;
   };
 
   /** Gives an order. The returned function returns its result, or undefined while there is none. */
@@ -110,82 +54,35 @@ export class Stores {
 
   /** Orders a snapshot whose id is its name. */
   create(index: number, name: string): () => string | null | undefined {
-    const site = this.sites[index]!;
-    if (!site.images.has(name)) site.images.set(name, site.imageOf(this.world.nodes[index]!));
     const label = { id: name, name, at: 0, kind: "manual", frozen: false };
     return this.order(index, { what: "cut", label });
   }
 
   /** Begins to read the chunk that contains a block, and checks the result when it arrives. */
   verify(index: number, id: string, block: number): void {
-    const site = this.sites[index]!;
-    const chunk = Math.floor(block / CHUNK_BLOCKS);
-    site.layer!.readChunk(id, chunk, (data) => {
-      if (data === null) return;
-      const found = valuesOf(data);
-      const expected = found.map((_, i) => site.images.get(id)!.get(chunk * CHUNK_BLOCKS + i) ?? 0);
-      assert.deepEqual(found, expected, `chunk ${chunk} of ${id} on node ${index} has changed`);
-      this.verified++;
+    this.sites[index]!.verify(id, Math.floor(block / CHUNK_BLOCKS));
+  }
+
+  #storeIo(store: StoreDisk, node: FakeNode, io: VolumeIo): StoreIo {
+    const { world } = this;
+    const { life, index } = node;
+    return store.open({
+      beforeResync: true,
+      later(run) {
+        const dueAt = world.now + store.latency;
+        if (node.life === life) world.pending.push({ what: "store", node: index, dueAt, run });
+      },
+      readBlocks(first, length, done) {
+        const values = () => Array.from({ length }, (_, i) => node.disk.get(first + i));
+        const run = () => done(values(), node.disk.readErrno(first, length));
+        world.pending.push({ what: "disk chunk", node: index, run });
+      },
+      retain: (buffer) => {
+        node.buffers.set(++this.#handles, [...node.buffers.get(buffer)!]);
+        return this.#handles;
+      },
+      fill: (buffer, bytes) => node.buffers.set(buffer, valuesOf(bytes)),
+      send: (message) => io.sendControl(0, message),
     });
   }
-
-  /** Checks the changes that are reported between two snapshots. */
-  verifyChanges(index: number, older: string, newer: string): void {
-    const { layer, images } = this.sites[index]!;
-    const changedBlocks = layer!.changes(older, newer);
-    for (const [block, value] of images.get(newer)!) {
-      if (images.get(older)!.get(block) === value) continue;
-      assert.ok(
-        changedBlocks(Math.floor(block / CHUNK_BLOCKS)) >> block % CHUNK_BLOCKS & 1,
-        `the change of block ${block} is missing`,
-      );
-    }
-  }
-
-  #checked(site: Site, io: VolumeIo): VolumeIo {
-    return {
-      ...io,
-      note: (note) => {
-        if (note.rule === "store-failed") site.isExcused = true;
-        if (note.rule === "snapshot-dropped" || note.rule === "snapshot-deleted") {
-          site.promised.delete(/snapshot (\S+) on/.exec(note.text)![1]!);
-          assert.ok(site.isExcused || !/damaged|without the store/.test(note.text), note.text);
-        }
-        io.note(note);
-      },
-      report: (report) => {
-        const { snapshots, sizeBytes } = report.store!;
-        for (const { id, name } of snapshots.filter(({ name }) => !site.promised.has(name))) {
-          site.promised.add(name);
-          const image = site.images.get(id)!;
-          assert.deepEqual(image, this.#reported.get(id) ?? image, `the replicas of ${id} differ`);
-          this.#reported.set(id, image);
-        }
-        if (sizeBytes > 0 && !site.isExcused) {
-          assert.equal(snapshots.length, site.promised.size, "a snapshot has vanished");
-        }
-        io.report(report);
-      },
-    };
-  }
-}
-
-function recorded({ submitted }: Site, node: FakeNode, io: VolumeIo): VolumeIo {
-  const record = (tag: number, offset: number, length: number, values: readonly number[]) => {
-    const change = submitted.get(tag) ?? { left: 0, blocks: new Map() };
-    submitted.set(tag, change);
-    change.left++;
-    for (let i = 0; i < length / BLOCK; i++) change.blocks.set(offset / BLOCK + i, values[i] ?? 0);
-  };
-  return {
-    ...io,
-    write(tag, offset, length, buffer, at, durable) {
-      record(tag, offset, length, node.buffers.get(buffer)!.slice(at / BLOCK));
-      io.write(tag, offset, length, buffer, at, durable);
-    },
-    zero(tag, offset, length, keepAllocated) {
-      record(tag, offset, length, []);
-      io.zero(tag, offset, length, keepAllocated);
-    },
-  };
 }

@@ -1,9 +1,10 @@
 /** Two running replicas with snapshot stores, for tests of one particular sequence of events. */
 import assert from "node:assert/strict";
+import { CHUNK_BLOCKS } from "../../src/sim/checks/store_watch.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import type { Request, WorldOptions } from "../volume/harness.ts";
 import { Pair } from "../volume/pair.ts";
-import { CHUNK_BLOCKS, Stores } from "./stores.ts";
+import { Stores } from "./stores.ts";
 
 /** Node 0 is Primary at first, and both replicas are in sync. */
 export class Story extends Stores {

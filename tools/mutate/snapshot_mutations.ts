@@ -1,5 +1,6 @@
 /** Mutations of the rules that keep snapshots exact, and that keep a store from harming a volume. */
 
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { Mutation } from "./mutation.ts";
 
 const STORE = "snapshot/store.ts";
@@ -52,16 +53,46 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
     "false",
   ],
   ["rollback-source-deleted", "snapshot/keeper.ts", "name === this.port.rollback()", "false"],
+  ["ready-before-header", STORE, '"flushed";\n    yield this.#save;', '"flushed";'],
+  ["changes-lost-in-deletion", "snapshot/slot_table.ts", "if (kept >= 0)", "if (false)"],
+  ["changes-lost-in-restart", "snapshot/slot_table.ts", "[slot] = ALL_BLOCKS", "[slot] = 0"],
 ];
 
-/** Each is found by the simulated pair of replicas in the tests of the snapshot layer. */
+/** What has to detect a mutation. */
+type Finder = Pick<Mutation, "seeds" | "theme" | "world" | "test">;
+
+const ON_N2 = { at: 2000, node: "n2", volume: "data", for: null } as const;
+
+/** The Secondary is killed again and again under load, while a fault prolongs a critical moment. */
+function crashes(fault: TimedFault): Finder {
+  const timing = { keepalive: 250, deadtime: 1000, duration: 34_000, think: 100 };
+  const kills = Array.from({ length: 20 }, (_, i): TimedFault => (
+    { at: 4000 + 1500 * i, fault: "kill", node: "n2", down: 50 }
+  ));
+  const options = { ...timing, hotBlocks: 16, storeSlots: 48 };
+  return { seeds: 30, world: { options, faults: [fault, ...kills] } };
+}
+
+const SLOW_STORE = crashes({ ...ON_N2, fault: "store", how: "slow", amount: 0.02 });
+
+/** The mutations that the worlds of the theme detect too rarely, or not at all. */
+const FINDERS: Readonly<Record<string, Finder>> = {
+  "deleted-before-header": SLOW_STORE,
+  "serial-used-twice": crashes({ ...ON_N2, fault: "slowDisk", latency: [1, 60] }),
+  "ready-before-header": SLOW_STORE,
+  // The simulator performs no rollbacks, and checks only the delay of each single write.
+  "slow-store-crawls": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
+  "cut-during-a-restore": { seeds: 1, test: "tests/snapshot/rollback_test.ts" },
+  "rollback-source-deleted": { seeds: 1, test: "tests/snapshot/rollback_test.ts" },
+};
+
+/** The mutations of snapshots. */
 export const SNAPSHOT_MUTATIONS: readonly Mutation[] = TABLE.map((
   [name, file, before, after],
   index,
 ) => ({
   number: 951 + index,
   name,
-  seeds: 1,
-  test: "tests/snapshot",
+  ...FINDERS[name] ?? { seeds: 100, theme: "snapshots" },
   patches: [{ file: `src/${file}`, before, after }],
 }));

@@ -44,8 +44,8 @@ export class History {
   readonly #operations: Operation[] = [];
   /** By value: values are counted from 1 on. */
   readonly #writes: Operation[] = [];
-  /** By block: the write that was acknowledged last. */
-  readonly #newest = new Map<number, Operation>();
+  /** By block: the writes, in the order of their acknowledgements. */
+  readonly #acknowledged = new Map<number, Operation[]>();
   readonly #losses: number[] = [];
   readonly #promotions: { readonly at: number; readonly run: unknown }[] = [];
   readonly #forgives: "nothing" | "power" | "takeover";
@@ -95,7 +95,9 @@ export class History {
   end(operation: Operation, now: number): void {
     operation.ended = now;
     if (operation.what !== "write") return;
-    this.#newest.set(operation.block, operation);
+    const writes = this.#acknowledged.get(operation.block) ?? [];
+    writes.push(operation);
+    this.#acknowledged.set(operation.block, writes);
     this.lastWrite = operation.began;
   }
 
@@ -109,7 +111,7 @@ export class History {
 
   /** Blocks in which writes were acknowledged. */
   get written(): Iterable<number> {
-    return this.#newest.keys();
+    return this.#acknowledged.keys();
   }
 
   /**
@@ -124,10 +126,27 @@ export class History {
 
   /** The acknowledged write that `value` of this block is certainly older than; null: there is none. */
   missed(block: number, value: number): Operation | null {
-    const newest = this.#newest.get(block);
+    const newest = this.#acknowledged.get(block)?.at(-1);
     if (newest === undefined || newest.value === value) return null;
     const found = this.#writes[value];
     return found !== undefined && !(found.ended < newest.began) ? null : newest;
+  }
+
+  /** Throws if a snapshot that was ordered and confirmed at these times cannot hold `value` (S3). */
+  checkSnapshot(
+    block: number,
+    value: number,
+    { began, ended }: Pick<Operation, "began" | "ended">,
+    where: string,
+  ): void {
+    const found = this.#writes[value];
+    if (found?.block === block && found.began > ended) {
+      throw new Violation("S3", `${where} contains a later write: ${describe(found)}`);
+    }
+    const last = this.#acknowledged.get(block)?.findLast((write) => write.ended < began);
+    if (last === undefined || (found?.ended ?? -1) >= last.began) return;
+    if (this.#isStray(last) || this.#segment(last.began) !== this.#segment(began)) return;
+    throw new Violation("S3", `${where} is missing an earlier write: ${describe(last)}`);
   }
 
   /** That a write is missing somewhere. */

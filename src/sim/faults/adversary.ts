@@ -28,6 +28,10 @@ const MOMENTS = new Set([
   "admit-voter",
   "grown",
   "restart-in-place",
+  "snapshot-created",
+  "snapshot-deleted",
+  "snapshot-dropped",
+  "store-failed",
 ]);
 /** What may happen then. */
 const AMBUSHES: readonly FaultName[] = [

@@ -161,6 +161,11 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   diskHang: ofReplica(({ node, volume, during }) => [
     { fault: "diskHang", node, volume, for: during(0.5, 12) },
   ]),
+  store: ofReplica(({ node, volume, chance, during }) => {
+    const how = chance.pick(["slow", "slow", "hung", "broken", "damaged", "absent"] as const);
+    // Small amounts are tolerable delays, and places in the header, the table and the first slots.
+    return [{ fault: "store", node, volume, how, amount: chance.next() ** 3, for: during(0.1, 3) }];
+  }),
   diskLoss: ofReplica(({ node, volume, chance, during }) => [
     { fault: "diskLoss", node, volume, seed: chance.below(2 ** 32), down: during(0, 3) },
   ]),

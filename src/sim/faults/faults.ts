@@ -104,6 +104,16 @@ export type Fault =
     readonly volume: string;
     readonly for: Duration;
   }
+  /** A snapshot store has a fault. `absent`: the agent is restarted without it, and later with it. */
+  | {
+    readonly fault: "store";
+    readonly node: string;
+    readonly volume: string;
+    readonly how: "slow" | "hung" | "broken" | "damaged" | "absent";
+    /** Below 1. `slow`: the deadtimes that an operation takes. `damaged`: the place of the damage. */
+    readonly amount: number;
+    readonly for: Duration;
+  }
   /** An operator asks the agent of `node`, or the first that runs. */
   | { readonly fault: "command"; readonly node?: string; readonly command: OperatorCommand }
   /** The file of a node is replaced by the n-th variant of the configuration; nobody pushes it yet. */
@@ -255,6 +265,7 @@ export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "readings",
   "groupFails",
   "selfFence",
+  "store",
 ]);
 
 /** A fault and when it happens. */

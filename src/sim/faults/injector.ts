@@ -19,6 +19,7 @@ import { protocolInForce, startAll, startAllWhenStopped } from "./late_starts.ts
 import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
+import { harmStore } from "./store_faults.ts";
 
 /** So many times deadtime after the end of trouble the last thing is repaired. */
 export const REPAIR_TIME = 12;
@@ -95,10 +96,8 @@ export class Injector {
       if (isNamed && machine.variant !== this.#settled) machine.replaceFile(this.#settled);
       let failed = isOld;
       for (const [volume, disk] of machine.disks) {
-        disk.latency = [0.05, 0.5];
         failed ||= disk.failing !== 0 || isDiskless(machine, volume);
-        disk.failing = 0;
-        disk.hangs = false;
+        disk.repair();
       }
       if (failed && machine.agent !== null) machine.kill(false);
       if (machine.agent === null) machine.startAfter(options.deadtime / 10);
@@ -182,6 +181,8 @@ export class Injector {
       case "diskError":
       case "diskHang":
         return this.#ailDisk(machine, fault);
+      case "store":
+        return harmStore(machine, fault, this.#undo);
       case "slowVotes":
         machine.voteDisk.latency = fault.latency;
         return this.#undo(fault.for, () => machine.voteDisk.latency = null);

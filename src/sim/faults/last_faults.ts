@@ -125,6 +125,11 @@ const failChecks: Step = ({ chance, node }) => {
   return { fault: "readings", node, failing: [...failing], for: null };
 };
 
+const failStore: Step = ({ chance, node }) => {
+  const how = chance.pick(["slow", "hung", "broken"] as const);
+  return { fault: "store", node, volume: "data", how, amount: chance.next(), for: null };
+};
+
 /** By theme: the failures that end half of its worlds. */
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
@@ -135,6 +140,7 @@ const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
     cutSomeWays,
     killStandby,
   ],
+  snapshots: [failStore],
   ties: [cutSomeWays],
   volumes: [stopOwner],
 };
@@ -149,6 +155,7 @@ export function drawLastFaults(world: World, later: Later): void {
     if (fault !== null) later(delay + chance.between(1e-6, 1e-3), fault);
   };
   take(world.options.checks && chance.is(0.5) ? failChecks : chance.pick(WEAKENINGS));
+  if (world.options.storeSlots > 0 && chance.is(0.3)) take(failStore);
   const { begin, moments } = chance.pick(OPERATIONS);
   const moment = moments.length > 0 && chance.is(0.8) ? chance.pick(moments) : null;
   const failure = chance.pick((chance.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);

@@ -48,6 +48,7 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
     before.volatileCache,
     new Chance(seed),
   );
+  disk.store = before.store;
   machine.disks.set(volume, disk);
   machine.startAfter(down);
 }

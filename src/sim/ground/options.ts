@@ -17,6 +17,7 @@ const THEMED_FAULTS = [
   "reinstallWitness",
   "forcePromotion",
   "check",
+  "store",
 ] as const;
 
 /** Everything that may go wrong. */
@@ -181,6 +182,8 @@ export interface Options {
   readonly checks: boolean;
   /** Whether the volumes of the layout are shared. */
   readonly shared: boolean;
+  /** The chunks that fit into each snapshot store. 0: replicas have no stores. */
+  readonly storeSlots: number;
   readonly bootAlone: boolean;
   readonly afterSplitBrain: SplitBrainPolicy;
 }
@@ -239,6 +242,7 @@ export const PLAIN: Options = {
   ping: 0,
   checks: false,
   shared: false,
+  storeSlots: 0,
   bootAlone: false,
   afterSplitBrain: "disconnect",
 };

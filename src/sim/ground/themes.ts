@@ -18,6 +18,7 @@ export const THEMES = [
   "checks",
   "instances",
   "shared",
+  "snapshots",
 ] as const;
 
 /** The subject of a world. */
@@ -133,6 +134,17 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
     always: ["move"],
     sometimes: [...OUTAGES, ...STALLS, "power", "restart", "standby", "stopGroup", "maintenance"],
   }),
+  // The volume has six chunks and a part of a seventh.
+  snapshots: (chance) => ({
+    layout: WEB,
+    blocks: 100,
+    hotBlocks: 24,
+    depth: chance.pick([2, 6]),
+    writes: 0.8,
+    storeSlots: chance.pick([4, 12, 48, 48]),
+    codecs: chance.is(0.1),
+    ...(chance.is(0.2) ? splitBrains(chance) : storageFaults(chance)),
+  }),
   // The activity log has 12 slots, and the volume 20 extents.
   log: (chance) => ({
     layout: WEB,
@@ -151,6 +163,31 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
     sometimes: [...OUTAGES, "move", "replicationCut", "sessionReset", "maintenance", "standby"],
   }),
 };
+
+/** The replicas diverge, and one of them is discarded in the end. */
+function splitBrains(chance: Chance): Sketch {
+  const sometimes: FaultName[] = [...OUTAGES, "store"];
+  if (chance.is(0.5)) return { always: ["forcePromotion"], sometimes };
+  return { mode: "survivor", witnesses: 0, always: ["isolate"], sometimes };
+}
+
+/** Crashes, and the faults of stores, disks and replication. */
+function storageFaults(chance: Chance): Sketch {
+  const shared = chance.is(0.15);
+  // A Primary whose clock stood still may take a snapshot of the past, as it may answer a read.
+  const stalls = STALLS.filter((name) => name !== "freeze");
+  const disks: FaultName[] = shared ? [] : ["diskFull", "diskUnreadable", "diskLoss", "grow"];
+  return {
+    shared,
+    protocol: shared ? "C" : chance.pick(["A", "B", "C", "C", "C"] as const),
+    power: chance.pick(["none", "many", "many"] as const),
+    guards: chance.is(0.3),
+    metaDisk: chance.pick(["internal", PLAIN.metaDisk]),
+    faultInterval: chance.pick([2000, 5000]),
+    always: chance.is(0.7) ? ["fuse", "store"] : ["fuse"],
+    sometimes: [...OUTAGES, ...stalls, ...disks, "power", "blackout", "move", "restart"],
+  };
+}
 
 function survivors(chance: Chance): Partial<Options> {
   return {

@@ -8,6 +8,7 @@
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 import { Chance } from "../ground/chance.ts";
 import type { MetadataPlace } from "./metadata_place.ts";
+import type { StoreDisk } from "./store_disk.ts";
 
 /** Unit of power-safe writing, bytes. */
 const SECTOR = 512;
@@ -37,6 +38,8 @@ export class Disk {
   /** As it is found after a loss of power. */
   stable: Int32Array;
   readonly place: MetadataPlace;
+  /** The snapshot store of the replica, which is another disk of the same machine. */
+  store: StoreDisk | null = null;
   /** By block: number of the write that made its content, in the cache and on the medium. */
   #written: Uint32Array;
   #kept: Uint32Array;
@@ -120,6 +123,14 @@ export class Disk {
     const held = this.#held ?? [];
     this.#held = hangs ? held : null;
     if (!hangs) { for (const answer of held) answer(); }
+  }
+
+  /** Ends all faults of this disk and of its store. */
+  repair(): void {
+    this.latency = [0.05, 0.5];
+    this.failing = 0;
+    this.hangs = false;
+    this.store?.repair();
   }
 
   /** An operation is to end: now, or when it answers again. */
@@ -235,6 +246,7 @@ export class Disk {
     const entries = [...this.#underWay];
     this.#underWay.clear();
     for (const entry of entries) entry.crash(power);
+    this.store?.crash(power, this.#chance);
     if (!power) return;
     for (let block = 0; block < this.cache.length; block++) {
       const value = this.cache[block]!;

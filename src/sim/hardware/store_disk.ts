@@ -1,107 +1,128 @@
-/** A snapshot store in memory, whose operations finish, fail or tear as the world decides. */
-import { CHUNK_BYTES, emptyStore } from "../../src/snapshot/format.ts";
-import { type Done, MEMORY_BYTES, type StoreIo } from "../../src/snapshot/types.ts";
-import type { VolumeIo } from "../../src/volume/types.ts";
-import { BLOCK } from "../volume/fake_disk.ts";
-import type { FakeNode } from "../volume/fake_node.ts";
-import type { World } from "../volume/harness.ts";
+/**
+ * The disk of a simulated snapshot store. It holds real bytes, so the production format is used. A
+ * write that a crash interrupts is torn between sectors, and stays in a volatile cache.
+ */
+import { CHUNK_BYTES, emptyStore } from "../../snapshot/format.ts";
+import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
+import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
+import type { Chance } from "../ground/chance.ts";
 
 const SECTOR = 512;
-/** Worlds run one at a time, so they can share the memory of their two nodes. */
-const MEMORY = [new Uint8Array(MEMORY_BYTES), new Uint8Array(MEMORY_BYTES)];
 
 /** The value of each block in a chunk. A block holds its value in its first four bytes. */
 export function valuesOf(data: Uint8Array): number[] {
   const view = new DataView(data.buffer, data.byteOffset);
-  return Array.from({ length: data.length / BLOCK }, (_, i) => view.getUint32(i * BLOCK));
+  const length = data.length / BLOCK_BYTES;
+  return Array.from({ length }, (_, i) => view.getInt32(i * BLOCK_BYTES));
 }
 
-/** The store of one node. It outlives the node's agent. */
-export class FakeStore {
+/** The agent that has opened a store. No callback is called after that agent has ended. */
+export interface StoreUser extends Pick<StoreIo, "beforeResync" | "retain" | "fill" | "send"> {
+  /** Completes an operation of the store after the store's latency. */
+  later(complete: () => void): void;
+  /** Reads from the disk of the replica. */
+  readBlocks(first: number, count: number, done: (values: number[], errno: number) => void): void;
+}
+
+/** The store of one replica. It outlives the node's agent. */
+export class StoreDisk {
   readonly bytes: Uint8Array;
+  /** The result of every operation. */
   errno = 0;
   hangs = false;
-  /** The milliseconds that each operation takes. */
+  /** The additional milliseconds that each operation takes. */
   latency = 0;
-  /** The former content of what a killed process wrote, until the store is flushed. */
-  #unflushed: [offset: number, before: Uint8Array][] = [];
+  /** Whether the next agent has the store in its configuration. */
+  isConfigured = true;
+  /** Whether anything but an agent has ever changed `bytes`. */
+  isDamaged = false;
+  readonly #name: string;
+  readonly #memory = new Uint8Array(MEMORY_BYTES);
+  readonly #writing = new Set<{ readonly offset: number; readonly data: Uint8Array }>();
+  /** The durable content of the sectors that differ in the cache, by offset. */
+  readonly #unflushed = new Map<number, Uint8Array>();
   #stalled: (() => void)[] = [];
-  #boots = 0;
-  #counter = 0;
+  #ids = 0;
 
-  constructor(slots: number) {
+  /** `name` must be unique among the stores of the volume. */
+  constructor(volume: string, name: string, slots: number) {
+    this.#name = name;
     this.bytes = new Uint8Array((slots + 2) * CHUNK_BYTES);
-    this.bytes.set(emptyStore("data"));
+    this.bytes.set(emptyStore(volume));
   }
 
-  /** Ends all faults. */
+  /** Ends errors, hangs and slowness. */
   repair(): void {
-    this.errno = 0;
+    this.errno = this.latency = 0;
     this.hangs = false;
     for (const resume of this.#stalled.splice(0)) resume();
   }
 
-  /** Returns the interface for an agent that is starting. */
-  open(world: World, node: FakeNode, io: VolumeIo): StoreIo {
-    if (node.boots !== this.#boots) {
-      for (const [at, before] of this.#unflushed.splice(0).reverse()) this.bytes.set(before, at);
+  /** Changes one bit, in the block at this fraction of the store's size. */
+  damage(fraction: number): void {
+    this.isDamaged = true;
+    this.bytes[BLOCK_BYTES * Math.floor(fraction * this.bytes.length / BLOCK_BYTES) + 3]! ^= 1;
+  }
+
+  /** The agent has ended, or the power was lost. */
+  crash(power: boolean, chance: Pick<Chance, "is">): void {
+    for (const { offset, data } of this.#writing) {
+      const share = chance.is(0.5) ? 0.5 : chance.is(0.5) ? 1 : 0;
+      for (let at = offset; at < offset + data.length; at += SECTOR) {
+        if (!chance.is(share)) continue;
+        if (!this.#unflushed.has(at)) this.#unflushed.set(at, this.bytes.slice(at, at + SECTOR));
+        this.bytes.set(data.subarray(at - offset, at - offset + SECTOR), at);
+      }
     }
-    this.#boots = node.boots;
-    const { life, index } = node;
-    const memory = MEMORY[index]!;
-    const submit = (done: Done, action: () => void, crash = (_power: boolean) => {}) => {
-      const dueAt = world.now + this.latency;
-      const run = () => {
-        if (this.hangs) return void this.#stalled.push(() => submit(done, action, crash));
+    this.#writing.clear();
+    this.#stalled = [];
+    if (!power) return;
+    for (const [at, durable] of this.#unflushed) if (chance.is(0.5)) this.bytes.set(durable, at);
+    this.#unflushed.clear();
+  }
+
+  /** Returns the interface for an agent that is starting. */
+  open({ later, readBlocks, ...user }: StoreUser): StoreIo {
+    const memory = this.#memory;
+    const submit = (done: Done, action: () => void): void =>
+      later(() => {
+        if (this.hangs) return void this.#stalled.push(() => submit(done, action));
         if (this.errno === 0) action();
         done(this.errno);
-      };
-      if (node.life === life) world.pending.push({ what: "store", node: index, dueAt, run, crash });
-    };
+      });
     return {
+      ...user,
       bytes: this.bytes.length,
-      beforeResync: true,
       unusable: null,
       memory,
-      readData(offset, length, at, done) {
-        const run = () => {
+      readData: (offset, length, at, done) =>
+        readBlocks(offset / BLOCK_BYTES, length / BLOCK_BYTES, (values, errno) => {
           const view = new DataView(memory.buffer, at);
-          for (let i = 0; i < length; i += BLOCK) {
-            view.setUint32(i, node.disk.get((offset + i) / BLOCK));
-          }
-          done(node.disk.readErrno(offset / BLOCK, length / BLOCK));
-        };
-        world.pending.push({ what: "disk chunk", node: index, run });
-      },
+          values.forEach((value, i) => view.setInt32(i * BLOCK_BYTES, value));
+          done(errno);
+        }),
       read: (offset, length, at, done) =>
         submit(done, () => memory.set(this.bytes.subarray(offset, offset + length), at)),
       write: (offset, length, at, done) => {
-        const data = memory.subarray(at, at + length);
-        submit(done, () => this.#write(offset, data), (power) => {
-          if (!power) this.#unflushed.push([offset, this.bytes.slice(offset, offset + length)]);
-          for (let i = 0; i < length; i += SECTOR) {
-            if (world.random.is(0.5)) this.bytes.set(data.subarray(i, i + SECTOR), offset + i);
-          }
-        });
+        // The data is not copied, so that a premature reuse of the memory has an effect.
+        const write = { offset, data: memory.subarray(at, at + length) };
+        this.#writing.add(write);
+        submit((errno) => {
+          this.#writing.delete(write);
+          done(errno);
+        }, () => this.#write(offset, write.data));
       },
-      flush: (done) => submit(done, () => this.#unflushed = []),
+      flush: (done) => submit(done, () => this.#unflushed.clear()),
       whenOpened: (done) => submit(done, () => {}),
       reject: () => {},
-      retain: (buffer) => {
-        const handle = 1e9 + ++this.#counter;
-        node.buffers.set(handle, [...node.buffers.get(buffer)!]);
-        return handle;
-      },
-      fill: (buffer, bytes) => node.buffers.set(buffer, valuesOf(bytes)),
-      send: (message) => io.sendControl(0, message),
-      randomId: () => `${node.name}-${++this.#counter}`,
+      randomId: () => `${this.#name}-${++this.#ids}`,
     };
   }
 
   #write(offset: number, data: Uint8Array): void {
     this.bytes.set(data, offset);
-    this.#unflushed = this.#unflushed.filter(([at, { length }]) =>
-      at + length <= offset || at >= offset + data.length
-    );
+    for (const at of this.#unflushed.keys()) {
+      if (at >= offset && at < offset + data.length) this.#unflushed.delete(at);
+    }
   }
 }

@@ -12,7 +12,7 @@ import {
   type VolumeOrder,
   type VolumeReport,
 } from "../../volume/types.ts";
-import { openVolume, type Volume } from "../../volume/volume.ts";
+import type { Volume } from "../../volume/volume.ts";
 import type { BlockSums } from "../../wire/block_frames.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
@@ -24,6 +24,7 @@ import type { ClientRequest } from "./client_request.ts";
 import type { Listener, MainThread, PlaneHost } from "./plane_host.ts";
 import { Buffers } from "./buffers.ts";
 import { AdmissionPlane } from "./admission_plane.ts";
+import { openWithStore } from "./store_plane.ts";
 
 const BLOCK = 4096;
 /** What a read that failed leaves in its buffer: no write ever had this value. */
@@ -68,7 +69,7 @@ export class DataPlane implements VolumeIo, Listener {
   open(): void {
     const { machine, machine: { world } } = this;
     const { config } = this.#shell;
-    this.#volume = openVolume(this, {
+    this.#volume = openWithStore(this, this.#buffers, {
       name: config.name,
       node: machine.name,
       size: this.#disk.place.wanted,
@@ -90,7 +91,7 @@ export class DataPlane implements VolumeIo, Listener {
       freshStorage: `${machine.name}-${world.chance.below(2 ** 32)}`,
       sessionSeed: world.chance.below(2 ** 31),
       now: machine.now,
-    }, this.#disk.place.open());
+    });
     this.#tickLater();
   }
 
@@ -183,15 +184,16 @@ export class DataPlane implements VolumeIo, Listener {
     world.schedule.after(wait, () => {
       if (this.#over || machine.agent !== this.#shell.agent) return;
       if (world.now >= machine.worker.heldUntil) {
-        this.turn(() => this.#volume.silent(this.#listen()));
+        const silence = () => this.#silence.look(machine.now, this.awaitsDisk, this.#ended);
+        this.turn(() => this.#volume.silent(silence()));
       }
       this.#tickLater();
     });
   }
 
-  /** For how long the disk has owed answers and given none. */
-  #listen(): number {
-    return this.#silence.look(this.machine.now, this.#ended < this.#begun, this.#ended);
+  /** Whether the volume has an operation in progress on its disk. */
+  get awaitsDisk(): boolean {
+    return this.#ended < this.#begun;
   }
 
   // The disk.
@@ -218,7 +220,7 @@ export class DataPlane implements VolumeIo, Listener {
   ): void {
     this.machine.effect();
     const values = this.#buffers.held(buffer).slice(at / BLOCK, (at + length) / BLOCK);
-    this.machine.world.replicas.writes(this, offset / BLOCK, values);
+    if (!this.#disk.store) this.machine.world.replicas.writes(this, offset / BLOCK, values);
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, values, durable), "write");
   }
 
@@ -229,7 +231,7 @@ export class DataPlane implements VolumeIo, Listener {
   zero(tag: number, offset: number, length: number): void {
     this.machine.effect();
     const zeroes = new Int32Array(length / BLOCK);
-    this.machine.world.replicas.writes(this, offset / BLOCK, zeroes);
+    if (!this.#disk.store) this.machine.world.replicas.writes(this, offset / BLOCK, zeroes);
     this.#operate(tag, this.#disk.beginWrite(offset / BLOCK, zeroes, false), "write");
   }
 

@@ -1,6 +1,8 @@
 /** The interface that a simulated data plane needs: its machine, its peer and its observers. */
 import type { VolumeConfig } from "../../config/types.ts";
-import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import type { StoreIo } from "../../snapshot/types.ts";
+import type { VolumeAsk, VolumeInit, VolumeIo, VolumeReport } from "../../volume/types.ts";
+import type { Volume } from "../../volume/volume.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { Endpoint } from "../hardware/network.ts";
 import type { End, EndHolder, StreamWorld } from "../hardware/stream.ts";
@@ -20,12 +22,43 @@ export interface ReplicaObserver {
   promoting(replica: OpenReplica): void;
   /** It became Primary. */
   promoted(replica: OpenReplica, epoch: number): void;
-  /** These values are about to be written to its disk, from block `first` on. */
+  /**
+   * The volume submits these values to its disk, from block `first` on. A store may hold a write back
+   * until the role has changed, so the {@linkcode SnapshotObserver} calls this if there is a store.
+   */
   writes(replica: OpenReplica, first: number, values: Int32Array): void;
   /** An operation of its disk failed; `flushes`: one that was to make the cache stable. */
   diskFailed(replica: OpenReplica, flushes: boolean): void;
   /** The state of the replica on this node changed. */
   reported(node: string, report: VolumeReport): void;
+}
+
+/** An open replica that has a snapshot store. */
+export interface StoringReplica extends OpenReplica {
+  /** Whether the volume has an operation in progress on its disk. */
+  readonly awaitsDisk: boolean;
+  /** Runs an action on the volume's thread. */
+  turn(action: () => void): void;
+}
+
+/** The parts from which one run of an agent assembles a volume with snapshots. */
+export interface Opening {
+  readonly io: VolumeIo;
+  readonly init: VolumeInit;
+  /** Null if this agent runs without the store. */
+  readonly store: StoreIo | null;
+  /** Opens the volume itself. */
+  open(io: VolumeIo): Volume;
+  /** The present content of the disk. Blocks of zeroes may be omitted. */
+  blocks(): Iterable<[block: number, value: number]>;
+  /** The values in a buffer. */
+  buffer(handle: number): ArrayLike<number>;
+}
+
+/** Observes the snapshot layer from both sides, and therefore assembles it. */
+export interface SnapshotObserver {
+  /** Returns the volume inside its layer. */
+  open(replica: StoringReplica, opening: Opening): Volume;
 }
 
 /** The data plane that is dialed. */
@@ -45,6 +78,7 @@ export interface PlaneWorld extends StreamWorld {
     volume: string,
   ): Listener & { readonly attachments: Listener | undefined } | null;
   readonly sharing: SharingObserver;
+  readonly snapshots: SnapshotObserver;
 }
 
 /** The machine of an export, to a client that chooses one and weighs its answers. */

@@ -1,0 +1,148 @@
+/**
+ * Checks the guarantees of snapshots in a cluster. S3 and S7 depend on clients and on time, and are
+ * checked here. The others are left to `store_watch.ts`.
+ */
+import type { Done, StoreIo } from "../../snapshot/types.ts";
+import type { VolumeIo } from "../../volume/types.ts";
+import type { Volume } from "../../volume/volume.ts";
+import { Violation } from "../ground/violation.ts";
+import type { Disk } from "../hardware/disk.ts";
+import type { StoreDisk } from "../hardware/store_disk.ts";
+import type {
+  Opening,
+  ReplicaObserver,
+  SnapshotObserver,
+  StoringReplica,
+} from "../machine/plane_host.ts";
+import { type Change, type Image, StoreWatch } from "./store_watch.ts";
+import type { Judged } from "./survivors.ts";
+import { tap, tapped, tappedWrites } from "./taps.ts";
+
+/** More milliseconds than this between two ticks mean that the thread was paused. */
+const LONGEST_TICK = 200;
+
+type Watched = Judged & { readonly replicas: ReplicaObserver };
+
+/** When the Primary received the order for a snapshot, and when it answered. */
+interface Order {
+  readonly began: number;
+  ended: number;
+}
+
+/** The operations that the snapshot layer itself has in progress. */
+interface Pending {
+  store: number;
+  disk: number;
+}
+
+/** One for a world. */
+export class SnapshotWatch implements SnapshotObserver {
+  readonly #world: Watched;
+  readonly #stores = new Map<StoreDisk, { readonly watch: StoreWatch; readonly disk: Disk }>();
+  /** By volume. */
+  readonly #images = new Map<string, Map<string, Image>>();
+  /** By the id of the snapshot. */
+  readonly #orders = new Map<string, Order>();
+
+  constructor(world: Watched) {
+    this.#world = world;
+  }
+
+  /** The checker of a replica's store, if it has one. */
+  of({ disk: { store } }: StoringReplica): StoreWatch | undefined {
+    return store === null ? undefined : this.#stores.get(store)?.watch;
+  }
+
+  open(replica: StoringReplica, opening: Opening): Volume {
+    const watch = this.#watchFor(replica);
+    const open = (io: VolumeIo) => opening.open(this.#reportingWrites(replica, opening, io));
+    if (opening.store === null) return watch.open({ ...opening, open });
+    const orders = new Map<number, Order>();
+    const io = tapped(opening.io, {
+      ask: (ask) => {
+        const order = ask.type === "operated" && ask.error === null && orders.get(ask.id);
+        if (order) order.ended = this.#world.now;
+      },
+    });
+    const pending = { store: 0, disk: 0 };
+    const volume = watch.open({ ...opening, open, io, store: counted(opening.store, pending) });
+    tap(volume, "order", (order) => {
+      if (order.type !== "snapshot" || order.what !== "cut") return;
+      const times = { began: this.#world.now, ended: Infinity };
+      orders.set(order.id, times);
+      this.#orders.set(order.label.id, times);
+    });
+    tap(volume, "tick", delayCheck(replica, opening, watch, pending));
+    return volume;
+  }
+
+  /** Begins to read and check a chunk of a snapshot. It must be called on the replica's thread. */
+  verify(replica: StoringReplica, id: string, chunk: number): void {
+    const { volume, machine: { name } } = replica;
+    const order = this.#orders.get(id);
+    this.of(replica)!.verify(id, chunk, (block, value) => {
+      // Where two nodes may serve, the writes of clients do not form one history.
+      if (order === undefined || this.#world.survivors !== null) return;
+      const where = `snapshot ${id} of ${volume} on ${name}`;
+      this.#world.history(volume).checkSnapshot(block, value, order, where);
+    });
+  }
+
+  #reportingWrites(replica: StoringReplica, { buffer }: Opening, io: VolumeIo): VolumeIo {
+    return tappedWrites(io, buffer, (_, first, values) => {
+      this.#world.replicas.writes(replica, first, values);
+    });
+  }
+
+  #watchFor({ disk, volume }: StoringReplica): StoreWatch {
+    if (!this.#images.has(volume)) this.#images.set(volume, new Map());
+    const known = this.#stores.get(disk.store!);
+    const watch = known?.watch ?? new StoreWatch(disk.store!, this.#images.get(volume)!);
+    if (known?.disk !== disk) watch.bypass(0);
+    this.#stores.set(disk.store!, { watch, disk });
+    return watch;
+  }
+}
+
+/** Returns the check of S7 for each tick. The store is to blame only while the disk is idle. */
+function delayCheck(
+  replica: StoringReplica,
+  { init }: Opening,
+  { submitted }: StoreWatch,
+  pending: Pending,
+): (now: number) => void {
+  const delays = new WeakMap<Change, number>();
+  let last = init.now;
+  return (now) => {
+    const elapsed = Math.min(now - last, LONGEST_TICK);
+    last = now;
+    if (replica.awaitsDisk || pending.disk > 0) return;
+    for (const change of submitted.values()) {
+      const delay = (delays.get(change) ?? 0) + elapsed;
+      delays.set(change, delay);
+      if (pending.store > 0 && delay <= init.timeout / 2 + LONGEST_TICK) continue;
+      const why = pending.store > 0
+        ? `has waited ${delay.toFixed(0)} ms for the store`
+        : "is held back although the disk and the store are idle";
+      throw new Violation("S7", `a write to ${init.name} on ${init.node} ${why}`);
+    }
+  };
+}
+
+function counted(io: StoreIo, pending: Pending): StoreIo {
+  const count = (where: keyof Pending, done: Done): Done => {
+    pending[where]++;
+    return (errno) => {
+      pending[where]--;
+      done(errno);
+    };
+  };
+  return {
+    ...io,
+    whenOpened: (done) => io.whenOpened(count("store", done)),
+    readData: (offset, length, at, done) => io.readData(offset, length, at, count("disk", done)),
+    read: (offset, length, at, done) => io.read(offset, length, at, count("store", done)),
+    write: (offset, length, at, done) => io.write(offset, length, at, count("store", done)),
+    flush: (done) => io.flush(count("store", done)),
+  };
+}
