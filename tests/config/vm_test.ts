@@ -79,11 +79,6 @@ Deno.test("vm: check --host reports a definition that would lose data or its ide
   }
 });
 
-Deno.test("vm: starts that time out reach the default restart limit", () => {
-  const { restarts, startTimeout, restartWindow } = resourcesOf(parsed())[1]!;
-  assert.ok((restarts + 1) * startTimeout < restartWindow);
-});
-
 Deno.test("vm: a backing disk is refused under any of its names", async () => {
   const directory = await Deno.makeTempDir();
   const vm = { ...resourcesOf(parsed())[1] as VmResource, xml: `${directory}/xml` };

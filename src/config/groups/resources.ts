@@ -257,10 +257,7 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
 
 /** Units and agents have limits of their own, which these leave room for. */
 function serviceTimes(kind: ServiceKind): Times {
-  if (kind === "vm") {
-    // The window holds three starts that time out. Otherwise the group would never fail over.
-    return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000, restartWindow: 600_000 };
-  }
+  if (kind === "vm") return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000 };
   if (kind !== "systemd" && kind !== "ocf") return times(true);
   const most = { startTimeout: 300_000, stopTimeout: 120_000 };
   return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };

@@ -26,6 +26,7 @@ import {
   stateOf,
 } from "./runner_types.ts";
 import { beginCounting, countFailure, countSuccess, markFailed } from "./check_counts.ts";
+import { ageRestarts } from "./restart_window.ts";
 import { Orders } from "./runner_orders.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 
@@ -262,6 +263,7 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
       beginCounting(slot);
+      slot.upSince ??= now;
       this.#do.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
       if (this.#suspended && slot.config.suspends) {
@@ -329,7 +331,7 @@ export class Runner {
       const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
       return this.#do.note("error", "failed-held", resource, text);
     }
-    slot.restarts = slot.restarts.filter((at) => at > now - restartWindow);
+    ageRestarts(slot, now);
     if (slot.restarts.length >= restarts) {
       const limit = restarts === 0
         ? "it is not restarted in place"
@@ -337,7 +339,7 @@ export class Runner {
       this.#do.note("error", "restarts-used-up", resource, `${id}: ${reason}; ${limit}`);
       return this.#halt(`${id}: ${reason}; ${limit}`);
     }
-    slot.restarts.push(now);
+    slot.restarts.push(0);
     const nth = slot.restarts.length;
     this.#retryAt = Math.max(this.#retryAt, now + backoff(nth));
     const text = `${id}: ${reason}; restarting it in place (attempt ${nth} of ${restarts})`;

@@ -121,8 +121,10 @@ export interface Slot {
   failures: number;
   /** Successful health checks that are still needed to reach `rise`. */
   awaited: number;
-  /** Times of the restarts in place that still count. */
+  /** For each recent restart, the milliseconds that the resource ran between it and the last failure. */
   restarts: number[];
+  /** The time of the first successful start after the last failure. */
+  upSince: number | null;
   /** Went down while the group was suspended. */
   pending: string | null;
   /** Withstood the forced stop: not tried again before the next start or stop of the group. */
@@ -140,6 +142,7 @@ export function slotOf(config: RunnerResource): Slot {
     failures: 0,
     awaited: 0,
     restarts: [],
+    upSince: null,
     pending: null,
     givenUp: false,
   };
