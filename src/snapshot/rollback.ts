@@ -14,7 +14,7 @@ import { CHUNK_BYTES } from "./format.ts";
 import type { Keeper } from "./keeper.ts";
 import type { Step, Steps } from "./medium.ts";
 import { RESTORE_MARK } from "./names.ts";
-import { type Snapshot, type Store, SWEEP_SLOTS } from "./store.ts";
+import type { Snapshot, Store } from "./store.ts";
 import type { Outcome } from "./types.ts";
 
 /** The requests of a rollback have numbers from this one on, which no client reaches. */
@@ -240,12 +240,12 @@ export class Rollback {
 function* changedChunks(
   { store: { table }, snapshot: { serial, label } }: Run,
 ): Generator<number[]> {
-  for (let first = 0; first < table.slots; first += SWEEP_SLOTS) {
+  for (let first = 0; first < table.slots;) {
     const chunks: number[] = [];
-    for (let slot = first; slot < Math.min(first + SWEEP_SLOTS, table.slots); slot++) {
+    first = table.scan(first, (slot) => {
       const chunk = table.chunkFor(serial, slot);
       if (chunk >= 0 && chunk * CHUNK_BYTES < label.size) chunks.push(chunk);
-    }
+    });
     yield chunks.sort((one, other) => one - other);
   }
 }

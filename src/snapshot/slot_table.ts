@@ -18,6 +18,8 @@ const SECTOR_SLOTS = PAGE_SLOTS / PAGE_SECTORS;
 const ENTRY_BYTES = 12;
 const NUMBER_AT = 504;
 const SUM_AT = 508;
+/** The entries that are examined without returning to the event loop. */
+const SCAN_STEPS = 32_768;
 
 /** The mask with one bit for each block of a chunk. */
 export const ALL_BLOCKS = 0xffff;
@@ -39,6 +41,8 @@ export class SlotTable {
   readonly #next: Uint32Array;
   /** No slot below this one is free. */
   #firstFree = 0;
+  /** The entries that have been examined since the latest scan began. */
+  #steps = 0;
 
   constructor(slots: number) {
     this.slots = slots;
@@ -55,6 +59,7 @@ export class SlotTable {
   find(chunk: number, serial: number): number {
     let best = -1;
     for (let slot = this.#first(chunk); slot >= 0; slot = this.#next[slot]! - 1) {
+      this.#steps++;
       if (this.#chunks[slot] !== chunk || this.#serials[slot]! < serial) continue;
       if (best < 0 || this.#serials[slot]! < this.#serials[best]!) best = slot;
     }
@@ -112,19 +117,32 @@ export class SlotTable {
   }
 
   /**
-   * Frees the slots in a range that none of the snapshots reads. `serials` must be ascending. The
+   * Visits slots for a few milliseconds, and returns the slot at which to continue. The number of
+   * slots would not limit the time, because each snapshot can lengthen every chain.
+   */
+  scan(from: number, visit: (slot: number) => void): number {
+    let slot = from;
+    for (this.#steps = 0; slot < this.slots && this.#steps < SCAN_STEPS; this.#steps++) {
+      visit(slot++);
+    }
+    return slot;
+  }
+
+  /**
+   * A `scan` that frees the slots that none of the snapshots reads. `serials` must be ascending. The
    * entries may remain on disk, because no later snapshot can read them either.
    */
-  sweep(from: number, to: number, serials: readonly number[]): void {
-    for (let slot = from; slot < Math.min(to, this.slots); slot++) {
+  sweep(from: number, serials: readonly number[]): number {
+    const existing = new Set(serials);
+    return this.scan(from, (slot) => {
       const own = this.#serials[slot]!;
-      if (own === 0) continue;
+      if (own === 0 || existing.has(own)) return;
       const reader = serials.findLast((serial) => serial <= own);
       const kept = reader === undefined ? -1 : this.find(this.#chunks[slot]!, reader);
-      if (kept === slot) continue;
+      if (kept === slot) return;
       if (kept >= 0) this.#written[kept]! |= this.#written[slot]!;
       this.#free(slot);
-    }
+    });
   }
 
   /** Fills `bytes` with the table from this page on. */
@@ -176,7 +194,7 @@ export class SlotTable {
     let before = this.#heads[bucket]! - 1;
     if (before === slot) this.#heads[bucket] = this.#next[slot]!;
     else {
-      while (this.#next[before] !== slot + 1) before = this.#next[before]! - 1;
+      for (; this.#next[before] !== slot + 1; this.#steps++) before = this.#next[before]! - 1;
       this.#next[before] = this.#next[slot]!;
     }
     this.#serials[slot] = 0;

@@ -15,9 +15,6 @@ import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
 
-/** The slots that are examined without returning to the event loop. */
-export const SWEEP_SLOTS = 32_768;
-
 /** A snapshot for which chunks are being preserved. */
 export interface Snapshot {
   readonly serial: number;
@@ -314,9 +311,7 @@ export class Store {
   }
 
   *#sweeping(): Steps {
-    const from = this.#sweepAt;
-    this.#sweepAt += SWEEP_SLOTS;
-    this.table.sweep(from, this.#sweepAt, this.#snapshots.map(({ serial }) => serial));
+    this.#sweepAt = this.table.sweep(this.#sweepAt, this.#snapshots.map(({ serial }) => serial));
     if (this.#sweepAt < this.table.slots) yield this.medium.pause();
     else this.#host.changed();
   }
