@@ -23,6 +23,7 @@ import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
 import { OCFS2 } from "./trials/ocfs2.ts";
 import { POWER } from "./trials/power.ts";
+import { RESCUE } from "./trials/rescue.ts";
 import { SNAPSHOTS } from "./trials/snapshots.ts";
 import { STALE_DATA } from "./trials/stale_data.ts";
 import { STOPS } from "./trials/stops.ts";
@@ -35,6 +36,7 @@ const trialsOn = (debian: Debian) => [
   ...FILE_SYSTEMS,
   ...OCFS2,
   ...SNAPSHOTS,
+  RESCUE,
   ...STALE_DATA,
   ...STOPS,
   POWER,
