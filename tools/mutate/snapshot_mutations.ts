@@ -73,13 +73,13 @@ function crashes(fault: TimedFault): Finder {
   return { seeds: 30, world: { options, faults: [fault, ...kills] } };
 }
 
-const SLOW_STORE = crashes({ ...ON_N2, fault: "store", how: "slow", amount: 0.02 });
-
 /** The mutations that the worlds of the theme detect too rarely, or not at all. */
 const FINDERS: Readonly<Record<string, Finder>> = {
-  "deleted-before-header": SLOW_STORE,
   "serial-used-twice": crashes({ ...ON_N2, fault: "slowDisk", latency: [1, 60] }),
-  "ready-before-header": SLOW_STORE,
+  "ready-before-header": crashes({ ...ON_N2, fault: "store", how: "slow", amount: 0.02 }),
+  // These need both a write and a crash during one write of a header or of a superblock.
+  "deleted-before-header": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
+  "write-before-token-removal": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
   // The simulator performs no rollbacks, and checks only the delay of each single write.
   "slow-store-crawls": { seeds: 1, test: "tests/snapshot/layer_test.ts" },
   "cut-during-a-restore": { seeds: 1, test: "tests/snapshot/rollback_test.ts" },
