@@ -115,7 +115,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   // Until the record is read: hands off what an operator may have begun.
   const maintenance = accepted?.maintenance ?? false;
   // Nodes that start together shall not read all at the same time.
-  const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2));
+  const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2), acceptor);
   return {
     config,
     self: { node, incarnation },
@@ -172,12 +172,20 @@ function firstEffects({ log, voterId }: ClusterInit, maintenance: boolean): Clus
 }
 
 /** @param pause before the first read, milliseconds; what an earlier run left cannot wait for that */
-function createRegisters({ config, now, left = {} }: ClusterInit, pause: number) {
+function createRegisters(
+  { config, now, left = {} }: ClusterInit,
+  pause: number,
+  { accepted }: ClusterState["acceptor"],
+) {
   const registers = new Map<RegisterName, Register>([["cluster", createRegister("cluster")]]);
   const groups = new Map<string, Group>();
   const epochs = new Map(Object.entries(left));
   const tables = { registers, groups, groupOfVolume: new Map<string, Group>() };
   configureGroups(tables, config);
+  // A removed group can return while the peer decides alone, so its record must be shared too.
+  for (const name of config.cluster.quorum === "fencing" ? accepted.keys() : []) {
+    if (!registers.has(name)) registers.set(name, createRegister(name));
+  }
   for (const [name, group] of groups) group.left = epochs.get(name) ?? null;
   registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
   return tables;
@@ -324,10 +332,8 @@ function settle(state: ClusterState, scope: Scope): Scope {
       handleMessage(state, state.self.node, next);
     }
     if (scope !== null && !isNodeUnchanged(state)) scope = null;
-    if (scope === null) tickRegister(state, state.registers.get("cluster")!);
-    for (const { register } of scope ?? state.groups.values()) {
-      tickRegister(state, state.registers.get(register)!);
-    }
+    const registers = scope?.values().map(({ register }) => state.registers.get(register)!);
+    for (const register of registers ?? state.registers.values()) tickRegister(state, register);
     for (let next = state.outcomes.shift(); next; next = state.outcomes.shift()) {
       scope = including(state, scope, next.register);
       handleOutcome(state, next);

@@ -8,7 +8,7 @@ import { driveLeaving } from "./groups/stop_order.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
 import { driveShutdown } from "./shutdown.ts";
-import type { ClusterState } from "./state/cluster_state.ts";
+import { type ClusterState, isRetired } from "./state/cluster_state.ts";
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
@@ -49,5 +49,9 @@ function driveNode(state: ClusterState): void {
   if (state.phase === "starting" && have) {
     state.phase = "running";
     state.urgent = true;
+  }
+  if (state.registers.size === state.groups.size + 1) return;
+  for (const [name, register] of state.registers) {
+    if (isRetired(state, name)) driveRead(state, register);
   }
 }

@@ -21,7 +21,13 @@ import { statedReservations } from "./register/reservations.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { noteParted } from "./register/reunion.ts";
-import { broadcast, type ClusterState, groupOfRegister, note } from "./state/cluster_state.ts";
+import {
+  broadcast,
+  type ClusterState,
+  groupOfRegister,
+  isRetired,
+  note,
+} from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
@@ -97,7 +103,7 @@ function heardFrames(state: ClusterState): Heartbeat["heard"] {
 function knownVersions(state: ClusterState): Heartbeat["known"] {
   const versions: Record<string, { version: number; ballot: Ballot }> = {};
   for (const [name, { known }] of state.registers) {
-    if (known?.record && known.ballot) {
+    if (known?.record && known.ballot && !isRetired(state, name)) {
       versions[name] = { version: known.record.version, ballot: known.ballot };
     }
   }

@@ -228,6 +228,11 @@ export function groupOfRegister({ groups }: ClusterState, name: RegisterName): G
   return name === "cluster" ? undefined : groups.get(name.slice("group:".length));
 }
 
+/** Whether a register belongs to a group that the running configuration does not have. */
+export function isRetired(state: ClusterState, name: RegisterName): boolean {
+  return name !== "cluster" && groupOfRegister(state, name) === undefined;
+}
+
 /** Gives each group what a configuration says of it; one that is new gets its register. */
 export function configureGroups(
   state: Pick<ClusterState, "groups" | "registers" | "groupOfVolume">,
@@ -241,7 +246,7 @@ export function configureGroups(
     const group = groups.get(config.name);
     if (group !== undefined) Object.assign(group, { config, volumes, ties });
     else {
-      registers.set(register, createRegister(register));
+      if (!registers.has(register)) registers.set(register, createRegister(register));
       groups.set(config.name, createGroup(config, volumes, register, ties));
     }
   }

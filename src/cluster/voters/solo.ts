@@ -7,7 +7,13 @@ import { isPast } from "../register/era.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
 import { majorityIn } from "../register/quorum.ts";
-import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  isRetired,
+  knownCluster,
+  knownGroup,
+  note,
+} from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change, Electorate, Register } from "../state/register_state.ts";
@@ -65,13 +71,14 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer):
 }
 
 /**
- * Returns whether the peer's voter holds the newest record of every register. The peer reads only
+ * Returns whether the peer's voter holds the newest record of every register. The peer reports only
  * the registers of the groups in its own file, so this node reads the others with both votes.
  */
 function shareRegisters(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
   const { configHash, known } = peer.heartbeat!;
   const missing = [...state.registers.values()].filter((each) => !isShared(each, peer));
-  for (const register of configHash === state.config.hash ? [] : missing) {
+  for (const register of missing) {
+    if (configHash === state.config.hash && !isRetired(state, register.name)) continue;
     const isUnknown = register.name !== "cluster" && known[register.name] === undefined;
     if (isUnknown && isFree(state, register)) startRead(state, register, electorate(record, null));
   }
