@@ -221,6 +221,16 @@ Deno.test("foreign functions are called in src/os only", () => {
   assertNone(callers, "Deno.dlopen belongs in src/os");
 });
 
+Deno.test("the agent starts no process or Worker that inherits its real-time priority", () => {
+  // Only commands use nbd_module.ts to run modprobe directly.
+  const exempt = /^src\/(cli|demo)\/|\/(scheduling|nbd_module)\.ts$/;
+  const found = FILES.filter((path) =>
+    /^src\/.*\.ts$/.test(path) && !exempt.test(path) &&
+    /new (Deno\.Command|Worker)\b|Deno\.spawn/.test(codeOf(textOf(path)))
+  );
+  assertNone(found, "use spawnOrdinary or startWorker from src/os/process/scheduling.ts");
+});
+
 Deno.test("no exported variable can be reassigned", () => {
   const sources = FILES.filter((path) => path.startsWith("src/") && path.endsWith(".ts"));
   const found = sources.filter((path) => /^export let /m.test(textOf(path)));

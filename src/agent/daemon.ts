@@ -55,7 +55,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const { close, ...state } = openState(options);
   const { note } = state;
   const scheduling = urgentIf(config.cluster.realtime, node.name, note);
-  stayResidentIfDisk(config, node.name, note);
+  stayResident(config, node.name, note);
   let agent: Agent | null = null;
   const stopping = new AbortController();
   const stop = () => {
@@ -194,11 +194,15 @@ function tell({ notify }: ServiceManager, state: string, complains = true): bool
   }
 }
 
-/** Memory that waits to be written to a volume's device is freed only while this agent runs. */
-function stayResidentIfDisk(config: Config, node: string, note: (entry: Note) => void): void {
+/**
+ * A page of the program that the kernel has evicted makes the heartbeats wait for the disk. With a kernel
+ * device this is essential, because memory that waits for that device is freed only while the agent runs.
+ */
+function stayResident(config: Config, node: string, note: (entry: Note) => void): void {
   const isDisk = volumesServedOn(config, node).some(({ device }) => device !== undefined);
+  const refused = isDisk || config.cluster.realtime ? lockProgramText() : null;
   if (!isDisk) return;
-  const [refused, isSpared] = [lockProgramText(), beEndedLast()];
+  const isSpared = beEndedLast();
   if (refused === null && isSpared) return;
   const what = refused === null
     ? "lower its oom_score_adj"

@@ -2,6 +2,7 @@
  * Reads older pages of the event log. A Worker reads and parses them so that heartbeats are not
  * delayed. The Worker exists only while pages are being requested.
  */
+import { startWorker } from "../os/process/scheduling.ts";
 import { readPage } from "./journal_entries.ts";
 
 /** The Worker's name. */
@@ -63,7 +64,7 @@ export class PageReader {
   }
 
   #start(): void {
-    const worker = new Worker(this.#moduleUrl, { type: "module", name: JOURNAL_PAGES });
+    const worker = startWorker(this.#moduleUrl, JOURNAL_PAGES);
     worker.onmessage = ({ data }) => this.#heard(data as FromWorker);
     worker.onerror = (event) => {
       // Whatever is wrong there must not end the agent.

@@ -179,6 +179,16 @@ withDirectory("two agents cannot keep one state", (dir) => {
   read(dir);
 });
 
+withDirectory("a store that is closed during an append stays locked until it ends", async (dir) => {
+  const { store } = VoterStore.open(dir, { rewriteAbove: 1 });
+  await store.append(IDENTITY);
+  const appended = store.append(promise(1));
+  store.close();
+  assert.throws(() => VoterStore.open(dir), /locked by another process/);
+  await assert.rejects(appended, /closed/);
+  assert.deepEqual(read(dir), { records: [IDENTITY, promise(1)], voterId: "5eed" });
+});
+
 withDirectory("after a failed write nothing more is appended", async (dir) => {
   const { store } = VoterStore.open(dir, { rewriteAbove: 1 });
   await store.append(IDENTITY);

@@ -1,37 +1,40 @@
 import assert from "node:assert/strict";
 
-/** Fields 40 and 41 of proc_pid_stat(5): real-time priority and policy. */
+const MODULE = import.meta.resolve("../../src/os/process/scheduling.ts");
+/** Prints "priority policy" of each kind of thread: fields 40 and 41 of proc_pid_stat(5). */
 const PROGRAM = `
-import { prioritizeFileThreads, runInRealTime } from ${
-  JSON.stringify(new URL("../../src/os/process/scheduling.ts", import.meta.url).href)
-};
-function scheduled(pid) {
-  const stat = Deno.readTextFileSync("/proc/" + pid + "/stat");
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return Number(fields[38]);
-}
+import { runInRealTime, spawnOrdinary, startWorker } from ${JSON.stringify(MODULE)};
+const of = (stat) => stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(37, 39).join(" ");
+const read = (path) => of(Deno.readTextFileSync("/proc/" + path + "/stat"));
 const refused = runInRealTime();
+const sleeper = spawnOrdinary("sleep", { args: ["60"] });
+const child = read(sleeper.pid);
+sleeper.kill("SIGKILL");
+await sleeper.status;
+try {
+  spawnOrdinary("/no/such/program", {});
+} catch {}
 // These operations start further threads.
-const readers = await Promise.all(Array.from({ length: 64 }, () => Deno.readTextFile("/proc/thread-self/stat")));
-prioritizeFileThreads();
-const files = readers.map((stat) => scheduled("self/task/" + parseInt(stat)));
-const child = new Deno.Command("sleep", { args: ["60"] }).spawn();
-const found = { refused, files, self: scheduled("self"), child: scheduled(child.pid) };
-child.kill("SIGKILL");
-await child.status;
-console.log(JSON.stringify(found));
+await Promise.all(Array.from({ length: 64 }, () => Deno.readTextFile("/proc/self/smaps")));
+const threads = Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => read("self/task/" + name));
+const code = "const path = '/proc/thread-self/stat';" +
+  "onmessage = async () => postMessage([Deno.readTextFileSync(path), await Deno.readTextFile(path)])";
+const worker = startWorker("data:text/javascript," + code, "test");
+worker.postMessage(null);
+const { data } = await new Promise((resolve) => worker.onmessage = resolve);
+console.log(JSON.stringify({ refused, threads, others: [child, ...data.map(of)] }));
+Deno.exit();
 `;
 
-Deno.test("a process runs in real time where it may, and its children never do", async () => {
-  // Breaks when services compete with everything else of the machine in real time.
+Deno.test("all threads of the runtime have one priority, and children and Workers have none", async () => {
+  // The main thread can spin forever while it waits for a thread with a lower priority.
   const args = ["eval", "--quiet", PROGRAM];
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   const text = new TextDecoder();
   assert.ok(stdout.length > 0, text.decode(stderr));
-  const { refused, files, self, child } = JSON.parse(text.decode(stdout));
-  const [ordinary, roundRobin] = [0, 2];
-  assert.equal(self, refused === null ? roundRobin : ordinary);
-  assert.deepEqual([...new Set(files)], [self]);
-  assert.equal(child, ordinary);
+  const { refused, threads, others } = JSON.parse(text.decode(stdout));
+  const [ordinary, roundRobin] = ["0 0", "10 2"];
+  assert.deepEqual([...new Set(threads)], [refused === null ? roundRobin : ordinary]);
+  assert.deepEqual(others, [ordinary, ordinary, ordinary]);
   if (refused !== null) assert.equal(refused, "EPERM");
 });

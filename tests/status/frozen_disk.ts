@@ -1,6 +1,7 @@
 /** Writes all kinds of log to the file system in `Deno.args[0]` while it is frozen, and then thaws it. */
 import assert from "node:assert/strict";
 import { openSync } from "node:fs";
+import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import { LogOutput } from "../../src/os/process/log_output.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
 import { Journal } from "../../src/status/journal.ts";
@@ -17,7 +18,12 @@ if (import.meta.main) {
   const output = new LogOutput(openSync(`${dir}/stderr`, "w"));
   const logs = new ResourceLogs(dir, () => {});
   const texts = Array.from({ length: 50 }, (_, index) => `line ${index}`);
+  // The first store rewrites its log before it appends.
+  const stores = [1, 5000].map((rewriteAbove) =>
+    VoterStore.open(`${dir}/${rewriteAbove}`, { rewriteAbove }).store
+  );
   await sh(dir, "fsfreeze -f .");
+  const votes = stores.map((store) => store.append({ kind: "identity", voterId: "5eed" }));
   for (const text of texts) {
     journal.append(note(text));
     output.write(`${text}\n`);
@@ -27,7 +33,9 @@ if (import.meta.main) {
   assert.equal(JSON.parse(await journal.page(0)).length, texts.length);
   // Fails if somebody else had to.
   await sh(dir, "fsfreeze -u .");
-  await Promise.all([journal.close(), logs.flush(60_000)]);
+  await Promise.all([journal.close(), logs.flush(60_000), ...votes]);
+  for (const store of stores) store.close();
+  for (const name of [1, 5000]) assert.equal(VoterStore.open(`${dir}/${name}`).voterId, "5eed");
   await eventually(
     "the log",
     () => Deno.readTextFileSync(`${dir}/stderr`) === `${texts.join("\n")}\n`,

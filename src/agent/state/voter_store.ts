@@ -15,14 +15,15 @@
  * also means that a record waits only for its own bytes. Growing the file would wait until the file
  * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
+import { Buffer } from "node:buffer";
 import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
 import {
   replaceFile,
   replaceFileInBackground,
   syncDirectory,
   writeAt,
+  writeInBackground,
 } from "../../os/disk/durable_file.ts";
-import { prioritizeFileThreads } from "../../os/process/scheduling.ts";
 import {
   appendRecord,
   compactRecords,
@@ -80,8 +81,8 @@ export class VoterStore {
   #state: LogState;
   #failure: string | null = null;
   #reserves = false;
-  /** Without the lock, a rewrite could replace the log of the next process. */
-  readonly #closed = new AbortController();
+  #isAppending = false;
+  #isClosed = false;
 
   /** Use {@linkcode VoterStore.open}. */
   private constructor(
@@ -105,7 +106,7 @@ export class VoterStore {
       throw error;
     }
     try {
-      this.#putMark();
+      writeAt(this.#mark, 0, encodeMark(this.#state));
       this.#mark.syncDataSync();
     } catch (error) {
       this.#log.close();
@@ -148,29 +149,36 @@ export class VoterStore {
    */
   async append(...records: readonly VoterLogRecord[]): Promise<void> {
     if (this.#failure !== null) throw new AgentError(this.#failure);
-    prioritizeFileThreads();
+    if (this.#isClosed) throw new AgentError(`the voter's log in ${this.#dir} is closed`);
+    this.#isAppending = true;
     try {
       const version = Math.max(this.#state.version, logVersionFor(records));
       if (this.#state.length > this.#rewriteAbove || version > this.#state.version) {
         await this.#compact(version);
       }
+      const offset = this.#state.length;
+      const pieces: Uint8Array[] = [];
       for (const record of records) {
         const { bytes, state } = appendRecord(this.#state, record);
-        writeAt(this.#log, this.#state.length, bytes);
+        pieces.push(bytes);
         this.#state = state;
         const slot = recordSlot(record);
         // Delete first: the map keeps the order of the log.
         this.#live.delete(slot);
         this.#live.set(slot, record);
       }
+      await writeInBackground(this.#log, offset, Buffer.concat(pieces));
       await this.#log.syncData();
-      this.#putMark();
-      await this.#mark.syncData();
+      await this.#putMark();
+      if (this.#isClosed) throw new Error("it has been closed");
     } catch (error) {
       this.#failure = `cannot write the voter's log in ${this.#dir} ` +
         `(${error instanceof Error ? error.message : String(error)}). Repair the disk or free ` +
         "space on it, then start the agent again";
       throw new AgentError(this.#failure, { cause: error });
+    } finally {
+      this.#isAppending = false;
+      if (this.#isClosed) this.close();
     }
   }
 
@@ -189,47 +197,53 @@ export class VoterStore {
    */
   reserve(): void {
     this.#reserves = true;
-    this.#putZeros();
+    try {
+      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
+    } catch (error) {
+      ignoreFullDisk(error);
+    }
     this.#log.syncSync();
   }
 
-  /** Closes the files and lets another process open them. */
+  /**
+   * Closes the files and lets another process open them. An append in progress keeps the lock until it
+   * ends, because its writes could otherwise land in the files of the next process.
+   */
   close(): void {
-    this.#closed.abort();
-    this.#log.close();
+    this.#isClosed = true;
+    if (this.#isAppending) return;
+    // A failed rewrite has already closed the log.
+    this.#log[Symbol.dispose]();
     this.#mark.close();
     this.#lock.close();
   }
 
   /** The heartbeats continue meanwhile. The sync of the next record also allocates the zeros. */
   async #compact(version: number): Promise<void> {
-    this.#log.truncateSync(this.#state.length);
+    await this.#log.truncate(this.#state.length);
     const { bytes, state } = writeLog(
       this.#state.generation + 1,
       [...this.#live.values()],
       version,
     );
-    const log = await replaceFileInBackground(this.#dir, LOG, bytes, this.#closed.signal);
+    // Closing a file that has been replaced would free its blocks on this thread.
     this.#log.close();
-    this.#log = log;
+    this.#log = await replaceFileInBackground(this.#dir, LOG, bytes);
     this.#state = state;
-    this.#putMark();
+    await this.#putMark();
+    if (!this.#reserves) return;
+    const zeros = new Uint8Array(this.#rewriteAbove);
+    await writeInBackground(this.#log, state.length, zeros).catch(ignoreFullDisk);
+  }
+
+  async #putMark(): Promise<void> {
+    await writeInBackground(this.#mark, 0, encodeMark(this.#state));
     await this.#mark.syncData();
-    if (this.#reserves) this.#putZeros();
   }
+}
 
-  #putZeros(): void {
-    try {
-      writeAt(this.#log, this.#state.length, new Uint8Array(this.#rewriteAbove));
-    } catch (error) {
-      if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
-    }
-  }
-
-  #putMark(): void {
-    const { generation, length } = this.#state;
-    writeAt(this.#mark, 0, encodeMark({ generation, length }));
-  }
+function ignoreFullDisk(error: unknown): void {
+  if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
 }
 
 type Create = (generation: number, records: readonly VoterLogRecord[]) => VoterStore;

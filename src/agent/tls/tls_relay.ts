@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { startWorker } from "../../os/process/scheduling.ts";
 import { OrderPipe } from "../dataplane/control/order_pipe.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
@@ -72,7 +73,7 @@ export class TlsRelay {
   #run(): Running {
     if (this.#running !== null) return this.#running;
     const running: Running = {
-      worker: new Worker(this.#moduleUrl, { type: "module", name: TLS_RELAY }),
+      worker: startWorker(this.#moduleUrl, TLS_RELAY),
       pipe: new OrderPipe((reason) => this.#broken(running, reason)),
       connected: false,
       loaded: Promise.withResolvers(),

@@ -8,6 +8,7 @@
 import { errnoName } from "../errno.ts";
 import { lastErrno, libc } from "../libc.ts";
 
+const SCHED_OTHER = 0;
 const SCHED_RR = 2;
 /** Threads and children that are started later are ordinary ones. */
 const SCHED_RESET_ON_FORK = 0x40000000;
@@ -16,18 +17,30 @@ const PRIORITY = 10;
 
 let isRealTime = false;
 
+function threads(): Set<number> {
+  return new Set(Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => Number(name)));
+}
+
+function schedule(thread: number, policy: number, priority: number): boolean {
+  return libc.sched_setscheduler(thread, policy, Int32Array.of(priority)) >= 0;
+}
+
 /**
- * Runs the threads that this process has now in real time (SCHED_RR); threads and processes that are
- * started later are ordinary, so call it before them. Gives null, or the name of the error (`EPERM`)
- * when this is not permitted; then everything stays as it was.
+ * Runs this process in real time (SCHED_RR). Returns null, or the name of the error (`EPERM`) if that is
+ * not permitted, in which case nothing changes.
+ *
+ * All threads of the runtime need the same priority, and those that it starts later inherit it. The main
+ * thread shares locks with them, and spins while one of them is in the middle of reporting a result. A
+ * thread with a lower priority on the same processor would then never finish.
+ *
+ * Children and Workers would inherit it too, and must therefore be started with
+ * {@linkcode spawnOrdinary} and {@linkcode startWorker}.
  */
 export function runInRealTime(): string | null {
-  const policy = SCHED_RR | SCHED_RESET_ON_FORK;
-  // Threads that work for the main one, at garbage collection above all, must not keep it waiting. Their
-  // priority is lower, because at the same priority a compilation would delay it by a whole time slice.
-  for (const { name } of Deno.readDirSync("/proc/self/task")) {
-    const parameter = new Int32Array([Number(name) === Deno.pid ? PRIORITY : PRIORITY - 1]);
-    if (libc.sched_setscheduler(Number(name), policy, parameter) >= 0) continue;
+  for (const thread of threads()) {
+    if (schedule(thread, SCHED_RR, PRIORITY)) continue;
+    // A process that relies on RLIMIT_RTPRIO instead of CAP_SYS_NICE cannot clear this flag.
+    if (schedule(thread, SCHED_RR | SCHED_RESET_ON_FORK, PRIORITY)) continue;
     const errno = errnoName(lastErrno());
     // A thread that ended meanwhile needs nothing.
     if (errno !== "ESRCH") return errno;
@@ -36,53 +49,39 @@ export function runInRealTime(): string | null {
   return null;
 }
 
-/**
- * Lets the process that `spawn` starts inherit this thread's real-time priority. The thread waits until
- * the child has loaded its program, which would take long for an ordinary child on a busy machine. The
- * child must set its own scheduling policy immediately, as the launcher does.
- */
-export function lendingPriority<T>(spawn: () => T): T {
-  if (!isRealTime) return spawn();
-  const parameter = Int32Array.of(PRIORITY);
-  libc.sched_setscheduler(0, SCHED_RR, parameter);
+/** Starts a process with ordinary scheduling. */
+export function spawnOrdinary(program: string, options: Deno.CommandOptions): Deno.ChildProcess {
+  if (isRealTime) schedule(0, SCHED_RR | SCHED_RESET_ON_FORK, PRIORITY);
   try {
-    return spawn();
+    return new Deno.Command(program, options).spawn();
   } finally {
-    libc.sched_setscheduler(0, SCHED_RR | SCHED_RESET_ON_FORK, parameter);
+    if (isRealTime) schedule(0, SCHED_RR, PRIORITY);
   }
 }
 
-/** The name of the threads on which Deno performs asynchronous file operations. */
-const FILE_THREAD = "tokio-runtime-w\n";
-/** The least time between two searches for such threads, in milliseconds. */
-const SEARCH_SPACING = 200;
-let searched = { at: -Infinity, threads: new Set<string>() };
+/**
+ * Starts the launcher, which inherits the real-time priority and sets its own policy immediately. This
+ * thread waits until a child has loaded its program, which takes an ordinary one long on a busy machine.
+ */
+export function spawnLauncher(program: string, options: Deno.CommandOptions): Deno.ChildProcess {
+  return new Deno.Command(program, options).spawn();
+}
 
 /**
- * Extends the real-time priority to the threads for file operations, which Deno starts and ends on
- * demand. The main thread shares a lock with them, so on a busy machine each operation could otherwise
- * block it until an ordinary thread is scheduled.
+ * Starts a Worker with ordinary scheduling. The constructor waits for the new thread, so that thread
+ * keeps the real-time priority until the constructor returns.
  */
-export function prioritizeFileThreads(): void {
-  const at = performance.now();
-  if (!isRealTime || at - searched.at < SEARCH_SPACING) return;
-  try {
-    const threads = new Set(Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => name));
-    for (const id of threads.difference(searched.threads)) {
-      const name = Deno.readTextFileSync(`/proc/self/task/${id}/comm`);
-      // A thread has the name of the process until it has run.
-      if (name === Deno.readTextFileSync("/proc/self/comm")) threads.delete(id);
-      if (name !== FILE_THREAD) continue;
-      libc.sched_setscheduler(
-        Number(id),
-        SCHED_RR | SCHED_RESET_ON_FORK,
-        Int32Array.of(PRIORITY - 1),
-      );
+export function startWorker(moduleUrl: string | URL, name: string): Worker {
+  const known = isRealTime ? threads() : null;
+  const worker = new Worker(moduleUrl, { type: "module", name });
+  // The Worker may already have started threads of its own.
+  for (let added; known !== null && (added = threads().difference(known)).size > 0;) {
+    for (const thread of added) {
+      schedule(thread, SCHED_OTHER, 0);
+      known.add(thread);
     }
-    searched = { at, threads };
-  } catch {
-    // A thread has just ended. The next call searches again.
   }
+  return worker;
 }
 
 const PR_SET_IO_FLUSHER = 57;

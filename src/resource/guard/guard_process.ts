@@ -1,6 +1,6 @@
 /** Starts and watches a guard process on behalf of the agent. */
 
-import { lendingPriority } from "../../os/process/scheduling.ts";
+import { spawnLauncher } from "../../os/process/scheduling.ts";
 import { type Cell, DISMISSED } from "./cell.ts";
 
 /** Of the executable that has the launcher, and so the guard, in front. */
@@ -44,14 +44,13 @@ export class GuardProcess {
   }
 
   async #run(program: string, cell: Cell, orphan: boolean): Promise<string | null> {
-    const command = new Deno.Command(program, {
+    const child = this.#child = spawnLauncher(program, {
       args: ["--guard", cell.reachedBy],
       clearEnv: true,
       stdin: orphan ? "null" : "piped",
       stdout: "null",
       stderr: "null",
     });
-    const child = this.#child = lendingPriority(() => command.spawn());
     // Or Deno would take it along when the agent ends by an error.
     child.unref();
     // The runtime must not take the wait for one that nothing will end.

@@ -3,6 +3,7 @@
  * held by a child process, which thaws when the agent closes its pipe or dies, when it is told to
  * terminate, or after ten seconds. A marker file covers the case that the child is killed.
  */
+import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { runCommand } from "../process/child.ts";
 import { pause } from "../process/process_group.ts";
 
@@ -35,13 +36,13 @@ export async function whileFrozen(
   work: () => Promise<unknown>,
 ): Promise<boolean> {
   if (held.has(path)) throw new Error(`an earlier attempt to freeze ${path} has not finished`);
-  const child = new Deno.Command("/bin/sh", {
+  const child = spawnOrdinary("/bin/sh", {
     args: ["-c", HOLDER, "bascule-freeze", path, marker],
     env: { PATH: searchPath() },
     stdin: "piped",
     stdout: "piped",
     stderr: "piped",
-  }).spawn();
+  });
   held.add(path);
   const errors = new Response(child.stderr).text();
   const ended = child.status.finally(() => thawLeftover(marker)).finally(() => held.delete(path));

@@ -1,5 +1,6 @@
 /** Looks up the account that a process runs under. */
 
+import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { Lacking } from "./lacking.ts";
 import { locateProgram } from "./program.ts";
 
@@ -72,9 +73,10 @@ export function parsePasswd(text: string, user: string): Account | undefined {
 
 async function ask(program: string, ...args: string[]): Promise<string> {
   try {
-    const { stdout } = await new Deno.Command(program, {
+    const { stdout } = await spawnOrdinary(program, {
       args,
       stdin: "null",
+      stdout: "piped",
       stderr: "null",
       signal: AbortSignal.timeout(5_000),
     }).output();

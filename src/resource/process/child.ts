@@ -1,5 +1,6 @@
 /** Runs the agent's child processes, each in its own process group, and reads their output. */
 
+import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { signalText } from "../../config/values/signals.ts";
 import {
   endAsAnyOther,
@@ -206,12 +207,12 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
       const leader = [SETSID, ...login];
       return await startSession(() => leader, program, args, common);
     }
-    const process = new Deno.Command(program, {
+    const process = spawnOrdinary(program, {
       args,
       ...common,
       ...(account !== undefined && { uid: account.uid, gid: account.gid }),
       detached: true,
-    }).spawn();
+    });
     endAsAnyOther(process.pid);
     return process;
   } catch (error) {

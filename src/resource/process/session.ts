@@ -5,7 +5,7 @@
  */
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
-import { lendingPriority } from "../../os/process/scheduling.ts";
+import { spawnLauncher, spawnOrdinary } from "../../os/process/scheduling.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { pause } from "./process_group.ts";
 import { findProgram, locateProgram } from "./program.ts";
@@ -45,9 +45,9 @@ export async function startSession(
   const path = options.env?.["PATH"] ?? Deno.env.get("PATH") ?? "";
   const file = await locateProgram(program, path, options.cwd?.toString());
   const [setsid = "", ...before] = leader(program.includes("/") ? program : file);
-  const spawn = () =>
-    new Deno.Command(setsid, { ...options, args: [...before, program, ...args] }).spawn();
-  const process = await inTurn(() => isLauncher ? lendingPriority(spawn) : spawn());
+  const spawn = isLauncher ? spawnLauncher : spawnOrdinary;
+  const command = { ...options, args: [...before, program, ...args] };
+  const process = await inTurn(() => spawn(setsid, command));
   endAsAnyOther(process.pid);
   const limit = performance.now() + LEAD_PATIENCE;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {

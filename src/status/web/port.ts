@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { startWorker } from "../../os/process/scheduling.ts";
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
@@ -90,7 +91,7 @@ export class StatusPort {
 
   #start(): void {
     clearTimeout(this.#restart);
-    const worker = new Worker(this.#moduleUrl, { type: "module", name: STATUS_PORT });
+    const worker = startWorker(this.#moduleUrl, STATUS_PORT);
     const running: Running = { worker, ended: Promise.withResolvers(), cursor: null };
     worker.onmessage = ({ data }) => this.#heard(running, data as FromStatusPort);
     worker.onerror = (event) => {

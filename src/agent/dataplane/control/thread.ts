@@ -1,4 +1,5 @@
 /** Starts the Workers of the data plane, and holds messages back until a Worker can receive them. */
+import { startWorker } from "../../../os/process/scheduling.ts";
 import { closeQuietly } from "../../../os/libc.ts";
 import { LOADED, type WorkerInit, type WorkerMessage } from "./messages.ts";
 
@@ -13,7 +14,7 @@ export class Thread<Order, Message> {
 
   /** The module must call `serveDataPlane` in a Worker. */
   constructor(name: string, moduleUrl = Deno.mainModule) {
-    this.#worker = new Worker(moduleUrl, { type: "module", name });
+    this.#worker = startWorker(moduleUrl, name);
     this.#worker.onmessage = ({ data }) => {
       if (data !== LOADED) return this.onMessage(data);
       for (const order of this.#unsent!) this.#worker.postMessage(order);
