@@ -84,13 +84,14 @@ static long freeze(void) {
     long count = 0, before, rounds = 10;
     /* On a single processor, an agent that spins would keep a lower priority from running. */
     int gives_way = is_cgroup_frozen && next_entry(UNIT, NULL) == NULL && has_several_processors();
+    is_only_cgroup_stopped = gives_way && (is_first || is_only_cgroup_stopped);
     CALL(sched_yield, 0);
     do {
         if (gives_way) set_priority(is_contained ? 0 : SEARCH_PRIORITY);
         before = count;
         count = search(OWN | OF_UNIT, SIGSTOP, 1);
-        is_contained = gives_way && are_all_in_freezer();
-    } while (count != before && --rounds > 0);
+        is_contained = gives_way && count != ABANDONED && are_all_in_freezer();
+    } while (count != ABANDONED && count != before && --rounds > 0);
     return count;
 }
 
@@ -100,7 +101,7 @@ static void thaw(void) {
     block_starts(0);
     set_frozen(CGROUP, "0");
     set_frozen(OLD_UNIT_CGROUP, "0");
-    if (!is_contained) search(OWN | OF_UNIT, SIGCONT, 1);
+    if (!is_contained && !is_only_cgroup_stopped) search(OWN | OF_UNIT, SIGCONT, 1);
     found->count = 0;
     STORE(frozen_at, 0);
 }

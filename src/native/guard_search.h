@@ -7,6 +7,7 @@
 /* Beyond so many on a machine, none is known by its parent. */
 #define MAX_PROCESSES 32768
 #define TICK 10 /* milliseconds, of start times */
+#define ABANDONED (-1) /* the result of an obsolete search */
 #define PF_FORKNOEXEC 0x40
 #define PF_KTHREAD 0x200000
 
@@ -23,6 +24,13 @@ static struct table {
 
 /* Whether the kernel has frozen the group's own cgroup. */
 static int is_cgroup_frozen;
+/* Whether this freeze has so far stopped nothing but that cgroup, so that a thaw needs no search. */
+static int is_only_cgroup_stopped;
+
+/* The lease is back, and the search has nothing to undo. Finishing it would only delay the thaw. */
+static int is_search_obsolete(void) {
+    return is_only_cgroup_stopped && LOAD(end) != FIRED && now() < LOAD(until);
+}
 
 static const struct process *look_up(const struct table *table, uint32_t pid) {
     for (size_t low = 0, high = table->count; low < high;) {
@@ -100,6 +108,7 @@ static int send_to(const struct process *process, long folder, uint32_t among, i
         return 0;
     }
     if (signal != SIGKILL && process->whose & IN_FREEZER) return 1;
+    is_only_cgroup_stopped = 0;
     if (signal != SIGKILL && process->whose & OF_UNIT &&
         (signal == SIGSTOP ? enter_freezer(folder, process->pid) : leave_freezer(folder, process->pid))) return 1;
     CALL(kill, process->pid, signal);
@@ -133,6 +142,10 @@ static long search(uint32_t among, int signal, int anew) {
             memcpy(&step, at + RECORD_LENGTH, sizeof step);
             long pid = (long)number(at + NAME);
             if (pid <= 1 || pid == self) continue;
+            if (is_search_obsolete()) {
+                CALL(close, proc);
+                return ABANDONED;
+            }
             long folder = CALL(openat, proc, at + NAME, O_PATH);
             struct process process;
             int is_readable;

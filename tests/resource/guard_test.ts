@@ -9,6 +9,7 @@ import type {
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { parentOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
+import { pause } from "../../src/resource/process/process_group.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
 import { FIRED, NEVER } from "../../src/resource/guard/cell.ts";
@@ -136,6 +137,26 @@ for (const forced of [false, true]) {
     },
   );
 }
+
+guardTest("a daemon outside its cgroup follows a lease that comes and goes", async (dir, make) => {
+  const group = make([daemon(dir)]);
+  await group.start();
+  const pid = await seenPid(dir);
+  if (cgroupNameOf(pid) !== cgroupNameOf(Deno.pid)) {
+    Deno.writeTextFileSync(`${cgroupDirectory(cgroupNameOf(pid))}/../cgroup.procs`, `${pid}`);
+  }
+  // The lease returns at different points of the guard's search.
+  for (const lapse of [0, 1, 2, 3, 5, 8]) {
+    group.guard.lease(0);
+    await pause(lapse);
+    group.guard.lease(Infinity);
+    await eventually("it runs after a short lapse", () => !standsStill(pid));
+    group.guard.lease(0);
+    await eventually("it is frozen", () => standsStill(pid));
+    group.guard.lease(Infinity);
+    await eventually("it is thawed", () => !standsStill(pid));
+  }
+});
 
 guardTest("a stop waits for the lease no longer than its own time", async (dir, make) => {
   // Breaks when a long deadtime makes a stop unclean, for which a machine may be reset.
