@@ -57,6 +57,7 @@ import {
   handleRefused,
   tickRegister,
 } from "./register/proposer.ts";
+import { readRank } from "./register/retry.ts";
 import {
   type ClusterInit,
   type ClusterState,
@@ -368,12 +369,10 @@ function fillVoters(state: ClusterState): void {
 
 /** When the voters become known everybody wants to read every group: likely owners go first. */
 function spreadFirstReads(state: ClusterState): void {
-  for (const { config, register, left } of state.groups.values()) {
+  for (const { register, left } of state.groups.values()) {
     const each = state.registers.get(register)!;
     if (each.known !== null || each.failures > 0 || each.attempt || left !== null) continue;
-    const order = [...new Set([...config.prefer, ...config.candidates])];
-    const place = order.indexOf(state.self.node);
-    const rank = place < 0 ? order.length : place;
+    const rank = readRank(state, each);
     const pause = state.timing.keepalive / 4;
     each.notBefore = state.now + rank * pause + nextBetween(state.random, 0, pause / 2);
   }

@@ -20,6 +20,7 @@ import { statedClaims } from "./register/claims.ts";
 import { statedReservations } from "./register/reservations.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
+import { readRank } from "./register/retry.ts";
 import { noteParted } from "./register/reunion.ts";
 import {
   broadcast,
@@ -163,7 +164,9 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
   if (!register || version <= register.heardVersion) return;
   register.heardVersion = version;
   if (version <= (register.known?.record?.version ?? 0)) return;
-  register.notBefore = Math.max(register.notBefore, state.now + readDelay(state, register));
+  // The rival for which a failed operation has been waiting has now finished.
+  const earliest = register.failures > 0 ? state.now : register.notBefore;
+  register.notBefore = Math.max(earliest, state.now + readDelay(state, register));
 }
 
 /**
@@ -174,9 +177,5 @@ function readDelay(state: ClusterState, register: Register): number {
   const { keepalive } = state.timing;
   const group = groupOfRegister(state, register.name);
   if (group && (group.phase !== "idle" || group.left !== null)) return 0;
-  const { prefer, candidates } = group?.config ?? { prefer: [], candidates: [] };
-  const order = [...new Set([...prefer, ...candidates])];
-  const place = order.indexOf(state.self.node);
-  const rank = place < 0 ? order.length : place;
-  return (keepalive / 8) * (rank + nextBetween(state.random, 0, 1));
+  return (keepalive / 8) * (readRank(state, register) + nextBetween(state.random, 0, 1));
 }

@@ -1,5 +1,6 @@
 /** A cluster whose groups start, move and fail over while every disk is slow at writing votes. */
 import assert from "node:assert/strict";
+import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import { PLAIN } from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
@@ -55,5 +56,46 @@ function troubleWithSlowVotes(seed: number, most: number): string[] {
 Deno.test("votes that take up to a third of deadtime cost no lease", () => {
   for (let seed = 1; seed <= sized(2, 60); seed++) {
     assert.deepEqual(troubleWithSlowVotes(seed, 330), [], `seed ${seed}`);
+  }
+});
+
+/** When and where each group last began to run, if every disk stalls once for 0.9 s at time `at`. */
+function startsAfterStall(seed: number, at: number, faults: readonly TimedFault[]) {
+  const layout = ["web@n1=data,job1,ip1"]
+    .concat([2, 3, 4, 5, 6, 7, 8].map((n) => `g${n}@n1=job${n}`)).join(";");
+  const starts = new Map<string, { node: string; after: number }>();
+  const over = new Error("the rest of the simulation is not needed");
+  const prepare = (world: World) => {
+    const take = (least: number, most: number) =>
+      world.machines.forEach(({ voteDisk }) => voteDisk.latency = [least, most]);
+    take(5, 80);
+    world.schedule.after(at, () => take(850, 950));
+    world.schedule.after(at + 300, () => take(5, 80));
+    world.schedule.after(at + 7000, () => assert.fail(over));
+    const note = world.note.bind(world);
+    world.note = (node, entry) => {
+      note(node, entry);
+      if (entry.rule === "running") starts.set(entry.group!, { node, after: world.now - at });
+    };
+  };
+  const options = { ...PLAIN, keepalive: 200, deadtime: 1000, duration: END, guards: true };
+  assert.throws(() => simulate({ ...options, seed, layout }, { faults, prepare }), over);
+  assert.equal(starts.size, 8);
+  return [...starts.values()];
+}
+
+Deno.test("after one slow sync, new groups start promptly on the preferred node", () => {
+  for (let seed = sized(42, 1); seed <= 56; seed++) {
+    const starts = startsAfterStall(seed, 20 * seed, []);
+    assert.deepEqual(starts.filter(({ node, after }) => node !== "n1" || after > 3500), []);
+  }
+});
+
+Deno.test("after one slow sync, a switchover does not wait for a node that only reads", () => {
+  const command = { type: "standby", node: "n1", on: true } as const;
+  for (let seed = sized(46, 1); seed <= 60; seed++) {
+    const faults = [{ at: 8000, fault: "command", node: "n1", command }] as const;
+    const starts = startsAfterStall(seed, 8000 + 8 * seed, faults);
+    assert.deepEqual(starts.filter(({ node, after }) => node !== "n2" || after > 3500), []);
   }
 });

@@ -177,6 +177,7 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
     return evaluatePromises(state, register, attempt);
   }
   attempt.refused.set(from, message.why);
+  if (message.why === "ballot") attempt.rival = message.promised?.node ?? null;
   if (message.waitMs !== undefined) {
     attempt.refusedFor = Math.max(attempt.refusedFor ?? 0, message.waitMs);
   }

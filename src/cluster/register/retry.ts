@@ -1,9 +1,12 @@
 /** Handles an attempt that makes no progress: whether to wait, why it failed, and when to retry. */
 import type { Refused } from "../protocol/messages.ts";
 import { nextBetween } from "../protocol/random.ts";
-import type { ClusterState } from "../state/cluster_state.ts";
+import { type ClusterState, groupOfRegister } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
+
+/** Precedence ends after so many failures in a row, in case two nodes both believe that they have it. */
+const PRECEDENCE_FAILURES = 3;
 
 /** Voters that have answered or may still answer: a dead or deaf one is not worth the time-out. */
 export function canStillCount(state: ClusterState, attempt: Attempt): number {
@@ -55,7 +58,28 @@ export function backOff(
   const pause = change !== null || state.phase === "stopping"
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
-  return pause + timeForRival(state, attempt);
+  return hasPrecedence(state, register, attempt) ? pause : pause + timeForRival(state, attempt);
+}
+
+/**
+ * Whether the rival expects this node to start the group. The rival then usually only reads, and waiting
+ * for it would leave the group down until the next candidate loses its patience.
+ */
+function hasPrecedence(state: ClusterState, register: Register, { rival }: Attempt): boolean {
+  const group = groupOfRegister(state, register.name);
+  const peer = state.membership.peers.get(rival ?? "");
+  if (!group || !peer || !answers(peer, state.timing)) return false;
+  if (register.failures > PRECEDENCE_FAILURES) return false;
+  if (register.known === null) return readRank(state, register) === 0;
+  return group.decision.action === "take" && group.waiting?.on !== rival;
+}
+
+/** This node's place when several nodes read a register. The likely owners of its group go first. */
+export function readRank(state: ClusterState, { name }: Register): number {
+  const { prefer = [], candidates = [] } = groupOfRegister(state, name)?.config ?? {};
+  const order = [...new Set([...prefer, ...candidates])];
+  const place = order.indexOf(state.self.node);
+  return place < 0 ? order.length : place;
 }
 
 /**

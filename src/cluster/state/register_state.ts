@@ -66,6 +66,8 @@ export interface Attempt {
   readonly refused: Map<string, Refused["why"]>;
   /** Longest wait that a refusing voter named, milliseconds; null: none did. */
   refusedFor: number | null;
+  /** The node whose higher ballot a refusal has named last. */
+  rival: string | null;
   readonly accepted: Set<string>;
   /** Every voter that accepted, including those that only the proposed value lists. */
   readonly acceptors: Voter[];
@@ -94,6 +96,7 @@ export function createAttempt(
     blank: new Set(),
     refused: new Map(),
     refusedFor: null,
+    rival: null,
     accepted: new Set(),
     acceptors: [],
     proposal: null,
