@@ -18,7 +18,7 @@ type Node = (typeof NODES)[number];
 const PATIENCE = 30_000;
 const POLL = 100;
 
-function configuration({ groups, hasVolumes }: Shape, directory: string): string {
+function configuration({ groups, hasVolumes }: Shape, directory: string, runtime: string): string {
   const nodes = NODES.map((node, index) =>
     `[nodes.${node}]\nwitness = ${node === "witness"}\nlinks = ["udp://127.0.0.${index + 1}:7000"]`
   );
@@ -36,13 +36,15 @@ function configuration({ groups, hasVolumes }: Shape, directory: string): string
   });
   const cluster = `[cluster]\nname = "scale"\nkey_file = "${directory}/key"\n` +
     'keepalive = "200ms"\ndeadtime = "1s"\nquorum = "majority"';
-  const paths = `[paths]\nruntime = "${directory}/node1.run"`;
+  const paths = `[paths]\nruntime = "${runtime}/node1"`;
   return [cluster, paths, ...nodes, ...tables, ""].join("\n");
 }
 
 /** A cluster of one shape that runs one executable. */
 export class Crowd implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "bsc-scale-" });
+  /** In memory, as the default runtime directory is. The benchmark has its own /run. */
+  readonly #runtime = Deno.makeTempDirSync({ dir: "/run" });
   readonly #executable: string;
   readonly #shape: Shape;
   readonly #agents = new Map<Node, Deno.ChildProcess>();
@@ -55,7 +57,10 @@ export class Crowd implements AsyncDisposable {
   /** Writes the configuration and the key, and creates the replicas. */
   async prepare(): Promise<void> {
     const [directory, shape] = [this.#directory, this.#shape];
-    await Deno.writeTextFile(`${directory}/bascule.toml`, configuration(shape, directory));
+    await Deno.writeTextFile(
+      `${directory}/bascule.toml`,
+      configuration(shape, directory, this.#runtime),
+    );
     await output(this.#executable, ["config", "key", `${directory}/key`]);
     for (const volume of loadConfig(`${directory}/bascule.toml`).config?.volumes ?? []) {
       for (const { node } of volume.replicas) {
@@ -73,7 +78,7 @@ export class Crowd implements AsyncDisposable {
     const directory = this.#directory;
     return [
       ...[this.#executable, ...words, "-c", `${directory}/bascule.toml`, "--node", node],
-      ...["--state-dir", `${directory}/${node}`, "--runtime-dir", `${directory}/${node}.run`],
+      ...["--state-dir", `${directory}/${node}`, "--runtime-dir", `${this.#runtime}/${node}`],
     ];
   }
 
@@ -105,13 +110,13 @@ export class Crowd implements AsyncDisposable {
   /** Begins or ends the standby mode of a node. */
   async standby(node: Node, on: boolean): Promise<void> {
     const command = { type: "standby", node, on };
-    await request(`${this.#directory}/${node}.run`, "POST", "/v1/command", command);
+    await request(`${this.#runtime}/${node}`, "POST", "/v1/command", command);
   }
 
   /** Waits until all groups run on a node, and each volume has so many replicas in sync. */
   async runsOn(node: Node, replicas: 1 | 2): Promise<void> {
     for (const end = performance.now() + PATIENCE;; await pause(POLL)) {
-      const status = await request(`${this.#directory}/${node}.run`, "GET", "/v1/status")
+      const status = await request(`${this.#runtime}/${node}`, "GET", "/v1/status")
         .catch(() => null) as StatusDocument | null;
       const { groups = [], volumes = [] } = status ?? {};
       const { length } = groups.filter(({ owner, state }) => owner === node && state === "running");

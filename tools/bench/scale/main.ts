@@ -124,7 +124,7 @@ async function main({ sizes, idle, executables }: ReturnType<typeof settings>): 
   printLine("suspended: the number of groups that lost their lease on a healthy node");
   printLine("idle % (of one core) and MiB (PSS): the active agent, without guards and services");
   printLine("status × and health ×: processor time, as a multiple of an empty Deno program's");
-  return rows.some((row) => row.includes("failed")) ? 1 : 0;
+  return rows.some((row) => row.includes("failed") || row[2] !== "0") ? 1 : 0;
 }
 
 if (import.meta.main) {
