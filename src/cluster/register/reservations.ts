@@ -60,6 +60,33 @@ function ofOtherFiles(
     known.set(config, acceptor.reservations.filter((each) => each.config !== config)).get(config)!;
 }
 
+/** For each list of reservations, the positions of those that name each resource. */
+const POSITIONS = new WeakMap<readonly Reservation[], Map<string, { at: number }[]>>();
+
+/** The reservations of other nodes that share a resource with a group of a file, in their order. */
+function conflictsIn<T extends Reservation>(
+  list: readonly T[],
+  file: NodeFile,
+  group: string,
+): T[] {
+  if (list.length === 0 || !Object.hasOwn(file.layout, group)) return [];
+  let positions = POSITIONS.get(list);
+  if (positions === undefined) {
+    const all = list.flatMap(({ resources }, at) => resources.map((name) => ({ name, at })));
+    POSITIONS.set(list, positions = Map.groupBy(all, ({ name }) => name));
+  }
+  const found: number[] = [];
+  for (const resource of file.layout[group]!) {
+    for (const { at } of positions.get(resource) ?? []) {
+      const each = list[at]!;
+      if (each.node !== file.node && sharedResource(each, file, group) !== undefined) {
+        found.push(at);
+      }
+    }
+  }
+  return found.sort((a, b) => a - b).map((at) => list[at]!);
+}
+
 /** Reserves a group's resources for its owner, for as long as the voter's window is open. */
 export function reserve(state: ClusterState, group: string, node: string, until: number): void {
   const file = fileOf(state, node);
@@ -74,8 +101,8 @@ export function reserve(state: ClusterState, group: string, node: string, until:
   }
   const resources = file.layout[group]!;
   const others = acceptor.reservations.filter((each) =>
-    isActive(state, each) ||
-    each.group !== group && !each.resources.some((resource) => resources.includes(resource))
+    each.group !== group && !each.resources.some((resource) => resources.includes(resource)) ||
+    isActive(state, each)
   );
   acceptor.reservations = [...others, { group, node, config: file.config, resources, until }];
   rememberFiles(state);
@@ -136,12 +163,13 @@ export function conflictingReservation(
   group: string,
 ): Reservation | null {
   if (file === null) return null;
-  const conflicts = (each: Reservation) =>
-    sharedResource(each, file, group) !== undefined && each.node !== file.node;
-  const own = ofOtherFiles(state, file).find((each) => conflicts(each) && isActive(state, each));
+  const own = conflictsIn(ofOtherFiles(state, file), file, group).find((each) =>
+    isActive(state, each)
+  );
   if (own !== undefined) return own;
   for (const peer of state.membership.peers.values()) {
-    const told = isAlive(peer) ? peer.heartbeat?.reservations?.find(conflicts) : undefined;
+    const stated = isAlive(peer) ? peer.heartbeat?.reservations : undefined;
+    const told = stated && conflictsIn(stated, file, group)[0];
     if (told !== undefined) return told;
   }
   return null;
@@ -162,13 +190,13 @@ export function statedReservations(
   const { config, membership, self, acceptor } = state;
   const heard = [...membership.peers.values()].filter((peer) => isAlive(peer) && peer.heartbeat);
   const files = [self, ...heard].flatMap(({ node }) => fileOf(state, node) ?? []);
+  const conflicts = new Set(files.flatMap((file) => {
+    const others = ofOtherFiles(state, file);
+    if (others.length === 0) return [];
+    return Object.keys(file.layout).flatMap((group) => conflictsIn(others, file, group));
+  }));
   const reservations = acceptor.reservations.filter((reservation) =>
-    files.some((file) =>
-      file.node !== reservation.node && file.config !== reservation.config &&
-      Object.keys(file.layout).some((group) =>
-        sharedResource(reservation, file, group) !== undefined
-      )
-    ) && isActive(state, reservation)
+    conflicts.has(reservation) && isActive(state, reservation)
   ).map(({ until: _until, ...reservation }) => reservation);
   const differs = heard.some(({ heartbeat }) => heartbeat!.configHash !== config.hash);
   return {
