@@ -224,9 +224,9 @@ __attribute__((noreturn)) static void guard(const char *path) {
         } else {
             /* The search is repeated at growing intervals, and as soon as a unit has a new process. */
             if (!frozen_at || time >= next_search || has_unfrozen_unit()) {
-                freeze();
+                int is_complete = freeze() != ABANDONED;
                 set_priority(PRIORITY);
-                next_search = now() + 10 + earlier(time - LOAD(frozen_at), 1000);
+                next_search = is_complete ? now() + 10 + earlier(time - LOAD(frozen_at), 1000) : 0;
             }
             next = earlier(due, next_search);
             /* A process that cannot be moved must not keep the guard busy. */

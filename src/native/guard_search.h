@@ -128,10 +128,17 @@ static long send_to_descendants(uint32_t among, int signal) {
     return count;
 }
 
+/* A group that consists only of addresses, volumes and mounts has none. */
+static int may_have_processes(void) {
+    return found->count > 0 || next_entry(MARK, NULL) || next_entry(PROCESS, NULL) ||
+           next_entry(CGROUP_NAME, NULL) || next_entry(UNIT_CGROUP_NAME, NULL);
+}
+
 /* Sends a signal to those `among`, and gives their number. Without `anew`: to those found before only. */
 static long search(uint32_t among, int signal, int anew) {
     static char names[8192];
     enum { RECORD_LENGTH = 16, NAME = 19 }; /* in struct linux_dirent64 */
+    if (!may_have_processes()) return 0;
     const struct table *before = found;
     found = tables + (found == tables);
     found->count = 0;

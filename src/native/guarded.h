@@ -1,9 +1,11 @@
 /*
- * Starts a program of a group.
+ * Starts a program for the agent.
  *
  *     bascule --guarded CELL "UID GID" DIRECTORY FILE NAME ARGUMENTS...
  *     bascule --reaped  CELL "UID GID" DIRECTORY FILE NAME ARGUMENTS...
+ *     bascule --session FILE NAME ARGUMENTS...
  *
+ * --session is for programs that need no lease, such as health checks, stop commands and hooks.
  * With --guarded, this process becomes the program. With --reaped, it becomes the program's parent,
  * the reaper, which inherits every orphan of the program and exits after the last one. A daemon
  * therefore remains a descendant of a marked process, even if it clears its environment and leaves
@@ -79,11 +81,28 @@ static void close_inherited(void) {
     for (int fd = 3; fd < 1024; fd++) CALL(close, fd);
 }
 
+/* The agent has lent its real-time priority for the exec. A program must not inherit it. */
+static void give_up_priority(void) {
+    if (CALL(sched_getscheduler, 0) == SCHED_RR) CALL(sched_setscheduler, 0, SCHED_NORMAL, &(int){0});
+}
+
+/* `words` are FILE NAME ARGUMENTS... */
+__attribute__((noreturn)) static void become(char **words, char **environment) {
+    long error = CALL(execve, words[0], words + 1, environment);
+    if (error == -ENOEXEC) {
+        /* A script that names no interpreter, as execvp(3) runs it. */
+        words[1] = words[0];
+        words[0] = "/bin/sh";
+        error = CALL(execve, words[0], words, environment);
+    }
+    fail(error == -EACCES ? "permission denied; make the program executable for this user"
+                          : "cannot run the program; is its interpreter installed?", error);
+}
+
 /* The program is in the group's cgroup before its first instruction, and waits for a lease. */
 __attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
-    char **words = argv + 2, *account = words[1], *directory = words[2], *file = words[3];
-    /* The agent has lent its real-time priority for the exec. A service must not inherit it. */
-    if (CALL(sched_getscheduler, 0) == SCHED_RR) CALL(sched_setscheduler, 0, SCHED_NORMAL, &(int){0});
+    char **words = argv + 2, *account = words[1], *directory = words[2];
+    give_up_priority();
     close_inherited();
     if (same(argv[1], "--reaped")) fork_below_reaper(argv);
     else CALL(setsid, 0);
@@ -100,13 +119,12 @@ __attribute__((noreturn)) static void run_guarded(char **argv, char **environmen
         /* It is there already, but by the agent's rights. */
         if (*directory != 0) must(CALL(chdir, "."), "permission denied; give the user access to the directory");
     }
-    long error = CALL(execve, file, words + 4, environment);
-    if (error == -ENOEXEC) {
-        /* A script that names no interpreter, as execvp(3) runs it. */
-        words[3] = "/bin/sh";
-        words[4] = file;
-        error = CALL(execve, words[3], words + 3, environment);
-    }
-    fail(error == -EACCES ? "permission denied; make the program executable for this user"
-                          : "cannot run the program; is its interpreter installed?", error);
+    become(words + 3, environment);
+}
+
+/* Does what setsid(1) does, but the agent does not have to wait for an ordinary process to load it. */
+__attribute__((noreturn)) static void run_in_session(char **argv, char **environment) {
+    CALL(setsid, 0);
+    give_up_priority();
+    become(argv + 2, environment);
 }

@@ -10,8 +10,8 @@
  * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
  * the command as it was typed.
  *
- * If the first argument is --guard, --guarded or --reaped, the launcher loads nothing and runs
- * guard.c or guarded.h.
+ * If the first argument is --guard, --guarded, --reaped or --session, the launcher loads nothing and
+ * runs guard.c or guarded.h.
  *
  * The launcher does not use libc, because deno's libc must be the only one that this process
  * initializes.
@@ -286,6 +286,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     char **argv = (char **)(stack + 1), **environment = argv + argc + 1;
     if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
     if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
+    if (argc >= 4 && same(argv[1], "--session")) run_in_session(argv, environment);
 
     long fd = must(syscall6(__NR_openat, AT_FDCWD, (long)"/proc/self/exe", O_RDONLY | O_CLOEXEC,
                             0, 0, 0), "cannot open /proc/self/exe; is /proc mounted?");

@@ -35,7 +35,9 @@ export function processorMs(pid: number): number {
   return read(~pid << 3 | 2);
 }
 
+let boot: string | undefined;
+
 /** The kernel's name for this boot, a UUID: another one means that the machine was restarted. */
 export function bootId(): string {
-  return Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();
+  return boot ??= Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();
 }

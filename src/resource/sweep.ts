@@ -1,7 +1,7 @@
 /** Cleans up what a killed agent left running, before the restarted agent starts any group. */
 
 import type { IpResource, ResourceConfig } from "../config/types.ts";
-import { leadsGroup } from "../os/process/process.ts";
+import { leadsGroup, readFromProcess } from "../os/process/process.ts";
 import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
 import { endMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup, within } from "./process/process_group.ts";
@@ -154,19 +154,16 @@ async function leftOperations({ config, kind }: Resource, instance: string): Pro
   const commands = kind.commands?.() ?? [];
   if (commands.length === 0) return [];
   const marked = await markedProcesses(config.id, instance);
-  return marked.map(({ pid }) => pid).filter((pid) =>
-    leadsGroup(pid) && commands.some((command) => runs(pid, command))
-  );
+  const found: number[] = [];
+  for (const { pid } of marked.filter(({ pid }) => leadsGroup(pid))) {
+    const line = (await readFromProcess(pid, "cmdline")).split("\0").slice(0, -1);
+    if (commands.some((command) => runs(line, command))) found.push(pid);
+  }
+  return found;
 }
 
-/** Whether a process was started by this command; the interpreter of a script comes before it. */
-function runs(pid: number, [program = "", ...args]: readonly string[]): boolean {
-  let line: string[];
-  try {
-    line = Deno.readTextFileSync(`/proc/${pid}/cmdline`).split("\0").slice(0, -1);
-  } catch {
-    return false; // It has ended.
-  }
+/** Whether a command line results from this command; the interpreter of a script comes before it. */
+function runs(line: readonly string[], [program = "", ...args]: readonly string[]): boolean {
   const [first = "", ...rest] = line.slice(-1 - args.length);
   return (first === program || first.endsWith(`/${program}`)) &&
     rest.length === args.length && rest.every((word, index) => word === args[index]);

@@ -24,6 +24,8 @@ function addGroups({ network, configuration }: Cluster): void {
     const resource = n < VOLUMES ? `"volume:v${n}"` : service;
     return [...n < VOLUMES ? volume : [], `[groups.g${n}]`, `resources = [${resource}]`];
   });
+  const hook = `["/bin/sh", "-c", "cat /proc/self/stat > ${directory}/stat-hook"]`;
+  tables.push(["[hooks.policy]", 'on = ["active"]', 'groups = ["g0"]', `command = ${hook}`]);
   Deno.writeTextFileSync(configuration, `${tables.flat().join("\n")}\n`, { append: true });
   for (const volume of loadConfig(configuration).config!.volumes) {
     if (volume.name === "data") continue;
@@ -73,9 +75,11 @@ e2eTest(
       const alone = volumes.filter(({ engine }) => engine!.why !== "shared thread");
       assert.deepEqual(alone, volumes.filter(({ name }) => name === "v0" || !canShareThreads()));
       // Field 41 is the scheduling policy. The launcher was started with the agent's real-time priority.
-      const policy = () =>
-        Deno.readTextFileSync(`${network.directory}/stat-${VOLUMES}`).split(" ")[40];
-      await cluster.until("a service has ordinary scheduling", () => policy() === "0");
+      for (const name of [VOLUMES, "hook"]) {
+        const stat = () => Deno.readTextFile(`${network.directory}/stat-${name}`).catch(() => "");
+        const isOrdinary = async () => (await stat()).split(" ")[40] === "0";
+        await cluster.until(`program ${name} has ordinary scheduling`, isOrdinary);
+      }
 
       await onEachVolume(beta, (client, data) => client.write(8192, data));
       await must(alpha.command("unstandby"));

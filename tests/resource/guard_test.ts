@@ -158,6 +158,21 @@ guardTest("a daemon outside its cgroup follows a lease that comes and goes", asy
   }
 });
 
+guardTest("the guard of a group without programs does not search /proc", async (dir, make) => {
+  const group = make([]);
+  await group.start();
+  group.guard.bequeath(7);
+  await eventually("it has a guard", () => guardsOf(dir).length === 1);
+  const [cell] = leftCells(dir, "web");
+  group.guard.lease(0);
+  await eventually("it is frozen", () => cell!.get("frozenAt") > 0);
+  group.guard.lease(Infinity);
+  await eventually("it is thawed", () => cell!.get("frozenAt") === 0);
+  // The exec and the signals take a few reads. Each search takes two for every process.
+  const io = Deno.readTextFileSync(`/proc/${guardsOf(dir)[0]}/io`);
+  assert.ok(Number(/syscr: (\d+)/.exec(io)![1]) < 12, io);
+});
+
 guardTest("a stop waits for the lease no longer than its own time", async (dir, make) => {
   // Breaks when a long deadtime makes a stop unclean, for which a machine may be reset.
   const deaf = sh(`trap "" TERM; echo $$ >${dir}/pid; exec sleep 1000`);

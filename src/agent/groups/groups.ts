@@ -138,7 +138,8 @@ export class Groups {
 
   /** The group is about to be taken: its addresses are probed during the vote. */
   warmUp(group: string): void {
-    this.#expect(group).runner.warmUp();
+    const { runner, leftovers } = this.#expect(group);
+    if (leftovers.epoch === null) runner.warmUp();
   }
 
   /** A newer record is known chosen. Comes before the `start` that follows from it. */

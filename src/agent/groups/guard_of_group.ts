@@ -1,7 +1,7 @@
 /** Creates the guard of a group, if the agent can have one. */
 import type { GroupConfig } from "../../config/types.ts";
 import { GroupGuard, type GuardOptions } from "../../resource/guard/group_guard.ts";
-import { guardProgram } from "../../resource/guard/guard_process.ts";
+import { launcherProgram } from "../../resource/process/launcher.ts";
 import { runsPrograms } from "../../resource/guard/guarded_start.ts";
 
 /** The guard of a group; undefined if the agent runs without the launcher, which contains the guard. */
@@ -9,7 +9,7 @@ export function guardOf(
   { name: group, resources }: GroupConfig,
   options: Omit<GuardOptions, "group" | "program">,
 ): GroupGuard | undefined {
-  const program = guardProgram();
+  const program = launcherProgram();
   if (program !== null) return new GroupGuard({ group, program, ...options });
   if (resources.some(runsPrograms)) {
     const text = `Group ${group} has no guard because the agent was started without the ` +

@@ -173,11 +173,18 @@ function allPids(): number[] {
   return pids;
 }
 
+/** Whether a process group has no member, not even a zombie. This does not read /proc. */
+export function isGroupGone(group: number): boolean {
+  return group > 1 && libc.kill(-group, 0) < 0 && lastErrno() === ERRNO.ESRCH;
+}
+
 /** Pids of the group's processes that still run, zombies left out. */
 export function groupMembers(group: number): number[] {
-  // Asking the kernel is much faster than looking at every process, and often enough.
-  if (group > 1 && libc.kill(-group, 0) < 0 && lastErrno() === ERRNO.ESRCH) return [];
+  if (isGroupGone(group)) return [];
   return allPids().filter((pid) => {
+    // The system call is much faster than the file, but a security module may refuse it.
+    const its = libc.getpgid(pid);
+    if (its >= 0 && its !== group) return false;
     const stat = statOf(pid);
     return stat !== undefined && stat.group === group && !isDead(stat);
   });
@@ -203,29 +210,35 @@ export async function withDescendants(
 /** So many processes are read between two pauses, because a machine may have thousands. */
 const READS_AT_ONCE = 50;
 
-/** Reads something about every other process. A process for which `read` has no result is left out. */
-async function survey<T>(read: (pid: number) => T | undefined): Promise<Map<number, T>> {
-  const found = new Map<number, T>();
+const surveyChildren = shared(async () => {
+  const parents = new Map<number, number | undefined>();
   for (const [index, pid] of allPids().entries()) {
     if (index % READS_AT_ONCE === READS_AT_ONCE - 1) await new Promise((go) => setTimeout(go));
-    const value = pid === Deno.pid ? undefined : read(pid);
-    if (value !== undefined) found.set(pid, value);
+    if (pid !== Deno.pid) parents.set(pid, statOf(pid)?.parent);
   }
+  return Map.groupBy(parents.keys(), (pid) => parents.get(pid));
+});
+
+/**
+ * Reads the environment or the command line of a process, on another thread. The kernel takes them from
+ * the memory of that process, and waits as long as it is preempted or blocked while changing its mappings.
+ */
+export function readFromProcess(pid: number, file: "environ" | "cmdline"): Promise<string> {
+  // The process may have exited, or belong to another user.
+  return Deno.readTextFile(`/proc/${pid}/${file}`).catch(() => "");
+}
+
+/** The number of concurrent reads. The runtime has 32 threads for them, which the votes also need. */
+const READERS = 8;
+
+const surveyEnvironments = shared(async () => {
+  const pids = allPids().filter((pid) => pid !== Deno.pid);
+  const found = new Map(pids.map((pid) => [pid, ""]));
+  const unread = pids.values();
+  await Promise.all(Array.from({ length: READERS }, async () => {
+    for (const pid of unread) found.set(pid, await readFromProcess(pid, "environ"));
+  }));
   return found;
-}
-
-function environmentOf(pid: number): string | undefined {
-  try {
-    return new TextDecoder().decode(Deno.readFileSync(`/proc/${pid}/environ`));
-  } catch {
-    return undefined; // The process has exited, or belongs to another user.
-  }
-}
-
-const surveyEnvironments = shared(() => survey(environmentOf));
-const surveyChildren = shared(async () => {
-  const parents = await survey((pid) => statOf(pid)?.parent);
-  return Map.groupBy(parents.keys(), (pid) => parents.get(pid)!);
 });
 
 /** What a variable has to be: this, or what passes a test. */
@@ -250,13 +263,12 @@ export async function findMarked(
       return wanted(value, pid);
     });
   const environments = await surveyEnvironments();
-  await inTurn(() => {
-    for (const [pid, environment] of environments) {
-      const identity = isMarked(pid, environment) ? identityOf(pid) : undefined;
-      if (identity === undefined || !isRunning(identity)) continue;
-      // The pid may have been reused since the survey. During an exec, the environment is empty.
-      if (isMarked(pid, environmentOf(pid) || environment)) found.push(identity);
-    }
-  });
-  return found;
+  const marked = await inTurn(() => [...environments].filter((each) => isMarked(...each)));
+  for (const [pid, environment] of marked) {
+    const identity = identityOf(pid);
+    if (identity === undefined) continue;
+    // The pid may have been reused since the survey. During an exec, the environment is empty.
+    if (isMarked(pid, await readFromProcess(pid, "environ") || environment)) found.push(identity);
+  }
+  return found.filter(isRunning);
 }

@@ -16,6 +16,7 @@ import { parseIp } from "../../os/net/address.ts";
 import { addressDeletion } from "../../os/net/netlink.ts";
 import { every } from "../../os/process/periodic.ts";
 import { identityOf } from "../../os/process/process.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import { LOOK_INTERVAL, pause } from "../process/process_group.ts";
 import type { KeptAddress } from "../service_address.ts";
 import { Cell, DISMISSED, FIRED, hexOf, NEVER } from "./cell.ts";
@@ -101,7 +102,7 @@ export class GroupGuard implements Reach {
     this.#left.splice(this.#left.indexOf(cell), 1);
     cell.bequeath("deaths", cell.get("deaths") + 1);
     this.#provenAt = boottimeMs() + PROVEN;
-    this.#life = this.#tend(cell);
+    this.#life = this.#tend(cell, true);
     return true;
   }
 
@@ -301,11 +302,11 @@ export class GroupGuard implements Reach {
     return this.#tend(cell);
   }
 
-  #tend(cell: Cell): Life {
+  #tend(cell: Cell, isAdopted = false): Life {
     const [{ id }, freezes] = [cell, cell.get("freezes")];
     const life: Life = { id, cell, process: null, told: false, freezes, frozen: false };
     this.#renew(life);
-    this.#kept = Promise.all([this.#kept, this.#keep(life)]).then(() => {});
+    this.#kept = Promise.all([this.#kept, this.#keep(life, isAdopted)]).then(() => {});
     return life;
   }
 
@@ -326,14 +327,15 @@ export class GroupGuard implements Reach {
   }
 
   /** Keeps a guard on the cell until the life is over. */
-  async #keep(life: Life): Promise<void> {
+  async #keep(life: Life, isAdopted: boolean): Promise<void> {
     const { program, group, deadtime } = this.#options;
     const { cell } = life;
     const stopRenewing = every(deadtime / 4, () => this.#renew(life));
     for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
       const wasFired = cell.get("end") === FIRED;
-      life.process = new GuardProcess(program, cell);
-      const lost = await life.process.ended;
+      // An adopted group still has the guard of the previous agent, so its new guard can wait.
+      const start = () => (life.process = new GuardProcess(program, cell)).ended;
+      const lost = await (isAdopted && lostAt === -Infinity ? inTurn(start) : start());
       life.process = null;
       if (lost === null || wasFired) break;
       const text = `The guard of ${group} ${lost} and is being restarted`;

@@ -3,24 +3,6 @@
 import { spawnLauncher } from "../../os/process/scheduling.ts";
 import { type Cell, DISMISSED } from "./cell.ts";
 
-/** Of the executable that has the launcher, and so the guard, in front. */
-const MAGIC = "bascule-file-01\0";
-/** In a child, too, this is the very file that the agent runs, whatever has been installed since. */
-const SELF = "/proc/self/exe";
-
-/** The program that can be a guard; null: this agent runs without the launcher. */
-export function guardProgram(): string | null {
-  try {
-    using file = Deno.openSync(SELF);
-    const last = new Uint8Array(MAGIC.length);
-    file.seekSync(-last.length, Deno.SeekMode.End);
-    file.readSync(last);
-    return new TextDecoder().decode(last) === MAGIC ? SELF : null;
-  } catch {
-    return null;
-  }
-}
-
 /** One guard on one cell. */
 export class GuardProcess {
   /** Resolves when it has ended: to null if its work is done, else to what became of it. Never rejects. */

@@ -6,6 +6,7 @@ import {
   endAsAnyOther,
   groupMembers,
   identityOf,
+  isGroupGone,
   isRunning,
   isThere,
   killGroup,
@@ -15,6 +16,7 @@ import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { findAccount, mayEnter, withGroups } from "./account.ts";
 import type { Enclosure } from "../reach.ts";
+import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
@@ -82,7 +84,7 @@ export class Child {
     this.#voices = voices;
     this.exited = end.finally(() => {
       if (started.get(pid) === this) started.delete(pid);
-      this.members();
+      this.#gone ||= isGroupGone(pid);
     });
   }
 
@@ -203,7 +205,12 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
       // A reaper reports on its standard output.
       return await startSession(leader, program, args, { ...common, stdout: "piped" }, true);
     }
-    if ((account === undefined || login.length > 0) && SETSID !== null) {
+    const [launcher, needsFork] = [launcherProgram(), account !== undefined && login.length === 0];
+    if (!needsFork && launcher !== null) {
+      const leader = (file: string) => [launcher, "--session", login[0] ?? file, ...login];
+      return await startSession(leader, program, args, common, true);
+    }
+    if (!needsFork && SETSID !== null) {
       const leader = [SETSID, ...login];
       return await startSession(() => leader, program, args, common);
     }

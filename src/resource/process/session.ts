@@ -1,7 +1,7 @@
 /**
- * Starts programs through setsid(1), so that each leads its own session and process group. Deno
- * could create the group itself, but it must fork to do so, which blocks a process as large as the
- * agent for five milliseconds.
+ * Starts programs through the launcher or setsid(1), so that each leads its own session and process
+ * group. Deno could create the group itself, but it must fork to do so, which blocks a process as large
+ * as the agent for five milliseconds.
  */
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
