@@ -8,7 +8,6 @@
  * boot, when another node may have it, the agent removes it.
  */
 
-import { formatIp, parseIp } from "../os/net/address.ts";
 import {
   addAddress,
   deleteAddress,
@@ -17,7 +16,6 @@ import {
   listInterfaces,
   type NetworkInterface,
   promoteSecondaries,
-  sameNetwork,
 } from "../os/net/netlink.ts";
 
 /** Seconds that an address outlives its agent, where the agent does not say. */
@@ -56,16 +54,11 @@ export function lifetimeOf(seconds = LIFETIME): number {
 
 /** Whether this address is on this interface, whatever its prefix. */
 export function addressPresent(address: string, interfaceIndex: number): boolean {
-  return entriesOf(address).some((entry) => entry.interfaceIndex === interfaceIndex);
+  return listAddresses(address).some((entry) => entry.interfaceIndex === interfaceIndex);
 }
 
 function isAgents({ validLifetime }: InterfaceAddress, lifetime: number): boolean {
   return validLifetime <= Math.max(lifetime, RESTART_LIFETIME);
-}
-
-function entriesOf(address: string, all = listAddresses()): InterfaceAddress[] {
-  const wanted = formatIp(parseIp(address));
-  return all.filter((entry) => entry.address === wanted);
 }
 
 function placesOf(entries: readonly InterfaceAddress[]): Place[] {
@@ -88,8 +81,7 @@ export interface Before {
 /** Puts it there for so many seconds, or renews it. Throws an OsError. */
 export function putAddress(kept: KeptAddress, lifetime: number): Before {
   const { address, prefix, on } = kept;
-  const all = listAddresses();
-  const entries = entriesOf(address, all);
+  const entries = listAddresses(address);
   const here = entries.filter(({ interfaceIndex }) => interfaceIndex === on.index);
   const present = here.length > 0;
   const isStrange = (entry: InterfaceAddress) => !isAgents(entry, lifetime);
@@ -97,8 +89,8 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
   if (on.loopback && here.some(isStrange)) return { present, adopted: [] };
   const strange = placesOf(entries.filter(isStrange)).filter((place) => !place.on.loopback);
   // Also when no agent is left to take it away, and its lifetime ends, it has to go alone.
-  keepOthers(on, address);
-  if (isBeforeOwn(kept, lifetime, all)) deleteAddress(on.index, address, prefix);
+  if (!here.some((entry) => entry.secondary && entry.prefix === prefix)) keepOthers(on, address);
+  if (isBeforeOwn(kept, lifetime, here)) deleteAddress(on.index, address, prefix);
   // The kernel takes the newest IPv6 address of a network for connections that go out, unless it is deprecated:
   // those of the node itself, replication among them, would break when the address moves.
   const isIpv6 = address.includes(":");
@@ -117,22 +109,23 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
 function isBeforeOwn(
   { address, prefix, on }: KeptAddress,
   lifetime: number,
-  all: readonly InterfaceAddress[],
+  here: readonly InterfaceAddress[],
 ): boolean {
-  const wanted = parseIp(address);
-  const network = all.filter((entry) =>
-    entry.interfaceIndex === on.index && entry.prefix === prefix &&
-    sameNetwork(parseIp(entry.address), wanted, prefix)
+  const isFirst = here.some((entry) =>
+    entry.family === 4 && entry.prefix === prefix && !entry.secondary
   );
-  return entriesOf(address, network).some(({ secondary }) => !secondary) &&
-    network.some((entry) => entry.secondary && !isAgents(entry, lifetime));
+  return isFirst &&
+    listAddresses(address, prefix).some((entry) =>
+      entry.interfaceIndex === on.index && entry.prefix === prefix && entry.secondary &&
+      !isAgents(entry, lifetime)
+    );
 }
 
 /** Takes it from its interface, and nothing else. Throws an OsError. */
 export function takeAddress({ address, prefix, on }: KeptAddress, lifetime: number): void {
   const isOurs = (entry: InterfaceAddress) =>
     entry.interfaceIndex === on.index && isAgents(entry, lifetime);
-  if (!on.loopback || entriesOf(address).some(isOurs)) remove(on, address, prefix);
+  if (!on.loopback || listAddresses(address).some(isOurs)) remove(on, address, prefix);
 }
 
 function remove(on: NetworkInterface, address: string, prefix: number): boolean {
@@ -142,7 +135,7 @@ function remove(on: NetworkInterface, address: string, prefix: number): boolean 
 
 /** Makes sure that a later removal of this address removes no other address. Throws an OsError. */
 export function keepNeighbours(address: string): void {
-  for (const { on } of placesOf(entriesOf(address))) if (!on.loopback) keepOthers(on, address);
+  for (const { on } of placesOf(listAddresses(address))) if (!on.loopback) keepOthers(on, address);
 }
 
 /** When this address goes the others of its network stay. */
@@ -157,7 +150,7 @@ function keepOthers(on: NetworkInterface, address: string): void {
 
 /** Interfaces that have it by somebody else's will. On the loopback it may stand, as for direct routing. */
 export function strangePlaces(address: string, lifetime: number): string[] {
-  const found = placesOf(entriesOf(address).filter((entry) => !isAgents(entry, lifetime)));
+  const found = placesOf(listAddresses(address).filter((entry) => !isAgents(entry, lifetime)));
   return found.filter(({ on }) => !on.loopback).map(({ on }) => on.name);
 }
 
@@ -167,7 +160,7 @@ export function strangePlaces(address: string, lifetime: number): string[] {
  */
 export function sweepAddress(address: string, lifetime: number, record?: AddressRecord): string[] {
   const isOurs = record?.has(address) ?? false;
-  const left = placesOf(entriesOf(address)).filter(({ entry, on }) =>
+  const left = placesOf(listAddresses(address)).filter(({ entry, on }) =>
     isAgents(entry, lifetime) || isOurs && !on.loopback
   );
   return left.filter(({ entry, on }) => remove(on, address, entry.prefix)).map(({ on }) => on.name);

@@ -13,6 +13,7 @@ import {
   encodeMessage,
   nest,
   NLM_F,
+  readU32,
   u32,
 } from "./netlink_message.ts";
 import { dump, failure, NETLINK, request } from "./netlink_socket.ts";
@@ -92,7 +93,7 @@ export function listInterfaces(): NetworkInterface[] {
   return dump(RTM.GETLINK, 16, "list interfaces").map((body) => {
     // struct ifinfomsg: family, pad, type (16 bit), index, flags, change.
     const view = new DataView(body.buffer, body.byteOffset);
-    const attributes = decodeAttributes(body, 16);
+    const attributes = decodeAttributes(body, 16, [IFLA.ADDRESS, IFLA.IFNAME, IFLA.MTU]);
     const flags = view.getUint32(8, true);
     const mac = attributes.get(IFLA.ADDRESS);
     const mtu = attributes.get(IFLA.MTU);
@@ -100,7 +101,7 @@ export function listInterfaces(): NetworkInterface[] {
       index: view.getInt32(4, true),
       name: decodeString(attributes.get(IFLA.IFNAME) ?? new Uint8Array()),
       mac: mac === undefined || mac.length === 0 ? undefined : mac,
-      mtu: mtu === undefined ? 0 : new DataView(mtu.buffer).getUint32(0, true),
+      mtu: mtu === undefined ? 0 : readU32(mtu),
       flags,
       up: (flags & IFF.UP) !== 0,
       running: (flags & IFF.RUNNING) !== 0,
@@ -114,29 +115,34 @@ export function interfaceByName(name: string): NetworkInterface | undefined {
   return listInterfaces().find((candidate) => candidate.name === name);
 }
 
-/** All IPv4 and IPv6 addresses of this network namespace. Throws an OsError. */
-export function listAddresses(): InterfaceAddress[] {
+/**
+ * The IPv4 and IPv6 addresses of this network namespace. Throws an OsError.
+ *
+ * @param within lists only this address, or its network if a prefix is given, which is much faster
+ */
+export function listAddresses(within?: string, prefix = 128): InterfaceAddress[] {
+  const wanted = within === undefined ? undefined : parseIp(within);
+  const start = wanted?.slice(0, prefix >> 3);
   const found: InterfaceAddress[] = [];
   for (const body of dump(RTM.GETADDR, 8, "list addresses")) {
     // struct ifaddrmsg: family, prefix length, flags, scope, index (32 bit).
     const family = body[0];
     if (family !== AF_INET && family !== AF_INET6) continue;
+    if (start !== undefined && !mentions(body, start)) continue;
     const attributes = decodeAttributes(body, 8);
     // On a point-to-point link ADDRESS is the other end, LOCAL this one; IPv6 may lack LOCAL.
     const address = attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS);
-    if (address === undefined) continue;
+    if (address === undefined || wanted && !sameNetwork(address, wanted, prefix)) continue;
     const flags = attributes.get(IFA.FLAGS);
-    const bits = flags === undefined ? body[2]! : new DataView(flags.buffer).getUint32(0, true);
+    const bits = flags === undefined ? body[2]! : readU32(flags);
     const cache = attributes.get(IFA.CACHEINFO);
     const lifetime = (offset: number) => {
-      const seconds = cache === undefined
-        ? LIFETIME_FOREVER
-        : new DataView(cache.buffer).getUint32(offset, true);
+      const seconds = cache === undefined ? LIFETIME_FOREVER : readU32(cache, offset);
       return seconds === LIFETIME_FOREVER ? Infinity : seconds;
     };
     const label = attributes.get(IFA.LABEL);
     found.push({
-      interfaceIndex: new DataView(body.buffer, body.byteOffset).getUint32(4, true),
+      interfaceIndex: readU32(body, 4),
       family: family === AF_INET ? 4 : 6,
       address: formatIp(address),
       prefix: body[1]!,
@@ -149,6 +155,16 @@ export function listAddresses(): InterfaceAddress[] {
     });
   }
   return found;
+}
+
+/** Whether an attribute may begin with these bytes. Attributes are aligned to four bytes. */
+function mentions(body: Uint8Array, bytes: Uint8Array): boolean {
+  for (let at = 0; at < body.length; at += 4) {
+    let same = 0;
+    while (same < bytes.length && body[at + same] === bytes[same]) same++;
+    if (same === bytes.length) return true;
+  }
+  return false;
 }
 
 function addressHeader(ip: Uint8Array, prefix: number, interfaceIndex: number): Uint8Array {
@@ -271,12 +287,11 @@ export function findInterfaceFor(
   among: readonly NetworkInterface[] = listInterfaces(),
 ): NetworkInterface | undefined {
   const ip = parseIp(address);
-  const wanted = formatIp(ip);
   const interfaces = new Map(among.map((entry) => [entry.index, entry]));
   let best: { readonly rank: number; readonly entry: NetworkInterface } | undefined;
   for (const other of listAddresses()) {
     const entry = interfaces.get(other.interfaceIndex);
-    const rank = entry === undefined ? Infinity : rankOf(entry, other, wanted, prefix);
+    const rank = entry === undefined ? Infinity : rankOf(entry, other, ip, prefix);
     if (entry === undefined || rank === Infinity) continue;
     if (
       best === undefined || rank < best.rank ||
@@ -288,15 +303,15 @@ export function findInterfaceFor(
   return best?.entry;
 }
 
-/** How well an interface with this address suits `wanted`; Infinity: not at all. */
+/** How well an interface with this address suits `ip`; Infinity: not at all. */
 function rankOf(
   { up, loopback }: NetworkInterface,
   other: InterfaceAddress,
-  wanted: string,
+  ip: Uint8Array,
   prefix: number,
 ): number {
-  const [its, ip] = [parseIp(other.address), parseIp(wanted)];
-  const isItself = other.address === wanted;
+  const its = parseIp(other.address);
+  const isItself = sameNetwork(its, ip, 8 * ip.length);
   if (sameNetwork(its, ip, prefix)) {
     // On the loopback it may stand on every machine, as for direct routing.
     const last = isItself && loopback ? 1_000 : 0;

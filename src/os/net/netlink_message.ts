@@ -41,11 +41,17 @@ export interface NetlinkMessage {
   readonly body: Uint8Array<ArrayBuffer>;
 }
 
+const decoder = new TextDecoder();
 const align4 = (length: number) => (length + 3) & ~3;
 
 /** Little-endian bytes of a 32-bit number. */
 export function u32(value: number): Uint8Array {
-  return new Uint8Array(Uint32Array.of(value).buffer);
+  return Uint8Array.of(value, value >>> 8, value >>> 16, value >>> 24);
+}
+
+/** Reads a little-endian 32-bit number. A DataView would first move a small array off the heap. */
+export function readU32(bytes: Uint8Array, at = 0): number {
+  return (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0;
 }
 
 /** Little-endian bytes of a number of up to 64 bits. */
@@ -85,7 +91,7 @@ export function encodeMessage(
   return bytes;
 }
 
-/** Split a datagram into its messages. Throws an Error when the lengths do not add up. */
+/** Split a datagram into messages that share its memory. Throws an Error when the lengths do not add up. */
 export function decodeMessages(datagram: Uint8Array<ArrayBuffer>): NetlinkMessage[] {
   const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.byteLength);
   const messages: NetlinkMessage[] = [];
@@ -100,29 +106,33 @@ export function decodeMessages(datagram: Uint8Array<ArrayBuffer>): NetlinkMessag
       type: view.getUint16(at + 4, true),
       flags: view.getUint16(at + 6, true),
       sequence: view.getUint32(at + 8, true),
-      body: datagram.slice(at + HEADER, at + length),
+      body: datagram.subarray(at + HEADER, at + length),
     });
     at += align4(length);
   }
   return messages;
 }
 
-/** The attributes that follow a fixed part of this length; of equal types the last one counts. */
+/**
+ * The attributes that follow a fixed part of this length; of equal types the last one counts.
+ *
+ * @param only the types that are needed, by default all
+ */
 export function decodeAttributes(
   body: Uint8Array<ArrayBuffer>,
   fixedLength: number,
+  only?: readonly number[],
 ): Map<number, Uint8Array<ArrayBuffer>> {
-  const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const attributes = new Map<number, Uint8Array<ArrayBuffer>>();
   for (let at = align4(fixedLength); at + 4 <= body.length;) {
-    const length = view.getUint16(at, true);
+    const length = readU32(body, at) & 0xffff;
     if (length < 4 || at + length > body.length) {
       throw new Error(
         `netlink: invalid attribute length ${length} at byte ${at} of ${body.length}`,
       );
     }
-    const type = view.getUint16(at + 2, true) & NLA_TYPE_MASK;
-    attributes.set(type, body.slice(at + 4, at + length));
+    const type = readU32(body, at) >>> 16 & NLA_TYPE_MASK;
+    if (only?.includes(type) ?? true) attributes.set(type, body.slice(at + 4, at + length));
     at += align4(length);
   }
   return attributes;
@@ -131,7 +141,7 @@ export function decodeAttributes(
 /** A string attribute without its terminating zero. */
 export function decodeString(value: Uint8Array): string {
   const end = value.indexOf(0);
-  return new TextDecoder().decode(end < 0 ? value : value.subarray(0, end));
+  return decoder.decode(end < 0 ? value : value.subarray(0, end));
 }
 
 /** What an acknowledgement says: errno (0 = done) and, from newer kernels, words. */

@@ -74,7 +74,7 @@ function receive(fd: number, sequence: number, what: string): NetlinkMessage[] {
   for (;;) {
     const got = libc.recvfrom(fd, datagram, datagram.length, 0, null, null);
     if (got >= 0) {
-      const answers = decodeMessages(datagram.subarray(0, got));
+      const answers = decodeMessages(datagram.slice(0, got));
       return answers.filter((message) => message.sequence === sequence);
     }
     if (lastErrno() !== ERRNO.EINTR) throwErrno("netlink", what);

@@ -63,19 +63,35 @@ function sendFrame({ index, name }: NetworkInterface, etherType: number, frame: 
   );
 }
 
-/** By interface and address: probes for several addresses at a time must not take each other's answers. */
-const listeners = new Map<string, PacketSocket>();
+/** A socket that all probes on one interface share, and the functions that receive its frames. */
+interface Listener {
+  readonly socket: PacketSocket;
+  readonly probes: Set<(frame: Uint8Array) => void>;
+}
 
-/** The kept socket to probe for an address, without what it heard before. */
-function listenFor(networkInterface: NetworkInterface, address: string, etherType: number) {
-  const key = `${networkInterface.index} ${address}`;
-  let socket = listeners.get(key);
-  if (socket === undefined) {
-    socket = new PacketSocket(networkInterface, etherType);
-    listeners.set(key, socket);
+/** By interface and EtherType. A socket for each address would delay a restart in place by seconds. */
+const listeners = new Map<string, Listener>();
+
+/** Returns the listener without the frames that have arrived so far. */
+function listenOn(networkInterface: NetworkInterface, etherType: number): Listener {
+  const key = `${networkInterface.index} ${etherType}`;
+  let listener = listeners.get(key);
+  if (listener === undefined) {
+    listener = { socket: new PacketSocket(networkInterface, etherType), probes: new Set() };
+    listeners.set(key, listener);
   }
-  socket.drain();
-  return socket;
+  if (listener.probes.size === 0) listener.socket.drain();
+  else deliver(listener);
+  return listener;
+}
+
+/** Shows each waiting frame to every probe. A broadcast storm must not keep the event loop here. */
+function deliver({ socket, probes }: Listener): void {
+  for (let i = 0; i < 1000; i++) {
+    const frame = socket.receive();
+    if (frame === undefined) break;
+    for (const hear of probes) hear(frame);
+  }
 }
 
 /** A packet socket on one interface, for one EtherType. */
@@ -229,23 +245,24 @@ export async function findDuplicate(
   const isIpv4 = ip.length === 4;
   const probe = isIpv4 ? arpProbe(mac, ip) : duplicateAddressSolicitation(mac, ip);
   const claimant = isIpv4 ? arpClaimant : neighbourClaimant;
-  const socket = listenFor(networkInterface, address, isIpv4 ? ETHERTYPE_ARP : ETHERTYPE_IPV6);
+  const listener = listenOn(networkInterface, isIpv4 ? ETHERTYPE_ARP : ETHERTYPE_IPV6);
+  let owner: string | undefined;
+  const hear = (frame: Uint8Array) => {
+    const found = claimant(frame, mac, ip);
+    owner ??= found && formatMac(found);
+  };
+  listener.probes.add(hear);
+  using _listening = { [Symbol.dispose]: () => void listener.probes.delete(hear) };
   const start = monotonicMs();
   for (let sent = 0;;) {
     signal?.throwIfAborted();
     const elapsed = monotonicMs() - start;
     if (sent < count && elapsed >= (sent * timeoutMs) / count) {
-      socket.send(probe);
+      listener.socket.send(probe);
       sent++;
     }
-    // Bounded, so that a broadcast storm cannot keep the event loop here.
-    for (let i = 0; i < 1000; i++) {
-      const frame = socket.receive();
-      if (frame === undefined) break;
-      const owner = claimant(frame, mac, ip);
-      if (owner !== undefined) return formatMac(owner);
-    }
-    if (elapsed >= timeoutMs) return undefined;
+    deliver(listener);
+    if (owner !== undefined || elapsed >= timeoutMs) return owner;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

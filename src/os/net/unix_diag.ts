@@ -30,7 +30,7 @@ export function socketDevices(): Map<number, string> {
     const file = decodeAttributes(body, ANSWER_BYTES).get(UNIX_DIAG_VFS);
     if (file === undefined) continue;
     const device = new DataView(file.buffer).getUint32(4, true);
-    const inode = new DataView(body.buffer).getUint32(4, true);
+    const inode = new DataView(body.buffer, body.byteOffset).getUint32(4, true);
     devices.set(inode, `${device >>> MINOR_BITS}:${device % 2 ** MINOR_BITS}`);
   }
   return devices;

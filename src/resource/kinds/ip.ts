@@ -10,6 +10,7 @@ import {
   type NetworkInterface,
 } from "../../os/net/netlink.ts";
 import { findDuplicate } from "../../os/net/packet.ts";
+import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
@@ -69,14 +70,10 @@ export class IpKind implements ResourceKind {
   warmUp(): void {
     if (this.#keeper !== null) return;
     if (this.#probe !== null && performance.now() - this.#probe.at < PROBE_VALID) return;
-    try {
-      const owner = this.#findHolder(this.#findInterface());
-      this.#probe = { at: performance.now(), owner };
-      // What went wrong is told by the start, which asks again.
-      owner.catch(() => this.#probe = null);
-    } catch {
-      this.#probe = null;
-    }
+    const owner = inTurn(() => this.#findInterface()).then((on) => this.#findHolder(on));
+    this.#probe = { at: performance.now(), owner };
+    // What went wrong is told by the start, which asks again.
+    owner.catch(() => this.#probe = null);
   }
 
   /** At once: its lifetime runs out while what stands before it is adopted. */
@@ -97,8 +94,10 @@ export class IpKind implements ResourceKind {
       this.#context.log("warning", `${this.#config.id}: interface ${on.name} has no carrier`);
     }
     await this.#untilFree(on, signal);
-    if (signal.aborted) throw new Error(`aborted: ${signal.reason}`);
-    this.#keep(on);
+    await inTurn(() => {
+      if (signal.aborted) throw new Error(`aborted: ${signal.reason}`);
+      this.#keep(on);
+    });
   }
 
   #keep(parent: NetworkInterface): void {
@@ -123,7 +122,7 @@ export class IpKind implements ResourceKind {
 
   /** A node on which the group runs has passed its own probe, so its answer is no conflict. */
   async ready(): Promise<void> {
-    const on = this.#findInterface();
+    const on = await inTurn(() => this.#findInterface());
     if (this.#context.runsElsewhere?.()) return;
     const holder = await this.#findHolder(on);
     if (holder !== undefined) throw this.#conflict(holder, on);
@@ -144,7 +143,7 @@ export class IpKind implements ResourceKind {
   }
 
   monitor(_signal: AbortSignal): Promise<Health> {
-    return Promise.resolve(this.#look());
+    return inTurn(() => this.#look());
   }
 
   suspend(): void {
@@ -185,7 +184,7 @@ export class IpKind implements ResourceKind {
     const end = performance.now() + this.#config.startTimeout * BOOT_SHARE;
     for (let round = 0;; round++) {
       try {
-        return this.#findInterface();
+        return await inTurn(() => this.#findInterface());
       } catch (error) {
         const isLate = this.#sinceBoot() > BOOTING || performance.now() > end;
         if (signal.aborted || isLate) throw error;

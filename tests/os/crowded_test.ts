@@ -1,0 +1,66 @@
+/** The operations on processes and addresses that many groups perform at the same time. */
+import assert from "node:assert/strict";
+import { ran, testWhere } from "../shell.ts";
+
+const OS = import.meta.resolve("../../src/os");
+
+/** Runs a shell script and then a program in private namespaces, and returns what the program prints. */
+async function inNamespaces(dir: string, script: string, program: string): Promise<unknown> {
+  const [code, output, errors] = await ran([
+    ...["timeout", "-sKILL", "60", "unshare", "-nmpf", "--kill-child", "--mount-proc"],
+    ...["sh", "-ec", `${script}; "$@"`, "-", Deno.execPath(), "eval", "--quiet", program],
+  ], { cwd: dir });
+  assert.equal(code, 0, errors);
+  return JSON.parse(output);
+}
+
+const PRIVILEGE = "unshare -nmpf --mount-proc true";
+
+testWhere(
+  `which mkfifo; ${PRIVILEGE}`,
+  "a process whose environment cannot be read yet does not block the thread that searches",
+  async (dir) => {
+    // A FIFO stands for the file of a process that holds the lock of its memory.
+    const script = `sleep 60 >&- 2>&- & mkdir proc; mkfifo proc/environ; export PID=$!
+      cat /proc/$PID/stat >proc/stat; mount --bind proc /proc/$PID`;
+    const program = `import { findMarked } from "${OS}/process/process.ts";
+      const opened = Deno.open("proc/environ", { write: true });
+      const found = findMarked({ MARK: "yes" });
+      const writer = await opened;
+      Deno.removeSync("proc/environ");
+      writer.writeSync(Buffer.from("NOT_UTF8=\\xff\\0MARK=yes\\0", "latin1"));
+      writer.close();
+      console.log(JSON.stringify((await found).map(({ pid }) => pid == Deno.env.get("PID"))));`;
+    assert.deepEqual(await inNamespaces(dir, script, program), [true]);
+  },
+);
+
+const LINK = "ip link add v0 type veth peer name v1; ip link set v0 up; ip link set v1 up";
+
+testWhere(
+  `which ip; ${PRIVILEGE}`,
+  "concurrent probes share one socket, and each receives its own answer",
+  async (dir) => {
+    const script =
+      `${LINK}; ip link set lo up; for n in 3 20 39; do ip a add 10.0.0.$n/24 dev v1; done`;
+    const program = `import { findDuplicate } from "${OS}/net/packet.ts";
+      import { interfaceByName } from "${OS}/net/netlink.ts";
+      const on = interfaceByName("v0");
+      const probe = (_, n) => findDuplicate(on, "10.0.0." + n, { timeoutMs: 1500, count: 15 });
+      const owners = await Promise.all(Array.from({ length: 40 }, probe));
+      const sockets = Deno.readTextFileSync("/proc/net/packet").trim().split("\\n").length - 1;
+      console.log(JSON.stringify([sockets, owners.flatMap((owner, n) => owner ? [n] : [])]));`;
+    assert.deepEqual(await inNamespaces(dir, script, program), [1, [3, 20, 39]]);
+  },
+);
+
+testWhere(`which ip; ${PRIVILEGE}`, "addresses are selected exactly or by network", async (dir) => {
+  const script = `${LINK}; ip a add 10.0.0.1 peer 10.0.0.2 dev v0
+    for it in 10.0.0.2/25 10.0.0.130/25 fd00::2/64; do ip a add $it dev v1; done`;
+  const program = `import { listAddresses } from "${OS}/net/netlink.ts";
+    const asked = [["10.0.0.1"], ["10.0.0.2"], ["10.0.0.9", 25], ["FD00:0::2"], ["10.0.0.3"]];
+    const names = (each) => listAddresses(...each).map(({ address }) => address).sort().join(" ");
+    console.log(JSON.stringify(asked.map(names)));`;
+  const expected = ["10.0.0.1", "10.0.0.2", "10.0.0.1 10.0.0.2", "fd00::2", ""];
+  assert.deepEqual(await inNamespaces(dir, script, program), expected);
+});
