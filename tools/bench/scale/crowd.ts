@@ -1,4 +1,4 @@
-/** Three agents on the loopback interface, with many groups that each run one process. */
+/** Three agents on the loopback interface, with many groups. */
 import { createReplica } from "../../../src/agent/disk/volume_create.ts";
 import { loadConfig } from "../../../src/config/load.ts";
 import { pause } from "../../../src/resource/process/process_group.ts";
@@ -10,6 +10,8 @@ import { output } from "../processes.ts";
 export interface Shape {
   readonly groups: number;
   readonly hasVolumes: boolean;
+  /** Whether each group has two daemons with scripts instead of a supervised process. */
+  readonly hasScripts: boolean;
 }
 
 const NODES = ["node1", "node2", "witness"] as const;
@@ -18,7 +20,23 @@ type Node = (typeof NODES)[number];
 const PATIENCE = 30_000;
 const POLL = 100;
 
-function configuration({ groups, hasVolumes }: Shape, directory: string, runtime: string): string {
+/** A daemon that shell commands start, stop and check. */
+function daemon(name: string, runtime: string): string {
+  const file = `${runtime}/$BASCULE_NODE-${name}.pid`;
+  const runs = `test -e ${file} && test -e /proc/$(cat ${file})/exe`;
+  const actions = Object.entries({
+    start: `sleep 600 >/dev/null 2>&1 & echo $! >${file}`,
+    stop: `${runs} && kill $(cat ${file}); rm -f ${file}`,
+    status: `${runs} || exit 3`,
+  }).map(([action, script]) => `${action} = ["/bin/sh", "-c", "${script}"]`);
+  return `{ kind = "command", name = "${name}", ${actions.join(", ")} }`;
+}
+
+function configuration(
+  { groups, hasVolumes, hasScripts }: Shape,
+  directory: string,
+  runtime: string,
+): string {
   const nodes = NODES.map((node, index) =>
     `[nodes.${node}]\nwitness = ${node === "witness"}\nlinks = ["udp://127.0.0.${index + 1}:7000"]`
   );
@@ -27,7 +45,9 @@ function configuration({ groups, hasVolumes }: Shape, directory: string, runtime
       `replicas.node${at} = { disk = "${directory}/${at}-${n}.img", ` +
       `address = "127.0.0.${at}:${7100 + n}" }`
     );
-    const process = `{ kind = "process", name = "p${n}", command = ["/bin/sleep", "600"] }`;
+    const process = hasScripts
+      ? `${daemon(`a${n}`, runtime)}, ${daemon(`b${n}`, runtime)}`
+      : `{ kind = "process", name = "p${n}", command = ["/bin/sleep", "600"] }`;
     return [
       ...hasVolumes ? [`[volumes.v${n}]`, 'size = "1GiB"', ...replicas] : [],
       `[groups.g${n}]\nprefer = ["node1"]`,

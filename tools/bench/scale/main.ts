@@ -16,7 +16,8 @@ import { inNamespaces, runWith } from "../run.ts";
 import { Crowd, type Shape } from "./crowd.ts";
 
 const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
-  "A size is a number of groups, followed by v if each group has a volume. Default: 1v 20v 50";
+  "A size is a number of groups, followed by v if each group has a volume, or by s if\n" +
+  "each has two daemons with scripts. Default: 50 100 50v 100s";
 const HEADER = ["size", "executable", "suspended", "start s", "idle %", "MiB", "status ×"]
   .concat(["health ×", "move s", "failover s"]);
 
@@ -29,8 +30,8 @@ function settings() {
       idle: { type: "string", default: "10" },
     },
   });
-  const sizes = positionals.length > 0 ? positionals : ["1v", "20v", "50"];
-  const wrong = sizes.find((size) => !/^[1-9]\d{0,2}v?$/.test(size));
+  const sizes = positionals.length > 0 ? positionals : ["50", "100", "50v", "100s"];
+  const wrong = sizes.find((size) => !/^[1-9]\d{0,2}[vs]?$/.test(size));
   if (wrong !== undefined) throw new TypeError(`${wrong} is not a size`);
   const idle = Number(values.idle) * 1000;
   if (!(idle > 0)) throw new TypeError(`--idle ${values.idle} is not a number of seconds`);
@@ -96,7 +97,11 @@ async function* figuresOf(crowd: Crowd, idle: number): AsyncGenerator<number> {
 }
 
 async function measure(size: string, executable: string, idle: number): Promise<string[]> {
-  const shape: Shape = { groups: parseInt(size), hasVolumes: size.endsWith("v") };
+  const shape: Shape = {
+    groups: parseInt(size),
+    hasVolumes: size.endsWith("v"),
+    hasScripts: size.endsWith("s"),
+  };
   await using crowd = new Crowd(executable, shape);
   await crowd.prepare();
   const cells: string[] = [];
