@@ -232,12 +232,17 @@ export function readFromProcess(pid: number, file: "environ" | "cmdline"): Promi
 const READERS = 8;
 
 const surveyEnvironments = shared(async () => {
-  const pids = allPids().filter((pid) => pid !== Deno.pid);
-  const found = new Map(pids.map((pid) => [pid, ""]));
-  const unread = pids.values();
-  await Promise.all(Array.from({ length: READERS }, async () => {
-    for (const pid of unread) found.set(pid, await readFromProcess(pid, "environ"));
-  }));
+  const found = new Map<number, string>();
+  // The second pass finds the child of a process that forked and exited during the first one.
+  for (let pass = 0; pass < 2; pass++) {
+    const pids = allPids().filter((pid) => pid !== Deno.pid && !found.has(pid));
+    // The results keep the order of the pids.
+    for (const pid of pids) found.set(pid, "");
+    const unread = pids.values();
+    await Promise.all(Array.from({ length: READERS }, async () => {
+      for (const pid of unread) found.set(pid, await readFromProcess(pid, "environ"));
+    }));
+  }
   return found;
 });
 

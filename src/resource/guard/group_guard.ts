@@ -333,9 +333,10 @@ export class GroupGuard implements Reach {
     const stopRenewing = every(deadtime / 4, () => this.#renew(life));
     for (let lostAt = -Infinity; cell.get("end") !== DISMISSED; lostAt = boottimeMs()) {
       const wasFired = cell.get("end") === FIRED;
-      // An adopted group still has the guard of the previous agent, so its new guard can wait.
+      // Except in maintenance mode, the previous agent's guard stays until the new one has started.
       const start = () => (life.process = new GuardProcess(program, cell)).ended;
-      const lost = await (isAdopted && lostAt === -Infinity ? inTurn(start) : start());
+      const lost =
+        await (isAdopted && !this.#held && lostAt === -Infinity ? inTurn(start) : start());
       life.process = null;
       if (lost === null || wasFired) break;
       const text = `The guard of ${group} ${lost} and is being restarted`;

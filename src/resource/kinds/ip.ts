@@ -143,7 +143,8 @@ export class IpKind implements ResourceKind {
   }
 
   monitor(_signal: AbortSignal): Promise<Health> {
-    return inTurn(() => this.#look());
+    // If this waited for a turn, a suspension during an adoption would look like a failure.
+    return Promise.resolve(this.#look());
   }
 
   suspend(): void {

@@ -18,7 +18,7 @@ export async function endAll<T>(
   kill: (members: readonly T[]) => void,
   pidOf: (member: T) => number,
 ): Promise<void> {
-  const end = performance.now() + KILL_PATIENCE;
+  let end = Infinity;
   for (let members = await left(); members.length > 0; members = await left()) {
     if (performance.now() > end) {
       throw new Error(
@@ -27,6 +27,8 @@ export async function endAll<T>(
       );
     }
     kill(members);
+    // The time counts from the first signal, because the search before it may have been slow.
+    end = Math.min(end, performance.now() + KILL_PATIENCE);
     await pause(LOOK_INTERVAL);
   }
 }
