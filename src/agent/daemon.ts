@@ -10,7 +10,7 @@ import type { Config, NodeConfig } from "../config/types.ts";
 import { boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
 import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
-import { runInRealTime } from "../os/process/scheduling.ts";
+import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import { ScriptArguments } from "../status/script_arguments.ts";
@@ -49,6 +49,7 @@ export interface DaemonOptions {
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
   const program = new Program();
+  reserveDescriptors();
   reapInherited();
   const manager = takeServiceManager();
   setUpLogging({ level: options.logLevel, node: node.name });

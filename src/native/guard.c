@@ -150,6 +150,8 @@ static void fire(int is_orphan) {
         empty = left == 0 ? empty + 1 : 0;
     }
     await_request(systemctl);
+    /* An agent that creates a cgroup waits for this removal. */
+    set_priority(PRIORITY);
     EACH(CGROUP, directory) CALL(unlinkat, AT_FDCWD, directory, AT_REMOVEDIR);
     STORE(done, 1);
 }

@@ -38,3 +38,11 @@ Deno.test("all threads of the runtime have one priority, and children and Worker
   assert.deepEqual(others, [ordinary, ordinary, ordinary]);
   if (refused !== null) assert.equal(refused, "EPERM");
 });
+
+Deno.test("the table of descriptors is enlarged up to the limit of the process", async () => {
+  const program = `(await import(${JSON.stringify(MODULE)})).reserveDescriptors();
+    console.log(Deno.readTextFileSync("/proc/self/status"))`;
+  const args = ["-c", 'ulimit -n 1024; exec "$@"', "-", Deno.execPath(), "eval", program];
+  const { stdout } = await new Deno.Command("sh", { args }).output();
+  assert.match(new TextDecoder().decode(stdout), /^FDSize:\s1024$/m);
+});

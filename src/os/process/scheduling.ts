@@ -6,7 +6,7 @@
  * @module
  */
 import { errnoName } from "../errno.ts";
-import { lastErrno, libc } from "../libc.ts";
+import { closeQuietly, lastErrno, libc } from "../libc.ts";
 
 const SCHED_OTHER = 0;
 const SCHED_RR = 2;
@@ -82,6 +82,19 @@ export function startWorker(moduleUrl: string | URL, name: string): Worker {
     }
   }
   return worker;
+}
+
+const F_DUPFD_CLOEXEC = 1030;
+
+/**
+ * Enlarges the table of file descriptors in advance, as far as the process's limit allows. Whenever the
+ * table grows, the process waits for an ordinary kernel thread, which can take seconds on a busy machine.
+ */
+export function reserveDescriptors(): void {
+  for (let size = 16_384; size > 64; size /= 2) {
+    const last = libc.fcntl(2, F_DUPFD_CLOEXEC, size - 1);
+    if (last >= 0) return closeQuietly(last);
+  }
 }
 
 const PR_SET_IO_FLUSHER = 57;

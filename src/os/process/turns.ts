@@ -34,19 +34,31 @@ function runWaiting(): void {
   }
 }
 
+/** A survey that more callers than this have shared is followed by a rest, in milliseconds. */
+const CROWD = { callers: 4, rest: 200 } as const;
+
 /**
  * Lets concurrent callers share a survey. Each receives the result of one that began after its call,
- * so that it sees everything that happened before.
+ * so that it sees everything that happened before. Without rests, the surveys for many groups would
+ * occupy the processors at real-time priority, and starve the programs that they look for.
  */
 export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<T> | null = null;
+  let [callers, restEnds] = [0, 0];
+  const run = async () => {
+    const left = restEnds - performance.now();
+    if (left > 0) await new Promise((resolve) => setTimeout(resolve, left));
+    const isCrowded = callers > CROWD.callers;
+    [next, callers] = [null, 0];
+    const result = await survey();
+    if (isCrowded) restEnds = performance.now() + CROWD.rest;
+    return result;
+  };
   return () => {
+    callers++;
     if (next !== null) return next;
-    next = running.then(() => {
-      next = null;
-      return survey();
-    });
+    next = running.then(run);
     running = next.then(() => {}, () => {});
     return next;
   };
