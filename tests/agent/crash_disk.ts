@@ -7,6 +7,7 @@
  * up to any byte, perhaps with zeroes in its place. Only a write over bytes of one sector that are there
  * already is done or not done.
  */
+import { setImmediate } from "node:timers";
 
 /** Unit of power-safe writing, bytes. */
 const SECTOR = 512;
@@ -101,6 +102,7 @@ export class CrashDisk {
       if (entry !== undefined) begin({ what: "truncate", file: entry.file, length });
       truncateSync.call(this, length);
     };
+    using _watched = throughSynchronousCalls();
     try {
       await body();
     } finally {
@@ -173,6 +175,27 @@ export class CrashDisk {
       yield* combine([...entries].map(([path, file]) => [path, [...contentsOf(done, file)]]));
     }
   }
+}
+
+/** Routes asynchronous calls through the watched ones. The delay reveals a call that is not awaited. */
+function throughSynchronousCalls(): Disposable {
+  const file = Deno.FsFile.prototype;
+  const [{ open, rename }, { write, truncate }] = [Deno, file];
+  const later = <T>(call: () => T) => new Promise((go) => setImmediate(go)).then(call);
+  Deno.open = (path, options) => later(() => Deno.openSync(path, options));
+  Deno.rename = (from, to) => later(() => Deno.renameSync(from, to));
+  file.write = function (bytes) {
+    return later(() => this.writeSync(bytes));
+  };
+  file.truncate = function (length) {
+    return later(() => this.truncateSync(length));
+  };
+  return {
+    [Symbol.dispose]() {
+      Object.assign(Deno, { open, rename });
+      Object.assign(file, { write, truncate });
+    },
+  };
 }
 
 function applyName(names: Map<string, number>, event: Operation): void {

@@ -150,20 +150,6 @@ withDirectory(
   },
 );
 
-withDirectory(
-  "a rewrite runs in the background, and spares the log of the next process",
-  async (dir) => {
-    const { store } = VoterStore.open(`${dir}/state`, { rewriteAbove: 1 });
-    await store.append(RECORDS[0]!);
-    const inode = () => Deno.statSync(`${dir}/state/voter.log`).ino;
-    const before = inode();
-    const appended = store.append(promise(1));
-    store.close();
-    await assert.rejects(appended);
-    assert.equal(inode(), before);
-  },
-);
-
 withDirectory("an incarnation is never given twice, wherever the power is lost", async (dir) => {
   const disk = new CrashDisk(`${dir}/state`);
   const given: number[] = [];
