@@ -10,7 +10,8 @@
  * the reaper, which inherits every orphan of the program and exits after the last one. A daemon
  * therefore remains a descendant of a marked process, even if it clears its environment and leaves
  * its session and its cgroup. The program's output goes to standard error. Standard output carries
- * two lines for the agent: the pid of the program, and its status as in wait(2).
+ * three lines for the agent: the pid of the program, then 1 if it has left processes behind or 0 if
+ * it has not, and its status as in wait(2).
  */
 #define CLOSE_RANGE 436
 
@@ -44,6 +45,7 @@ __attribute__((noreturn)) static void reap(long program) {
         if (ended.si_pid == program) keep_zombie_for_next_agent();
         CALL(wait4, ended.si_pid, &status, __WALL);
         if (ended.si_pid != program) continue;
+        report(CALL(waitid, P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT | __WALL) != -ECHILD);
         report((uint64_t)status);
         CALL(close, 1);
         program = 0;

@@ -7,7 +7,7 @@ import type {
   ResourceConfig,
 } from "../../src/config/types.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
-import { parentOf } from "../../src/os/process/process.ts";
+import { leadsGroup, parentOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
@@ -244,6 +244,23 @@ guardTest("a restart in place ends the workers of a killed master first", async 
   await group.hears("resource-start");
   assert.ok(!lives(worker));
 });
+
+const DETACHED = "setsid sleep 1000 >/dev/null 2>&1 & echo $! >pid";
+const LEAVES_DAEMON = {
+  "the process": { command: sh(`${DETACHED}; exec sleep 1000`) },
+  "its health command": { health: sh(`[ -e pid ] || { ${DETACHED}; }`) },
+};
+for (const [who, change] of Object.entries(LEAVES_DAEMON)) {
+  guardTest(`the restart of a process ends a daemon that ${who} has left`, async (dir, make) => {
+    // Breaks when the search is skipped. The guard does not help, because the group keeps running.
+    const group = make([program(["sleep", "1000"], { directory: dir, ...change })]);
+    await group.start();
+    const pid = await numberIn(`${dir}/pid`);
+    await eventually("it has its own session", () => leadsGroup(pid));
+    group.runner.restartFrom(0);
+    await eventually("the daemon has exited", () => !lives(pid));
+  });
+}
 
 guardTest("a start has three descriptors, and its reaper hides its command", async (dir, make) => {
   // Breaks when LVM warns about leaked descriptors, or "pgrep -f" takes the reaper for the service.

@@ -166,13 +166,18 @@ export class ProcessKind implements ResourceKind {
     }
   }
 
+  /** A search of /proc prolongs a switchover. A health command runs outside the reaper's view. */
+  get #needsSearch(): boolean {
+    return this.#child?.leftNothing !== true || this.#config.health !== undefined;
+  }
+
   /** Pids of those that run on after this signal: of the group, or of what made a session of its own. */
   async #ask(stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
     const child = this.#child;
     child?.signal(stopSignal);
     if (child !== null && !await child.ended(signal)) return child.members();
     const { instance } = this.#context;
-    if (instance === undefined) return [];
+    if (instance === undefined || !this.#needsSearch) return [];
     return await askMarked(this.#config.id, instance, stopSignal, signal);
   }
 
@@ -181,7 +186,7 @@ export class ProcessKind implements ResourceKind {
     const child = this.#child;
     await child?.kill();
     const { instance } = this.#context;
-    if (instance !== undefined) await endMarked(this.#config.id, instance);
+    if (instance !== undefined && this.#needsSearch) await endMarked(this.#config.id, instance);
     if (this.#child !== child) return;
     this.#child = null;
     this.#begun = false;

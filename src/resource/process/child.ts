@@ -21,7 +21,7 @@ import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
 import { Missing } from "./program.ts";
-import { programOf } from "./reaper.ts";
+import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 
 /** How long output is waited for after the child ended, in milliseconds. */
@@ -76,6 +76,7 @@ export class Child {
   readonly #voices: readonly Voice[];
   /** Nobody is left in the group: from then on the number may be another's. */
   #gone = false;
+  #leftNothing = false;
 
   /** Use {@linkcode Child.spawn} or {@linkcode Child.adopt}. */
   private constructor(pid: number, end: Promise<CommandResult>, voices: readonly Voice[]) {
@@ -96,11 +97,12 @@ export class Child {
     const process = await launch(options, inlet?.fd).finally(() => inlet?.close());
     if (input !== undefined) void feed(process.stdin, input);
     const isReaped = outlet !== undefined && enclosure !== undefined;
-    const { pid, end } = isReaped
+    const { pid, end, leftNothing } = isReaped
       ? await outlive(process)
-      : { pid: process.pid, end: exitOf(process) };
+      : { pid: process.pid, end: exitOf(process), leftNothing: null };
     enclosure?.started(pid);
     const child = new Child(pid, end, [outlet ?? listenTo(process, options)]);
+    void leftNothing?.then((is) => child.#leftNothing = is);
     started.set(child.pid, child);
     return child;
   }
@@ -115,6 +117,11 @@ export class Child {
   /** The last line that it said. */
   get lastLine(): string {
     return this.#voices.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
+  }
+
+  /** Whether its reaper has reported that it and all of its descendants have exited. */
+  get leftNothing(): boolean {
+    return this.#leftNothing;
   }
 
   /** Living members of its process group: itself and what it started. */
@@ -230,13 +237,13 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
 /** The runtime must not kill a reaper when the agent exits with an error. The guard decides that. */
 async function outlive(
   reaper: Deno.ChildProcess,
-): Promise<{ readonly pid: number; readonly end: Promise<CommandResult> }> {
+): Promise<Omit<Reaped, "end"> & { readonly end: Promise<CommandResult> }> {
   letOutlive(reaper);
   // Without a timer, the runtime would take the wait for a deadlock.
   const waiting = setInterval(() => {}, 2 ** 30);
   const program = programOf(reaper);
   const end = program.then(({ end }) => end, () => null).finally(() => clearInterval(waiting));
-  return { pid: (await program).pid, end: end.then(resultOf) };
+  return { ...await program, end: end.then(resultOf) };
 }
 
 async function exitOf(process: Deno.ChildProcess): Promise<CommandResult> {

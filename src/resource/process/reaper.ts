@@ -11,11 +11,13 @@ import { forEachLine } from "./output/lines.ts";
 export interface Reaped {
   readonly pid: number;
   readonly end: Promise<ProcessEnd>;
+  /** Resolves, no later than `end`, to whether the program is known to have left no descendant. */
+  readonly leftNothing: Promise<boolean>;
 }
 
 /** Reads the reports of a reaper, and resolves when its program leads a process group. */
 export async function programOf(reaper: Deno.ChildProcess): Promise<Reaped> {
-  const reports = [Promise.withResolvers<number | null>(), Promise.withResolvers<number | null>()];
+  const reports = Array.from({ length: 3 }, () => Promise.withResolvers<number | null>());
   let count = 0;
   void forEachLine(reaper.stdout, (line) => reports[count++]?.resolve(Number(line)))
     .catch(() => {})
@@ -23,11 +25,11 @@ export async function programOf(reaper: Deno.ChildProcess): Promise<Reaped> {
   const pid = await reports[0]!.promise;
   if (pid === null) throw new Error("the system cannot create another process");
   const identity = identityOf(pid);
-  const end = reports[1]!.promise.then((status) =>
+  const end = reports[2]!.promise.then((status) =>
     // A program outlives a reaper that was killed.
     status !== null ? endOfStatus(status) : identity === undefined ? null : endOf(identity)
   );
-  return { pid, end };
+  return { pid, end, leftNothing: reports[1]!.promise.then((left) => left === 0) };
 }
 
 /** Whether a process is a reaper. A reaper is never signalled: it exits after its last descendant. */
