@@ -11,6 +11,7 @@
 #define PF_FORKNOEXEC 0x40
 #define PF_KTHREAD 0x200000
 
+enum { DIRENT_LENGTH = 16, DIRENT_NAME = 19 }; /* offsets in struct linux_dirent64 */
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
 struct process {
     uint32_t pid, parent, start, whose, is_reaper;
@@ -137,7 +138,6 @@ static int may_have_processes(void) {
 /* Sends a signal to those `among`, and gives their number. Without `anew`: to those found before only. */
 static long search(uint32_t among, int signal, int anew) {
     static char names[8192];
-    enum { RECORD_LENGTH = 16, NAME = 19 }; /* in struct linux_dirent64 */
     if (!may_have_processes()) return 0;
     const struct table *before = found;
     found = tables + (found == tables);
@@ -146,14 +146,14 @@ static long search(uint32_t among, int signal, int anew) {
     while ((size = CALL(getdents64, proc, names, sizeof names)) > 0) {
         uint16_t step;
         for (char *at = names; at < names + size; at += step) {
-            memcpy(&step, at + RECORD_LENGTH, sizeof step);
-            long pid = (long)number(at + NAME);
+            memcpy(&step, at + DIRENT_LENGTH, sizeof step);
+            long pid = (long)number(at + DIRENT_NAME);
             if (pid <= 1 || pid == self) continue;
             if (is_search_obsolete()) {
                 CALL(close, proc);
                 return ABANDONED;
             }
-            long folder = CALL(openat, proc, at + NAME, O_PATH);
+            long folder = CALL(openat, proc, at + DIRENT_NAME, O_PATH);
             struct process process;
             int is_readable;
             if (read_stat(folder, &process, &is_readable)) {

@@ -10,8 +10,8 @@
  * trusted. The process keeps its identity (signals, exit status, standard streams), and ps shows
  * the command as it was typed.
  *
- * If the first argument is --guard, --guarded, --reaped or --session, the launcher loads nothing and
- * runs guard.c or guarded.h.
+ * If the first argument is --guard, --guarded, --reaped, --session or --survey, the launcher loads
+ * nothing and runs guard.c, guarded.h or survey.h.
  *
  * The launcher does not use libc, because deno's libc must be the only one that this process
  * initializes.
@@ -275,6 +275,7 @@ static void leave_lost_directory(void) {
 }
 
 #include "guard.c"
+#include "survey.h"
 
 /* Called with the stack as the kernel left it: argc, argv, NULL, environment, NULL, auxiliary vector. */
 __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
@@ -287,6 +288,7 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     if (argc == 3 && same(argv[1], "--guard")) guard(argv[2]);
     if (argc >= 7 && (same(argv[1], "--guarded") || same(argv[1], "--reaped"))) run_guarded(argv, environment);
     if (argc >= 4 && same(argv[1], "--session")) run_in_session(argv, environment);
+    if (argc >= 2 && same(argv[1], "--survey")) survey(argv + 2);
 
     long fd = must(syscall6(__NR_openat, AT_FDCWD, (long)"/proc/self/exe", O_RDONLY | O_CLOEXEC,
                             0, 0, 0), "cannot open /proc/self/exe; is /proc mounted?");

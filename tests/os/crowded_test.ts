@@ -1,39 +1,9 @@
-/** The operations on processes and addresses that many groups perform at the same time. */
+/** The operations on addresses that many groups perform at the same time. */
 import assert from "node:assert/strict";
-import { ran, testWhere } from "../shell.ts";
+import { testWhere } from "../shell.ts";
+import { inNamespaces, PRIVILEGE } from "./in_namespaces.ts";
 
 const OS = import.meta.resolve("../../src/os");
-
-/** Runs a shell script and then a program in private namespaces, and returns what the program prints. */
-async function inNamespaces(dir: string, script: string, program: string): Promise<unknown> {
-  const [code, output, errors] = await ran([
-    ...["timeout", "-sKILL", "60", "unshare", "-nmpf", "--kill-child", "--mount-proc"],
-    ...["sh", "-ec", `${script}; "$@"`, "-", Deno.execPath(), "eval", "--quiet", program],
-  ], { cwd: dir });
-  assert.equal(code, 0, errors);
-  return JSON.parse(output);
-}
-
-const PRIVILEGE = "unshare -nmpf --mount-proc true";
-
-testWhere(
-  `which mkfifo; ${PRIVILEGE}`,
-  "a process whose environment cannot be read yet does not block the thread that searches",
-  async (dir) => {
-    // A FIFO stands for the file of a process that holds the lock of its memory.
-    const script = `sleep 60 >&- 2>&- & mkdir proc; mkfifo proc/environ; export PID=$!
-      cat /proc/$PID/stat >proc/stat; mount --bind proc /proc/$PID`;
-    const program = `import { findMarked } from "${OS}/process/process.ts";
-      const opened = Deno.open("proc/environ", { write: true });
-      const found = findMarked({ MARK: "yes" });
-      const writer = await opened;
-      Deno.removeSync("proc/environ");
-      writer.writeSync(Buffer.from("NOT_UTF8=\\xff\\0MARK=yes\\0", "latin1"));
-      writer.close();
-      console.log(JSON.stringify((await found).map(({ pid }) => pid == Deno.env.get("PID"))));`;
-    assert.deepEqual(await inNamespaces(dir, script, program), [true]);
-  },
-);
 
 const LINK = "ip link add v0 type veth peer name v1; ip link set v0 up; ip link set v1 up";
 

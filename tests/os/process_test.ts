@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  findMarked,
   groupMembers,
   identityOf,
   isRunning,
@@ -49,43 +48,6 @@ Deno.test("a detached child leads a group that ends as a whole", async () => {
     assert.equal(killProcess(identity, "SIGKILL"), false);
   } finally {
     if (groupMembers(child.pid).length > 0) killGroup(child.pid, "SIGKILL");
-    await child.status;
-  }
-});
-
-Deno.test("leftovers are found by the mark in their environment, in whatever group", async () => {
-  const mark = { BASCULE_TEST_MARK: crypto.randomUUID() };
-  const child = startShell("setsid sleep 60 & sleep 60", mark);
-  try {
-    // A shell's child is marked before it has become setsid and left the group.
-    await until("three marked, one of them in a group of its own", async () => {
-      const marked = (await findMarked(mark)).length;
-      return marked === 3 && groupMembers(child.pid).length === 2;
-    });
-    for (const identity of await findMarked(mark)) {
-      killProcess(identity, "SIGKILL");
-    }
-    await until("none left", async () => (await findMarked(mark)).length === 0);
-  } finally {
-    for (const identity of await findMarked(mark)) {
-      killProcess(identity, "SIGKILL");
-    }
-    await child.status;
-  }
-});
-
-Deno.test("a look at all processes leaves time for everything else", async () => {
-  // Breaks when heartbeats wait while thousands are looked at, and the node counts as dead.
-  const child = startShell("for i in $(seq 200); do sleep 60 & done; wait", {});
-  try {
-    await until("200 more run", () => groupMembers(child.pid).length > 200);
-    let turns = 0;
-    const timer = setInterval(() => turns++);
-    await findMarked({ BASCULE_TEST_MARK: "nobody" });
-    clearInterval(timer);
-    assert.ok(turns >= 3, `${turns} turns`);
-  } finally {
-    killGroup(child.pid, "SIGKILL");
     await child.status;
   }
 });

@@ -8,16 +8,14 @@
  * If the agent is killed with SIGKILL, it cannot stop its children. PR_SET_PDEATHSIG does not help,
  * because it can be set only from inside the child, and it watches a thread and not a process. The
  * children are adopted by init and keep running until their guard or the restarted agent stops
- * them. {@link findMarked} finds every process that inherited a variable from the child's
- * environment, regardless of its process group. {@link identityOf} distinguishes a recorded process
- * from a later one with the same process ID.
+ * them. {@link identityOf} distinguishes a recorded process from a later one with the same
+ * process ID.
  *
  * @module
  */
 import { bootId } from "../clock.ts";
 import { ERRNO, type ErrnoName } from "../errno.ts";
 import { check, lastErrno, libc, OsError } from "../libc.ts";
-import { inTurn, shared } from "./turns.ts";
 
 /** The signals that the agent itself sends, by number (the same on both architectures). */
 export const SIGNAL = {
@@ -59,15 +57,20 @@ export function parentOf(pid: number): number {
   return statOf(pid)?.parent ?? 0;
 }
 
-interface ProcessStat {
+const PF_KTHREAD = 0x200000;
+
+/** Fields of proc_pid_stat(5). */
+export interface ProcessStat {
   readonly state: string;
   readonly parent: number;
   readonly group: number;
   readonly startTime: string;
   readonly exitStatus: number;
+  readonly isKernelThread: boolean;
 }
 
-function statOf(pid: number): ProcessStat | undefined {
+/** The state of a process, or undefined if it does not exist. */
+export function statOf(pid: number): ProcessStat | undefined {
   let text: string;
   try {
     text = Deno.readTextFileSync(`/proc/${pid}/stat`);
@@ -85,6 +88,7 @@ function statOf(pid: number): ProcessStat | undefined {
     group: Number(group),
     startTime: fields[19]!,
     exitStatus: Number(fields[49]),
+    isKernelThread: (Number(fields[6]) & PF_KTHREAD) !== 0,
   };
 }
 
@@ -165,7 +169,8 @@ export function killProcess(identity: ProcessIdentity, signal: Signal): boolean 
   return true;
 }
 
-function allPids(): number[] {
+/** The pids of all processes, in ascending order. */
+export function allPids(): number[] {
   const pids: number[] = [];
   for (const entry of Deno.readDirSync("/proc")) {
     if (/^[0-9]+$/.test(entry.name)) pids.push(Number(entry.name));
@@ -190,35 +195,6 @@ export function groupMembers(group: number): number[] {
   });
 }
 
-/** These processes and all that they started, whatever its environment, save what they have outlived. */
-export async function withDescendants(
-  ancestors: readonly ProcessIdentity[],
-): Promise<ProcessIdentity[]> {
-  if (ancestors.length === 0) return [];
-  const children = await surveyChildren();
-  const found = new Map(ancestors.map((identity) => [identity.pid, identity]));
-  // What is added while the map is walked is walked, too.
-  for (const ancestor of found.keys()) {
-    for (const pid of children.get(ancestor) ?? []) {
-      const identity = found.has(pid) ? undefined : identityOf(pid);
-      if (identity !== undefined && isRunning(identity)) found.set(pid, identity);
-    }
-  }
-  return [...found.values()];
-}
-
-/** So many processes are read between two pauses, because a machine may have thousands. */
-const READS_AT_ONCE = 50;
-
-const surveyChildren = shared(async () => {
-  const parents = new Map<number, number | undefined>();
-  for (const [index, pid] of allPids().entries()) {
-    if (index % READS_AT_ONCE === READS_AT_ONCE - 1) await new Promise((go) => setTimeout(go));
-    if (pid !== Deno.pid) parents.set(pid, statOf(pid)?.parent);
-  }
-  return Map.groupBy(parents.keys(), (pid) => parents.get(pid));
-});
-
 /**
  * Reads the environment or the command line of a process, on another thread. The kernel takes them from
  * the memory of that process, and waits as long as it is preempted or blocked while changing its mappings.
@@ -226,54 +202,4 @@ const surveyChildren = shared(async () => {
 export function readFromProcess(pid: number, file: "environ" | "cmdline"): Promise<string> {
   // The process may have exited, or belong to another user.
   return Deno.readTextFile(`/proc/${pid}/${file}`).catch(() => "");
-}
-
-/** The number of concurrent reads. The runtime has 32 threads for them, which the votes also need. */
-const READERS = 8;
-
-const surveyEnvironments = shared(async () => {
-  const found = new Map<number, string>();
-  // The second pass finds the child of a process that forked and exited during the first one.
-  for (let pass = 0; pass < 2; pass++) {
-    const pids = allPids().filter((pid) => pid !== Deno.pid && !found.has(pid));
-    // The results keep the order of the pids.
-    for (const pid of pids) found.set(pid, "");
-    const unread = pids.values();
-    await Promise.all(Array.from({ length: READERS }, async () => {
-      for (const pid of unread) found.set(pid, await readFromProcess(pid, "environ"));
-    }));
-  }
-  return found;
-});
-
-/** What a variable has to be: this, or what passes a test. */
-export type Mark = string | ((value: string, pid: number) => boolean);
-
-/**
- * Running processes, other than this one, that were started with all of these variables in their environment,
- * or inherited them. Those of other users are seen by root only.
- */
-export async function findMarked(
-  variables: Readonly<Record<string, Mark>>,
-): Promise<ProcessIdentity[]> {
-  const marks = Object.entries(variables).map(([name, wanted]) => ({ start: `${name}=`, wanted }));
-  const found: ProcessIdentity[] = [];
-  const isMarked = (pid: number, environment: string) =>
-    marks.every(({ start, wanted }) =>
-      environment.includes(typeof wanted === "string" ? start + wanted : start)
-    ) && marks.every(({ start, wanted }) => {
-      const word = environment.split("\0").find((word) => word.startsWith(start));
-      const value = word?.slice(start.length);
-      if (value === undefined || typeof wanted === "string") return value === wanted;
-      return wanted(value, pid);
-    });
-  const environments = await surveyEnvironments();
-  const marked = await inTurn(() => [...environments].filter((each) => isMarked(...each)));
-  for (const [pid, environment] of marked) {
-    const identity = identityOf(pid);
-    if (identity === undefined) continue;
-    // The pid may have been reused since the survey. During an exec, the environment is empty.
-    if (isMarked(pid, await readFromProcess(pid, "environ") || environment)) found.push(identity);
-  }
-  return found.filter(isRunning);
 }

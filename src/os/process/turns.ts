@@ -40,7 +40,7 @@ const CROWD = { callers: 4, rest: 200 } as const;
 /**
  * Lets concurrent callers share a survey. Each receives the result of one that began after its call,
  * so that it sees everything that happened before. Without rests, the surveys for many groups would
- * occupy the processors at real-time priority, and starve the programs that they look for.
+ * take the processors from the programs that they look for.
  */
 export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();

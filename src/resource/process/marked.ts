@@ -3,16 +3,13 @@
  * variables that they inherited.
  */
 
-import {
-  findMarked,
-  isRunning,
-  killProcess,
-  type ProcessIdentity,
-  withDescendants,
-} from "../../os/process/process.ts";
+import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
+import { inTurn, shared } from "../../os/process/turns.ts";
 import type { ResourceContext } from "../kind.ts";
+import { launcherProgram } from "./launcher.ts";
 import { endAll, LOOK_INTERVAL, pause, within } from "./process_group.ts";
 import { isReaper } from "./reaper.ts";
+import { type Surveyed, surveyProcesses } from "./survey.ts";
 
 /** Which command created a process: any command of the resource, or a start under the guard. */
 export type Origin = "any" | "start";
@@ -22,6 +19,8 @@ type Find = () => ProcessIdentity[] | Promise<ProcessIdentity[]>;
 const EXIT_GRACE = 1_000;
 /** Share of a forced stop's time that a script gets before what it started is KILLed. */
 const SCRIPT_SHARE = 0.5;
+/** The number of surveys in one search is limited, because a reaper may be keeping only a zombie. */
+const MOST_SURVEYS = 3;
 
 /**
  * Tells an agent from all others by its state directory, also from one in a container, whose directory has the
@@ -36,23 +35,36 @@ export function instanceOf(state: string, root = ""): string {
   }
 }
 
+const survey = shared(async () => {
+  const all = await surveyProcesses(launcherProgram());
+  const marked = all.filter(({ marks }) => marks.length > 0);
+  return { marked, children: Map.groupBy(all, ({ parent }) => parent) };
+});
+
+function isMarked(process: Surveyed, id: string | null, instance: string, origin: Origin): boolean {
+  const valueOf = (start: string) =>
+    process.marks.find((mark) => mark.startsWith(start))?.slice(start.length);
+  if (id !== null && valueOf("BASCULE_RESOURCE=") !== id) return false;
+  if (origin === "start" && valueOf("BASCULE_GUARD=") === undefined) return false;
+  const [mark, path] = [valueOf("BASCULE_INSTANCE="), instance.replace(/ \d+:\d+$/, "")];
+  // Older versions recorded only the path, which must lead to the same directory.
+  return mark === instance ||
+    mark === path && instanceOf(path, `/proc/${process.identity.pid}/root`) === instance;
+}
+
 /**
- * Processes that this instance started, for this resource or for any, and what those started, save what has
- * cleared its environment.
+ * The processes that this instance started for one resource or for any, and their descendants that have
+ * kept their environment.
  */
-export function markedProcesses(
+export async function markedProcesses(
   id: string | null,
   instance: string,
-  origin: Origin = "any",
 ): Promise<ProcessIdentity[]> {
-  const path = instance.replace(/ \d+:\d+$/, "");
-  return findMarked({
-    ...(id !== null && { BASCULE_RESOURCE: id }),
-    ...(origin === "start" && { BASCULE_GUARD: () => true }),
-    // Older versions recorded only the path, which must lead to the same directory.
-    BASCULE_INSTANCE: (mark, pid) =>
-      mark === instance || mark === path && instanceOf(path, `/proc/${pid}/root`) === instance,
-  });
+  const { marked } = await survey();
+  return await inTurn(() =>
+    marked.filter((each) => isMarked(each, id, instance, "any"))
+      .map(({ identity }) => identity).filter(isRunning)
+  );
 }
 
 /** The marked processes of a resource with their descendants, but without reapers. */
@@ -61,9 +73,21 @@ export async function serviceProcesses(
   instance: string,
   origin: Origin = "any",
 ): Promise<ProcessIdentity[]> {
-  const all = await withDescendants(await markedProcesses(id, instance, origin));
-  // A reaper that has exited meanwhile has no name any more, so the order of the checks matters.
-  return all.filter((each) => !isReaper(each.pid) && isRunning(each));
+  for (let round = 1;; round++) {
+    const { marked, children } = await survey();
+    const { found, services } = await inTurn(() => {
+      const tree = new Set(marked.filter((each) => isMarked(each, id, instance, origin)));
+      // The loop also visits the members that it adds.
+      for (const { identity } of tree) {
+        for (const child of children.get(identity.pid) ?? []) tree.add(child);
+      }
+      const found = Array.from(tree, ({ identity }) => identity);
+      // A reaper that has exited meanwhile has no name any more, so the order of the checks matters.
+      return { found, services: found.filter((each) => !isReaper(each.pid) && isRunning(each)) };
+    });
+    // If only a reaper is left, a process may have forked and exited since the survey.
+    if (services.length > 0 || round === MOST_SURVEYS || !found.some(isRunning)) return services;
+  }
 }
 
 /** KILLs them all with their descendants, and gives the pids that there were. Rejects when one withstands. */
