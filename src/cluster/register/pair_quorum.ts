@@ -47,8 +47,9 @@ export function lostItsState(state: ClusterState, record: ClusterRecord, peer: P
  */
 export function isBehind(state: ClusterState): boolean {
   for (const { name, told, known } of state.registers.values()) {
-    const own = state.acceptor.accepted.get(name)?.proposal.value.version ?? 0;
-    if (told > Math.max(own, known?.record?.version ?? 0)) return true;
+    // A node that is alone asks this for every group, so the usual case avoids the lookup.
+    if (told <= (known?.record?.version ?? 0)) continue;
+    if (told > (state.acceptor.accepted.get(name)?.proposal.value.version ?? 0)) return true;
   }
   return false;
 }
@@ -98,10 +99,9 @@ export function leasesAlone(state: ClusterState, group: Group): boolean {
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (peer === null) return false;
-  if (isBehind(state)) return false;
-  if (peer.liveness === "late" || peer.liveness === "dead") return true;
+  if (peer.liveness === "late" || peer.liveness === "dead") return !isBehind(state);
   if (!isAlive(peer) || peerServes(state, group)) return false;
   const grant = group.votes.get(peer.node) ?? -Infinity;
   return grant < peer.aliveSince &&
-    state.now - peer.aliveSince < RETURN_PATIENCE * state.timing.deadtime;
+    state.now - peer.aliveSince < RETURN_PATIENCE * state.timing.deadtime && !isBehind(state);
 }
