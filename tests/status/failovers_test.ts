@@ -5,14 +5,15 @@ import type { OperatorCommand } from "../../src/cluster/protocol/operator_comman
 import { FailoverObserver, moveNote } from "../../src/status/failovers/observer.ts";
 import type { Move } from "../../src/status/failovers/types.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "../cluster/configs.ts";
+import type { Wire } from "../cluster/devices.ts";
 import { World } from "../cluster/world.ts";
 
 /** A settled cluster in which `a` serves, with one observer for each agent process. */
 class Observed extends World {
   readonly #observers = new Map<ClusterState, FailoverObserver>();
 
-  constructor(seed: number, shape: Shape = {}) {
-    super({ config: makeConfig(shape), seed });
+  constructor(seed: number, shape: Shape = {}, wire: Wire = (frame) => frame) {
+    super({ config: makeConfig(shape), seed, wire });
     this.watch = () => {
       for (const { state } of this.nodes.values()) {
         if (state === null) continue;
@@ -145,3 +146,23 @@ Deno.test("a planned move is no failover for a witness that learns of the releas
   world.movesTo("b");
   world.expectMove(["w"], "switchover", /standby mode/);
 });
+
+for (const quorum of ["survivor", "fencing", "majority"] as const) {
+  Deno.test(`with two live voters (${quorum}), a delayed release is no failover`, () => {
+    // Breaks when a lease counts as expired as soon as its owner has stopped renewing it.
+    let isDelayed = false;
+    const wire: Wire = (frame) =>
+      isDelayed && frame.body.type === "ACCEPT" && frame.body.register !== "cluster" ? null : frame;
+    const nodes = quorum === "majority" ? ["a", "b", "w"] : ["a", "b"];
+    const world = new Observed(1, { quorum, nodes }, wire);
+    if (quorum === "majority") world.crash("w");
+    world.run(3 * DEADTIME);
+    isDelayed = true;
+    world.command({ type: "standby", node: "a", on: true });
+    world.run(2 * KEEPALIVE);
+    isDelayed = false;
+    world.movesTo("b");
+    world.expectMove(["a", "b"], "switchover", /standby mode/);
+    assert.deepEqual(world.node("b").notes.filter(({ text }) => /has expired/.test(text)), []);
+  });
+}

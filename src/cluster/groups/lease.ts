@@ -304,14 +304,13 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
   if (peer.liveness === "dead") return peer.lastHeard + deadtime;
   // It is heard. It may still be unable to hear: then no majority grants.
   const voters = knownCluster(state)?.voters ?? [];
+  const own = state.acceptor.granted.get(group.config.name);
+  const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
+  const grantedHere = own && sameRun(own.grant, owner) ? own.at : undefined;
   const granted = majorityTime(voters, (node) => {
-    if (node === state.self.node) {
-      const own = state.acceptor.granted.get(group.config.name);
-      return own && sameRun(own.grant, owner) ? own.at : undefined;
-    }
+    if (node === state.self.node) return grantedHere;
     if (node === owner.node) {
       // Its vote for itself travels in no frame; whoever asks gives it.
-      const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
       return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
     }
     const seen = group.seenGrants.get(node);
@@ -320,7 +319,9 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
       : undefined;
   });
   const lost = Math.max(known, granted ?? 0) + 1.25 * deadtime;
+  // An owner that is releasing the group no longer asks, but its last grants have not expired yet.
+  const grantEnds = asks || grantedHere === undefined ? 0 : grantedHere + deadtime;
   // A newer record was accepted here, so grants ended: what it says will be known in a moment.
   const register = state.registers.get(group.register)!;
-  return Math.max(lost, newerSince(state, register) + state.timing.keepalive);
+  return Math.max(lost, grantEnds, newerSince(state, register) + state.timing.keepalive);
 }
