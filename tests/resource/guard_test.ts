@@ -7,9 +7,10 @@ import type {
   ResourceConfig,
 } from "../../src/config/types.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
-import { leadsGroup, parentOf } from "../../src/os/process/process.ts";
+import { leadsGroup, parentOf, statOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
+import { ran } from "../shell.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";
 import { FIRED, NEVER } from "../../src/resource/guard/cell.ts";
@@ -261,6 +262,22 @@ for (const [who, change] of Object.entries(LEAVES_DAEMON)) {
     await eventually("the daemon has exited", () => !lives(pid));
   });
 }
+
+guardTest("a program whose main thread has exited is still stopped", async (dir, make) => {
+  // Breaks when it is taken for a zombie, and keeps running beside its copy on another node.
+  const source = `#include <pthread.h>
+    #include <unistd.h>
+    static void *serve(void *none) { sleep(100); return none; }
+    int main(void) { pthread_t other; pthread_create(&other, 0, serve, 0); pthread_exit(0); }`;
+  Deno.writeTextFileSync(`${dir}/app.c`, source);
+  assert.equal((await ran(["cc", "-pthread", "-o", "app", "app.c"], { cwd: dir }))[0], 0);
+  const group = make([program(sh("echo $$ >pid; exec ./app"), { directory: dir })]);
+  await group.start();
+  const pid = await numberIn(`${dir}/pid`);
+  await eventually("the main thread has exited", () => statOf(pid)?.state === "Z");
+  assert.equal(await group.stop(), "stopped clean");
+  assert.equal(statOf(pid), undefined);
+});
 
 guardTest("a start has three descriptors, and its reaper hides its command", async (dir, make) => {
   // Breaks when LVM warns about leaked descriptors, or "pgrep -f" takes the reaper for the service.

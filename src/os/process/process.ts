@@ -66,6 +66,7 @@ export interface ProcessStat {
   readonly group: number;
   readonly startTime: string;
   readonly exitStatus: number;
+  readonly threads: number;
   readonly isKernelThread: boolean;
 }
 
@@ -88,6 +89,7 @@ export function statOf(pid: number): ProcessStat | undefined {
     group: Number(group),
     startTime: fields[19]!,
     exitStatus: Number(fields[49]),
+    threads: Number(fields[17]),
     isKernelThread: (Number(fields[6]) & PF_KTHREAD) !== 0,
   };
 }
@@ -133,8 +135,9 @@ export function isRunnable(pid: number): boolean {
   return statOf(pid)?.state === "R";
 }
 
+/** The state is that of the main thread, which other threads may outlive. */
 function isDead(stat: ProcessStat): boolean {
-  return stat.state === "Z" || stat.state === "X";
+  return (stat.state === "Z" || stat.state === "X") && stat.threads <= 1;
 }
 
 /** Whether a process leads its own process group; one that has ended counts as well. */
