@@ -38,9 +38,16 @@ withDirectory("a survey is the same with a launcher, without one, and if it fail
 const BLOCKED_PROCESS = `sleep 60 >&- 2>&- & mkdir proc; mkfifo proc/environ; export PID=$!
   cat /proc/$PID/stat >proc/stat; mount --bind proc /proc/$PID`;
 const PREAMBLE = `import { surveyProcesses } from "${SRC}/resource/process/survey.ts";
+  import { runInRealTime } from "${SRC}/os/process/scheduling.ts";
   const isIt = ({ identity }) => identity.pid == Deno.env.get("PID");
   const marks = async (launcher) => (await surveyProcesses(launcher)).find(isIt).marks;
   const ENVIRONMENT = Buffer.from("NOT_UTF8=\\xff\\0BASCULE_MARK=yes", "latin1");`;
+const RECOVERY = `const writer = Deno.openSync("proc/environ", { write: true });
+  Deno.removeSync("proc/environ");
+  Deno.writeFileSync("proc/environ", ENVIRONMENT);
+  writer.close();
+  let after = [];
+  while (after.length === 0) after = await marks("./launcher");`;
 
 testWhere(
   `which mkfifo; ${PRIVILEGE}`,
@@ -59,25 +66,51 @@ testWhere(
 
 testWhere(
   `which mkfifo cc chrt; ${PRIVILEGE} && chrt -r 10 true`,
-  "a survey runs at ordinary priority, and skips an environment only while reading it hangs",
+  "a survey runs below the agent's priority, and skips an environment only while reading it hangs",
   async (dir) => {
     // Breaks when one process on a hung file system keeps every resource of the node from stopping.
     await installLauncher(dir);
     const program = `${PREAMBLE}
       import { childrenOf } from "${SRC}/os/process/process.ts";
-      import { runInRealTime } from "${SRC}/os/process/scheduling.ts";
       runInRealTime();
       const during = [await marks("./launcher"), await marks("./launcher")];
-      const policies = childrenOf(Deno.pid)
-        .map((pid) => Deno.readTextFileSync("/proc/" + pid + "/stat").split(" ")[40]);
-      const writer = Deno.openSync("proc/environ", { write: true });
-      Deno.removeSync("proc/environ");
-      Deno.writeFileSync("proc/environ", ENVIRONMENT);
-      writer.close();
-      let after = [];
-      while (after.length === 0) after = await marks("./launcher");
-      console.log(JSON.stringify({ during, policies, after }));`;
-    const expected = { during: [[], []], policies: ["0"], after: ["BASCULE_MARK=yes"] };
+      const isBelowAgent = childrenOf(Deno.pid)
+        .map((pid) => Deno.readTextFileSync("/proc/" + pid + "/stat").split(" ")[39] < 10);
+      ${RECOVERY}
+      console.log(JSON.stringify({ during, isBelowAgent, after }));`;
+    const expected = { during: [[], []], isBelowAgent: [true], after: ["BASCULE_MARK=yes"] };
     assert.deepEqual(await inNamespaces(dir, BLOCKED_PROCESS, program), expected);
+  },
+);
+
+testWhere(
+  `which mkfifo cc; ${PRIVILEGE}`,
+  "a process that has recovered is read again while another one still hangs",
+  async (dir) => {
+    await installLauncher(dir);
+    const script = `${BLOCKED_PROCESS}; (mkdir other; cd other; ${BLOCKED_PROCESS})`;
+    const program = `${PREAMBLE}
+      await marks("./launcher");
+      ${RECOVERY}
+      console.log(JSON.stringify(after));
+      Deno.exit();`;
+    assert.deepEqual(await inNamespaces(dir, script, program), ["BASCULE_MARK=yes"]);
+  },
+);
+
+testWhere(
+  `which chrt; ${PRIVILEGE} && chrt -r 10 true`,
+  "a survey that does not finish gets a real-time priority below the agent's",
+  async (dir) => {
+    // Breaks when busy programs starve the survey, so that a stop times out and the group is banned.
+    const slow = `#!/bin/sh
+      chrt -o -p 0 $$
+      while read -r stat </proc/$$/stat; set -- $stat; [ \${40} = 0 ]; do :; done
+      printf "$$ 1 1\\0BASCULE_PRIORITY=\${40}\\0"`;
+    Deno.writeTextFileSync(`${dir}/slow`, slow, { mode: 0o755 });
+    const program = `${PREAMBLE}
+      runInRealTime();
+      console.log(JSON.stringify((await surveyProcesses("./slow"))[0].marks));`;
+    assert.deepEqual(await inNamespaces(dir, "true", program), ["BASCULE_PRIORITY=1"]);
   },
 );

@@ -67,6 +67,11 @@ export function spawnLauncher(program: string, options: Deno.CommandOptions): De
   return new Deno.Command(program, options).spawn();
 }
 
+/** Gives a child the lowest real-time priority, if this process runs in real time. */
+export function hurry(child: number): void {
+  if (isRealTime) schedule(child, SCHED_RR, 1);
+}
+
 /**
  * Starts a Worker with ordinary scheduling. The constructor waits for the new thread, so that thread
  * keeps the real-time priority until the constructor returns.

@@ -10,12 +10,15 @@
 import { bootId } from "../../os/clock.ts";
 import {
   allPids,
+  identityOf,
   isRunnable,
+  isRunning,
+  killProcess,
   type ProcessIdentity,
   readFromProcess,
   statOf,
 } from "../../os/process/process.ts";
-import { spawnLauncher } from "../../os/process/scheduling.ts";
+import { hurry, spawnLauncher } from "../../os/process/scheduling.ts";
 import { inTurn } from "../../os/process/turns.ts";
 
 /** A process as it was during a survey. */
@@ -27,59 +30,83 @@ export interface Surveyed {
 }
 
 const MARK_PREFIX = "BASCULE_";
-/** A survey that has waited for one process for this many milliseconds is repeated without it. */
-const BLOCKED_AFTER = 1_000;
+/** The interval at which a running survey is checked, in milliseconds. */
+const CHECK_INTERVAL = 50;
+/** After this many checks, a survey gets precedence over busy programs, because a stop waits for it. */
+const STARVED_AFTER = 5;
+/**
+ * A survey that has waited for one process during this many checks is repeated without it. Further
+ * processes get less time, because a file system that hangs may block dozens of them.
+ */
+const BLOCKED_AFTER = { first: 40, further: 2 } as const;
 /** The number of concurrent reads. The runtime has 32 threads for them, which the votes also need. */
 const READERS = 8;
 
 /**
- * Processes whose environment an earlier survey is still waiting for, as happens when they use a file
- * system that hangs. They are listed without marks, so a service is then found only through its reaper.
+ * Earlier surveys, by the pid whose environment they are still waiting for, as happens when a file system
+ * hangs. Such a process is listed without marks, so it is found only through its ancestors.
  */
-const blocked = new Set<number>();
+const blocked = new Map<number, ProcessIdentity>();
 
 /** Lists all processes except the agent itself and kernel threads. */
 export async function surveyProcesses(launcher: string | null): Promise<Surveyed[]> {
+  for (const [pid, survey] of blocked) {
+    if (awaitedBy(survey) === pid) continue;
+    blocked.delete(pid);
+    killProcess(survey, "SIGKILL");
+  }
   const all = await (launcher === null ? readHere() : askLauncher(launcher).catch(readHere));
   return all.filter(({ identity }) => identity.pid !== Deno.pid);
 }
 
 async function askLauncher(launcher: string): Promise<Surveyed[]> {
-  const skipped = [...blocked];
-  const args = ["--survey", ...skipped.map(String)];
-  const pipes = { stdin: "null", stdout: "piped", stderr: "null" } as const;
-  const child = await inTurn(() => spawnLauncher(launcher, { args, clearEnv: true, ...pipes }));
-  const result = await outputOrBlocker(child, skipped);
-  if (typeof result === "number") {
-    blocked.add(result);
-    void child.status.catch(() => {}).then(() => blocked.delete(result));
-    return await askLauncher(launcher);
+  for (let patience: number = BLOCKED_AFTER.first;; patience = BLOCKED_AFTER.further) {
+    const args = ["--survey", ...blocked.keys().map(String)];
+    const pipes = { stdin: "null", stdout: "piped", stderr: "null" } as const;
+    const child = await inTurn(() => spawnLauncher(launcher, { args, clearEnv: true, ...pipes }));
+    const identity = identityOf(child.pid);
+    const output =
+      await (identity ? outputUnlessBlocked(child, identity, patience) : child.output());
+    if (output === null) continue;
+    if (!output.success) throw new Error("the survey is incomplete");
+    return parseListing(new TextDecoder().decode(output.stdout));
   }
-  if (!result.success) throw new Error("the survey is incomplete");
-  return parseListing(new TextDecoder().decode(result.stdout));
 }
 
-/** Resolves to the output of a survey, or to the pid of a further process that blocks it. */
-async function outputOrBlocker(
+/** Resolves to null after adding a process to `blocked`. */
+async function outputUnlessBlocked(
   child: Deno.ChildProcess,
-  skipped: readonly number[],
-): Promise<Deno.CommandOutput | number> {
-  const blocker = Promise.withResolvers<number>();
-  let last: number | null = null;
+  survey: ProcessIdentity,
+  patience: number,
+): Promise<Deno.CommandOutput | null> {
+  const abandoned = Promise.withResolvers<null>();
+  let [checks, waits] = [0, 0];
+  let last: Awaiting = null;
   const timer = setInterval(() => {
-    const pid = awaitedBy(child.pid);
-    if (pid !== null && pid === last && !skipped.includes(pid)) blocker.resolve(pid);
+    const pid = awaitedBy(survey);
+    if (++checks >= STARVED_AFTER && pid === "processor") hurry(survey.pid);
+    waits = pid === last ? waits + 1 : 0;
     last = pid;
-  }, BLOCKED_AFTER);
-  return await Promise.race([child.output(), blocker.promise]).finally(() => clearInterval(timer));
+    if (typeof pid !== "number" || waits < patience || blocked.has(pid)) return;
+    blocked.set(pid, survey);
+    abandoned.resolve(null);
+  }, CHECK_INTERVAL);
+  return await Promise.race([child.output(), abandoned.promise]).finally(() =>
+    clearInterval(timer)
+  );
 }
 
-function awaitedBy(survey: number): number | null {
+/** What a survey is waiting for: a pid or a processor. Null means that this is unknown. */
+type Awaiting = number | "processor" | null;
+
+function awaitedBy(survey: ProcessIdentity): Awaiting {
   try {
-    const pid = /^\/proc\/(\d+)$/.exec(Deno.readLinkSync(`/proc/${survey}/cwd`))?.[1];
-    return pid === undefined || isRunnable(survey) ? null : Number(pid);
+    if (!isRunning(survey)) return null;
+    if (isRunnable(survey.pid)) return "processor";
+    const pid = /^\/proc\/(\d+)$/.exec(Deno.readLinkSync(`/proc/${survey.pid}/cwd`))?.[1];
+    return pid === undefined ? null : Number(pid);
   } catch {
-    return null; // The survey has exited.
+    return null; // The survey has just exited.
   }
 }
 
