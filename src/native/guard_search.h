@@ -14,7 +14,8 @@
 enum { DIRENT_LENGTH = 16, DIRENT_NAME = 19 }; /* offsets in struct linux_dirent64 */
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
 struct process {
-    uint32_t pid, parent, start, whose, is_reaper;
+    uint32_t pid, parent, start, whose;
+    uint8_t is_reaper, is_unread; /* unread: its environment has yet to be searched for the mark */
 };
 
 /* Of this search and the one before, by rising pid: who was found stays so when its parent dies. */
@@ -50,7 +51,7 @@ static int read_stat(long folder, struct process *process, int *is_readable) {
     if (state == NULL || number(field(state, 6)) & PF_KTHREAD) return 0;
     const char *name = field(text, 1);
     int is_reaper = equal(name, "(" REAPER ") ", length(REAPER) + 3);
-    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0, is_reaper};
+    *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0, is_reaper, 0};
     /* systemd waits for the exec of a process that it has just created, and would hang with it. */
     if (process->parent == 1 && number(field(state, 6)) & PF_FORKNOEXEC && equal(name, "(systemd) ", 10)) return 0;
     /* To read the environment of one that hangs in I/O may hang, too: not where it can be helped. */
@@ -88,13 +89,17 @@ static int is_marked(long folder) {
     return is;
 }
 
-static uint32_t whose(long folder, const struct process *process, int is_readable) {
+static uint32_t whose(long folder, struct process *process, int is_readable) {
     const char *cgroups = text_of(folder, "cgroup");
     if (is_below(cgroups, CGROUP_NAME)) return is_cgroup_frozen ? OWN | IN_FREEZER : OWN;
     if (is_below(cgroups, UNIT_CGROUP_NAME)) return OF_UNIT;
     EACH(PROCESS, known)
         if (number(known) == process->pid && (uint32_t)number(field(known, 1)) == process->start) return OWN;
-    return is_readable && is_marked(folder) ? OWN : 0;
+    const struct process *parent = look_up(found, process->parent);
+    if (parent != NULL && parent->whose & OWN) return OWN;
+    /* Reading an environment may hang, except for a reaper's, so it comes after all other methods. */
+    process->is_unread = is_readable && !process->is_reaper && found->count < MAX_PROCESSES;
+    return is_readable && !process->is_unread && is_marked(folder) ? OWN : 0;
 }
 
 /*
@@ -127,6 +132,20 @@ static long send_to_descendants(uint32_t among, int signal) {
             again = 1;
         }
     return count;
+}
+
+static long send_to_marked(long proc, uint32_t among, int signal) {
+    long count = 0;
+    if (next_entry(MARK, NULL) == NULL) return 0;
+    for (struct process *each = found->all; each < found->all + found->count; each++) {
+        if (each->whose || !each->is_unread) continue;
+        if (is_search_obsolete()) return ABANDONED;
+        long folder = CALL(openat, proc, decimal(each->pid), O_PATH);
+        if (is_marked(folder)) each->whose = OWN;
+        count += send_to(each, folder, among, signal);
+        CALL(close, folder);
+    }
+    return count + send_to_descendants(among, signal);
 }
 
 /* A group that consists only of addresses, volumes and mounts has none. */
@@ -166,8 +185,10 @@ static long search(uint32_t among, int signal, int anew) {
             CALL(close, folder);
         }
     }
+    count += send_to_descendants(among, signal);
+    long marked = send_to_marked(proc, among, signal);
     CALL(close, proc);
-    return count + send_to_descendants(among, signal);
+    return marked == ABANDONED ? ABANDONED : count + marked;
 }
 
 /* Whether every process that the last search found is in the group's frozen cgroup. */
