@@ -160,6 +160,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     power: createPower(),
     voters: createVoters(),
     sharing: new Map(),
+    registersOfVolume: new Map(),
     inbox: [],
     effects: firstEffects(init, maintenance),
   };

@@ -160,10 +160,13 @@ function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void 
 /** A peer says that a newer version is chosen: a quorum read will tell. */
 function hearVersion(state: ClusterState, name: RegisterName, version: number): void {
   const register = state.registers.get(name);
-  if (register) register.told = Math.max(register.told, version);
-  if (!register || version <= register.heardVersion) return;
+  if (!register) return;
+  const { reported } = state.pair;
+  const known = register.known?.record?.version ?? 0;
+  if (version > known && version > (reported.get(name) ?? 0)) reported.set(name, version);
+  if (version <= register.heardVersion) return;
   register.heardVersion = version;
-  if (version <= (register.known?.record?.version ?? 0)) return;
+  if (version <= known) return;
   // The rival for which a failed operation has been waiting has now finished.
   const earliest = register.failures > 0 ? state.now : register.notBefore;
   register.notBefore = Math.max(earliest, state.now + readDelay(state, register));

@@ -4,7 +4,7 @@
  */
 import { batteryEnding } from "./groups/battery_shutdown.ts";
 import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
-import { stopTimeOf } from "./groups/stop_time.ts";
+import { totalStopTime } from "./groups/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "./protocol/messages.ts";
@@ -69,9 +69,8 @@ function concludePlan(state: ClusterState): void {
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */
-function patienceOf({ groups, timing, config: { volumes } }: ClusterState): number {
-  return [...groups.values()].flatMap(({ config }) => config.resources)
-    .reduce((sum, each) => sum + stopTimeOf(each, volumes), 10 * timing.deadtime);
+function patienceOf({ groups, timing }: ClusterState): number {
+  return totalStopTime(groups.values()) + 10 * timing.deadtime;
 }
 
 /** Whether an owner that goes on would wait for the replica here: it asks for that to leave the in-sync set. */

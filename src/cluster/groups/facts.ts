@@ -10,7 +10,12 @@ import type {
 import { decidesAlone } from "../register/pair_quorum.ts";
 import { hasQuorum } from "../register/quorum.ts";
 import { slowestVote } from "../register/retry.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  groupOfRegister,
+  knownCluster,
+  knownGroup,
+} from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { heldFor, peerRating, reachOf } from "./calm.ts";
@@ -62,9 +67,11 @@ export function replicaHealth(
 ): ReplicaHealth {
   const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, changed, pending } = report;
   let { generation } = report;
-  const isNamed = (group: Group) =>
-    knownGroup(state, group)?.volumes[volume]?.generation === pending;
-  if (pending !== null && state.groups.values().some(isNamed)) generation = pending;
+  for (const { name } of pending === null ? [] : state.registersOfVolume.get(volume) ?? []) {
+    const group = groupOfRegister(state, name);
+    const named = group && knownGroup(state, group)?.volumes[volume]?.generation;
+    if (named === pending) generation = named;
+  }
   return {
     replicaId,
     disk,

@@ -90,9 +90,9 @@ function maySearch(state: ClusterState, group: Group, search: Search, peer: Peer
 }
 
 /** Milliseconds in which a node can check each resource, stop it, and stop it by force. */
-function searchLimit({ timing }: ClusterState, { config, volumes }: Group): number {
+function searchLimit({ timing }: ClusterState, { config, usedVolumes }: Group): number {
   return config.resources.filter(({ kind }) => kind !== "volume").reduce(
-    (sum, each) => sum + each.monitorTimeout + 2 * stopTimeOf(each, volumes),
+    (sum, each) => sum + each.monitorTimeout + 2 * stopTimeOf(each, usedVolumes),
     READ_PATIENCE * timing.deadtime,
   );
 }

@@ -13,7 +13,7 @@ import { type ShutdownPlan, TURN } from "../protocol/shutdown_plan.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
-import { stopTimeOf } from "./stop_time.ts";
+import { totalStopTime } from "./stop_time.ts";
 import { isPrimaryGroup } from "../../config/ties/shared.ts";
 
 /** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
@@ -88,21 +88,21 @@ export function staysForSurvivor({ shutdown, membership, now, timing }: ClusterS
 }
 
 /** Whether a shutdown stops the group now. Groups that depend on it stop first, on any node. */
-export function isShutDown(state: ClusterState, { config: { name } }: Group): boolean {
-  const { shutdown, now, config, timing } = state;
+export function isShutDown(state: ClusterState, { config: { name }, related }: Group): boolean {
+  const { shutdown, now, groups, timing } = state;
   if (shutdown === null || awaitsFollowers(state)) return false;
   // The users of a shared volume cannot stop without it, even if no plan has stopped their agents.
   const peers = isPrimaryGroup(name)
     ? [...state.membership.peers.values()].filter(isAlive)
     : plannedPeers(state);
-  const stopping = peers.flatMap(({ heartbeat }) =>
-    heartbeat?.phase === "stopping" ? Object.keys(heartbeat.asks) : []
+  const isStopping = ({ config }: Group) =>
+    config.name !== name &&
+    peers.some(({ heartbeat }) =>
+      heartbeat?.phase === "stopping" && Object.hasOwn(heartbeat.asks, config.name)
+    );
+  const later = related.map((each) => groups.get(each)!).filter(({ ties }) =>
+    ties.earlier.includes(name)
   );
-  const later = [...state.groups.values()].filter(({ ties }) => ties.earlier.includes(name));
-  const patience = later.flatMap(({ config }) => config.resources).reduce(
-    (sum, each) => sum + stopTimeOf(each, config.volumes),
-    2 * FOLLOWS_WITHIN * timing.deadtime,
-  );
-  return now - shutdown.at >= patience ||
-    !later.some(({ config }) => config.name !== name && stopping.includes(config.name));
+  const patience = totalStopTime(later) + 2 * FOLLOWS_WITHIN * timing.deadtime;
+  return now - shutdown.at >= patience || !later.some(isStopping);
 }

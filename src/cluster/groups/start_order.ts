@@ -51,8 +51,8 @@ export function canCome(state: ClusterState, group: Group): boolean {
 
 /** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
 export function timeFor(groups: readonly Group[]): number {
-  return groups.flatMap(({ config: { resources, candidates }, volumes }) =>
-    resources.map((each) => (startTimeOf(each) + stopTimeOf(each, volumes)) * candidates.length)
+  return groups.flatMap(({ config: { resources, candidates }, usedVolumes }) =>
+    resources.map((each) => (startTimeOf(each) + stopTimeOf(each, usedVolumes)) * candidates.length)
   ).reduce((sum, time) => sum + time, 0);
 }
 

@@ -3,6 +3,7 @@
  * the hash of a configuration must remain the same as in earlier releases.
  */
 import type { ResourceConfig, VolumeConfig } from "../../config/types.ts";
+import type { Group } from "../state/group_state.ts";
 
 /** A replica that connects and answers nothing gets up to three sessions; then the record has to leave it out. */
 const TIMEOUTS = 4;
@@ -26,6 +27,15 @@ export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
     ? replicaWait(volumes, resource.volume)
     : 0;
   return Math.max(resource.stopTimeout, least);
+}
+
+/** The milliseconds that these groups may take to stop, one resource after another. */
+export function totalStopTime(groups: Iterable<Group>): number {
+  let total = 0;
+  for (const { config, usedVolumes } of groups) {
+    for (const resource of config.resources) total += stopTimeOf(resource, usedVolumes);
+  }
+  return total;
 }
 
 /**

@@ -39,7 +39,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   let patience = 10 * deadtime + 5000;
   for (const group of movedBy(state, command)) {
     for (const each of group.config.resources) {
-      patience += stopTimeOf(each, state.config.volumes) + startTimeOf(each);
+      patience += stopTimeOf(each, group.usedVolumes) + startTimeOf(each);
     }
     const migration = migrationOf(group.config);
     if (migration !== undefined) patience += OFFER_PATIENCE + migration.timeout;

@@ -71,6 +71,7 @@ export function forgetEra(state: ClusterState): void {
     group.fencedIn = 0;
   }
   state.pair.joint = false;
+  state.pair.reported.clear();
   state.pair.togetherSince = null;
   // What a fence of the former one says is no vote in this one.
   state.fencing.pending = null;

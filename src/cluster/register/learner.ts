@@ -11,6 +11,7 @@ import { sameBallot } from "../protocol/ballot.ts";
 import type { Accepted, Ballot } from "../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
 import type { Register, Tally } from "../state/register_state.ts";
+import { setKnown } from "./known.ts";
 import { majorityOf, voteOf } from "./quorum.ts";
 
 /**
@@ -65,7 +66,7 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   if (votes < majorityOf(cluster.voters.length)) return;
   // What is asked for in PREPARE was a step from an older record, and leaves nothing behind.
   register.attempt = null;
-  register.known = { record: value, ballot: tally.ballot, at: state.now };
+  setKnown(state, register, { record: value, ballot: tally.ballot, at: state.now });
   register.failures = 0;
   register.leaveOut.clear();
   register.notBefore = state.now;

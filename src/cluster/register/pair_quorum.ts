@@ -46,10 +46,8 @@ export function lostItsState(state: ClusterState, record: ClusterRecord, peer: P
  * reason to go on with what was before.
  */
 export function isBehind(state: ClusterState): boolean {
-  for (const { name, told, known } of state.registers.values()) {
-    // A node that is alone asks this for every group, so the usual case avoids the lookup.
-    if (told <= (known?.record?.version ?? 0)) continue;
-    if (told > (state.acceptor.accepted.get(name)?.proposal.value.version ?? 0)) return true;
+  for (const [name, version] of state.pair.reported) {
+    if (version > (state.acceptor.accepted.get(name)?.proposal.value.version ?? 0)) return true;
   }
   return false;
 }

@@ -11,8 +11,6 @@ import { formatBallot, sameBallot } from "../protocol/ballot.ts";
 import type {
   Accepted,
   Ballot,
-  ClusterRecord,
-  GroupRecord,
   Mint,
   PromiseMessage,
   Refused,
@@ -29,6 +27,7 @@ import {
   type Register,
 } from "../state/register_state.ts";
 import { emptyVersion } from "./era.ts";
+import { indexVolume, settle } from "./known.ts";
 import { hearAccepted } from "./learner.ts";
 import { decidesAlone } from "./pair_quorum.ts";
 import { voteOf } from "./quorum.ts";
@@ -190,7 +189,7 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
 
 /** The generation of a draft is durable here, or its replica cannot be taken any more. */
 export function handleMinted(state: ClusterState, mint: Mint, unfit: boolean): void {
-  for (const register of state.registers.values()) {
+  for (const register of state.registersOfVolume.get(mint.volume) ?? []) {
     const { attempt } = register;
     if (!attempt?.minting.delete(mintKey(mint))) continue;
     if (unfit) fail(state, register, attempt, "unfit");
@@ -256,6 +255,7 @@ function beginDraft(
   attempt.phase = "mint";
   attempt.sentAt = state.now;
   for (const mint of mints) {
+    indexVolume(state, mint.volume, register);
     attempt.minting.add(mintKey(mint));
     emit(state, { type: "mint", ...mint });
   }
@@ -282,41 +282,6 @@ function finish(state: ClusterState, register: Register, attempt: Attempt, found
   if (isOutlived(state, register, attempt)) return fail(state, register, attempt, "votersVersion");
   settle(state, register, attempt, found?.proposal.value ?? null, found?.ballot ?? null);
   state.outcomes.push({ register: register.name, attempt, failure: null });
-}
-
-/** A record is known chosen. */
-function settle(
-  state: ClusterState,
-  register: Register,
-  attempt: Attempt,
-  record: GroupRecord | ClusterRecord | null,
-  ballot: Ballot | null,
-): void {
-  register.attempt = null;
-  register.confirmedAt = attempt.startedAt;
-  if (attempt.electorate.needed >= 2) {
-    register.jointAt = attempt.startedAt;
-    register.told = 0;
-  }
-  const before = register.known?.record?.version ?? 0;
-  const version = record?.version ?? 0;
-  register.failures = 0;
-  // A half-made value stays where it is until a newer one replaces it.
-  if (version > before) register.leaveOut.clear();
-  register.doubt = false;
-  register.wantRead = false;
-  register.forceWriteBack = false;
-  if (version < before) {
-    const text = `The voters returned an outdated cluster state (${register.name}), which is ` +
-      "ignored. Check whether a node was restored from a backup or snapshot";
-    note(state, "error", "voters-rolled-back", text, { version, known: before });
-    return;
-  }
-  if (register.known === null || version > before) state.urgent = true;
-  const at = register.known !== null && version === before ? register.known.at : state.now;
-  register.known = { record, ballot, at };
-  // A peer that said more is wrong or ahead of what a quorum read just showed: ask again later.
-  register.heardVersion = Math.min(register.heardVersion, version);
 }
 
 /** Ends an attempt without knowing what is chosen, and sets when to try again. */

@@ -1,4 +1,5 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
+import { attachedVolumes } from "../../config/ties/shared.ts";
 import { relatedGroups, tiesOf } from "../../config/ties/ties.ts";
 import type { FileMemory } from "../protocol/config_hints.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
@@ -105,6 +106,11 @@ export interface ClusterState {
   readonly groups: Map<string, Group>;
   /** The group of each volume in the running configuration. */
   readonly groupOfVolume: Map<string, Group>;
+  /**
+   * The registers in which a known record or a draft has ever named each volume. There are several if a
+   * push has moved the volume to another group.
+   */
+  readonly registersOfVolume: Map<string, Set<Register>>;
   /** When the next full step is due, and what the last one saw. Null forbids partial steps (`scope.ts`). */
   review: { at: number; readonly facts: string } | null;
   readonly replicas: Map<string, ReplicaReport>;
@@ -254,6 +260,11 @@ export function configureGroups(
   groupOfVolume.clear();
   for (const group of groups.values()) {
     for (const { name } of group.volumes) groupOfVolume.set(name, group);
+    const attached = attachedVolumes(group.config);
+    group.usedVolumes = [
+      ...group.volumes,
+      ...all.volumes.filter(({ name }) => attached.includes(name)),
+    ];
   }
 }
 

@@ -44,6 +44,8 @@ export interface Group {
   ties: Ties;
   /** The groups that are reviewed for an event of this group, including itself. */
   related: readonly string[];
+  /** Its own volumes, and the shared volumes that it attaches. */
+  usedVolumes: readonly VolumeConfig[];
   readonly register: RegisterName;
   phase: GroupPhase;
   /** Of the present life, or of the last one. No life ever continues an earlier one's. */
@@ -151,6 +153,7 @@ export function createGroup(
     volumes,
     ties,
     related: [config.name],
+    usedVolumes: volumes,
     register,
     phase: "idle",
     epoch: 0,

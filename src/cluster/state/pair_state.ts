@@ -1,6 +1,7 @@
 /**
  * The state of a node in a two-node cluster: whether it may decide alone, and its fence requests.
  */
+import type { RegisterName } from "../protocol/messages.ts";
 
 /** What this run knows of the pair. Volatile: it is worth nothing after a restart. */
 export interface Pair {
@@ -13,11 +14,23 @@ export interface Pair {
   decidesAlone: boolean;
   /** As last noted. */
   behind: boolean;
+  /**
+   * The versions that a peer has reported as chosen and that are newer than the known records. A read
+   * with both votes overrides such a report.
+   */
+  readonly reported: Map<RegisterName, number>;
 }
 
 /** Nothing is known. */
 export function createPair(): Pair {
-  return { joint: false, togetherSince: null, confirmedOff: 0, decidesAlone: false, behind: false };
+  return {
+    joint: false,
+    togetherSince: null,
+    confirmedOff: 0,
+    decidesAlone: false,
+    behind: false,
+    reported: new Map(),
+  };
 }
 
 /** Memory of `voters/fencing.ts`. */

@@ -1,0 +1,56 @@
+/** Stores a record that is known to be chosen, and maintains the indexes that depend on it. */
+import type { Ballot, ClusterRecord, GroupRecord } from "../protocol/messages.ts";
+import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
+import type { Attempt, Known, Register } from "../state/register_state.ts";
+
+/** Ends an attempt that has shown this record to be chosen. */
+export function settle(
+  state: ClusterState,
+  register: Register,
+  attempt: Attempt,
+  record: GroupRecord | ClusterRecord | null,
+  ballot: Ballot | null,
+): void {
+  register.attempt = null;
+  register.confirmedAt = attempt.startedAt;
+  if (attempt.electorate.needed >= 2) {
+    register.jointAt = attempt.startedAt;
+    state.pair.reported.delete(register.name);
+  }
+  const before = register.known?.record?.version ?? 0;
+  const version = record?.version ?? 0;
+  register.failures = 0;
+  // A half-made value stays where it is until a newer one replaces it.
+  if (version > before) register.leaveOut.clear();
+  register.doubt = false;
+  register.wantRead = false;
+  register.forceWriteBack = false;
+  if (version < before) {
+    const text = `The voters returned an outdated cluster state (${register.name}), which is ` +
+      "ignored. Check whether a node was restored from a backup or snapshot";
+    note(state, "error", "voters-rolled-back", text, { version, known: before });
+    return;
+  }
+  if (register.known === null || version > before) state.urgent = true;
+  const at = register.known !== null && version === before ? register.known.at : state.now;
+  setKnown(state, register, { record, ballot, at });
+  // A peer that said more is wrong or ahead of what a quorum read just showed: ask again later.
+  register.heardVersion = Math.min(register.heardVersion, version);
+}
+
+/** Replaces the known record of a register. Its version must not be lower than the previous one. */
+export function setKnown(state: ClusterState, register: Register, known: Known): void {
+  register.known = known;
+  const { record } = known;
+  if (record === null) return;
+  const { reported } = state.pair;
+  if (record.version >= (reported.get(register.name) ?? 0)) reported.delete(register.name);
+  if (isClusterRecord(record)) return;
+  for (const volume of Object.keys(record.volumes)) indexVolume(state, volume, register);
+}
+
+/** Remembers that a record or a draft in this register names the volume. */
+export function indexVolume(state: ClusterState, volume: string, register: Register): void {
+  const registers = state.registersOfVolume.get(volume) ?? new Set();
+  state.registersOfVolume.set(volume, registers.add(register));
+}
