@@ -18,10 +18,11 @@ export function electorateFor(state: ClusterState, register: RegisterName): Elec
   if (known !== null) {
     // A voter that is being added may not be able to answer before it has accepted the record that
     // adds it; once that is known to be chosen, nobody answers those of the list before. The longer
-    // list may also have a majority where the known one has lost it.
+    // list may also have a majority where the known one has lost it, and in a pair the own
+    // vote may be its quorum.
     const newer = accepted !== null && accepted.votersVersion > known.votersVersion &&
       (accepted.voters.length <= known.voters.length || state.voters.alternate ||
-        !canReach(state, votersOf(state, known, hasLentVote(state))));
+        decidesAlone(state) || !canReach(state, votersOf(state, known, hasLentVote(state))));
     return votersOf(state, newer ? accepted : known, hasLentVote(state));
   }
   const all = everybody(state);

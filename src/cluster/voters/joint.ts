@@ -23,10 +23,11 @@ export function drivePair(state: ClusterState): void {
   pair.decidesAlone = alone;
   noteBehind(state);
   const accepted = acceptedCluster(acceptor);
-  const peer = otherVoter(state, record);
+  const peer = otherVoter(state, record) ?? (accepted && otherVoter(state, accepted));
   if (accepted === null || peer === null) return;
-  if (accepted.solo === self.node && isListed(state)) {
-    // Nobody can have decided without this voter since it was made so.
+  const soleVoter = record.voters.length === 1 ? record.voters[0]!.node : undefined;
+  if ((accepted.solo ?? soleVoter) === self.node && isListed(state)) {
+    // No decision can have been made without this voter.
     if (!pair.joint) becomeJoint(state, peer);
     return;
   }

@@ -38,7 +38,9 @@ export function changeOfVoters(
   // a group be taken; without a new voter, the step has to wait.
   if (step.comes === undefined && state.now - knownAt < newcomerWindow(state)) return null;
   if (!readGroupsSince(state, knownAt)) return null;
-  const value = recordAfter(record, step);
+  // The only voter of an era remains solo until its peer has caught up, as it would after a fence.
+  const staysSolo = state.config.cluster.quorum === "fencing" && record.voters.length === 1;
+  const value = { ...recordAfter(record, step), ...(staysSolo && { solo: state.self.node }) };
   const draft = () => {
     noteStep(state, record, step);
     return { proposal: { value }, mints: [] };
