@@ -9,6 +9,7 @@ import { sameRun } from "../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
+import { isOverruled } from "./overruled_partner.ts";
 import { ableNodes, groupsNamed, holderOf, says } from "./whereabouts.ts";
 
 /** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
@@ -48,6 +49,7 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
       failingLeader(state, group, claim.wanted) === null;
     return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
   }
+  if (isOverruled(state, group, at)) return { ...claim, nodes: [] };
   const facts = factsOf(input, at);
   // Its node would not come to the same result, or has yet to adopt it.
   if (!facts?.alive || !facts.sameConfig || !sameRun(record?.owner, facts)) {

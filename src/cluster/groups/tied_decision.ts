@@ -7,6 +7,7 @@ import type { Decision } from "../protocol/decision.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherStanding, withNodes } from "./facts.ts";
+import { isOverruled } from "./overruled_partner.ts";
 import { isPlaced, isUnread, occupiedBy, placesAround, tieAgainst, withTies } from "./places.ts";
 import { awaitEarlier } from "./start_order.ts";
 import { groupsNamed } from "./whereabouts.ts";
@@ -44,7 +45,11 @@ function awaitRoom(state: ClusterState, group: Group, node: string): Decision | 
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
     return wait("unread", `The state of group ${unread.config.name} has not been read yet`);
   }
-  const against = tieAgainst(group, node, (name) => occupiedBy(state, state.groups.get(name)!));
+  const against = tieAgainst(group, node, (name) => {
+    const other = state.groups.get(name)!;
+    const at = occupiedBy(state, other);
+    return at !== undefined && isOverruled(state, other, at) ? undefined : at;
+  });
   if (against === null) return null;
   return wait(
     "awaits-room",
@@ -73,7 +78,11 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
     factsOf(input, occupiedBy(state, each) ?? node)?.sameConfig === false
   );
   if (against === null || isEarly) return serving(input);
-  return release("makes-room", `${node} ${against}, so the group ${goes}`, to);
+  const isCut = input.nodes.some((each) =>
+    group.config.candidates.includes(each.node) && (!each.alive || each.cutOff)
+  );
+  const result = to === undefined && isCut ? "stops, because no reachable node can run it" : goes;
+  return release("makes-room", `${node} ${against}, so the group ${result}`, to);
 }
 
 /** For failback and scores only the first of partners moves, with all of them, and drives no rival away. */

@@ -1,0 +1,60 @@
+/** Colocated groups while the data nodes cannot reach each other, and the witness reaches both. */
+import assert from "node:assert/strict";
+import { restartInPlace } from "../../src/sim/machine/restart.ts";
+import { DEADTIME } from "./configs.ts";
+import { count, places, settled, tied } from "./tied_world.ts";
+import type { World } from "./world.ts";
+
+const TOGETHER = { togetherWith: ["web"] };
+const LAYOUTS = {
+  "a partner": { app: TOGETHER },
+  "a partner that starts later": { app: { ...TOGETHER, after: ["web"] } },
+  "a partner that starts earlier": { web: { after: ["app"] }, app: TOGETHER },
+  "a chain of partners": { app: TOGETHER, batch: { togetherWith: ["app"] } },
+};
+
+function fail(world: World, node: string, group: string): void {
+  world.event(node, { type: "failed", group, reason: "broken" });
+  world.run(12 * DEADTIME);
+}
+
+for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
+  const partitioned = (layout: Parameters<typeof tied>[0]) => {
+    const world = settled(tied(layout, { volume: false }));
+    for (const cut of cuts) world.cuts.add(cut);
+    world.run(8 * DEADTIME);
+    assert.equal(count(world, "start", "web"), 1, "the partition alone moves nothing");
+    return world;
+  };
+
+  for (const [name, layout] of Object.entries(LAYOUTS)) {
+    Deno.test(`with ${cuts} cut, a failed group fails over and is followed by ${name}`, () => {
+      const world = partitioned(layout);
+      fail(world, "a", "web");
+      assert.match(places(world), /^b( b)+$/, world.story());
+      world.heal();
+      assert.match(places(world), /^b( b)+$/);
+      assert.deepEqual([count(world, "start", "web"), count(world, "start", "app")], [2, 2]);
+    });
+  }
+
+  Deno.test(`with ${cuts} cut, a failed partner does not displace the group with priority`, () => {
+    const world = partitioned({ app: TOGETHER });
+    fail(world, "a", "app");
+    assert.deepEqual([places(world), count(world, "start", "web")], ["a -", 1]);
+  });
+
+  Deno.test(`with ${cuts} cut, a partner runs alone if no node can run the other group`, () => {
+    const world = partitioned({ app: TOGETHER });
+    fail(world, "a", "web");
+    fail(world, "b", "web");
+    assert.deepEqual([places(world), count(world, "start", "app")], ["- b", 2]);
+  });
+
+  Deno.test(`with ${cuts} cut, a restart in place does not separate partners`, () => {
+    const world = partitioned({ app: TOGETHER });
+    restartInPlace(world.node("a").agent!, () => world.node("a").startAfter(2.5 * DEADTIME));
+    world.run(10 * DEADTIME);
+    assert.deepEqual([places(world), count(world, "stop", "app")], ["a a", 0]);
+  });
+}
