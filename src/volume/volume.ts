@@ -12,7 +12,7 @@
  *
  * There is at most one connection per peer. The data plane closes any older connection before it
  * calls `connected` or `accepted`, and delivers neither `disconnected` nor frames for it
- * afterwards. The same applies after `hangUp`.
+ * afterwards. The same applies after `hangUp` and `dial`.
  *
  * The buffer of a `request` belongs to the client side until `answer`. Sends and writes that are
  * still in progress keep their own reference. The volume owns the buffers of received frames and
@@ -177,6 +177,7 @@ class VolumeMachine implements Volume {
     this.#resizing = new Resizing(context, new Growth(context, log), this.#source);
     this.#source.bind({
       log,
+      dialing: () => this.#target.disconnected(),
       detached: () => this.#detachment.agreed(),
       resumeDetached: (storageKept) => this.#detachment.resume(storageKept),
       writes: this.#writes,
@@ -208,10 +209,7 @@ class VolumeMachine implements Volume {
       resizing: this.#resizing,
       writes: this.#writes,
     };
-    context.onFailure = () => {
-      if (context.role === "Secondary") this.#target.close();
-      else if (!this.#roles.ending) this.#detachment.begin();
-    };
+    context.onFailure = () => this.#diskFailed();
     io.layer?.bind(layerPort(context, this.#parts));
     this.#roles.open(metadata);
   }
@@ -337,7 +335,7 @@ class VolumeMachine implements Volume {
     if (now > context.now) context.now = now;
     this.#requests.review();
     context.pace.tick(context.now, this.#walks.underWay);
-    if (context.role === "Primary") this.#source.tick();
+    if (this.#roles.replicates) this.#source.tick();
     this.#target.tick();
     this.#lastWrite.tick();
     const { busy } = this.#target;
@@ -386,6 +384,11 @@ class VolumeMachine implements Volume {
       repair: () => source.repair(),
       refresh: (offset, length) => this.#requests.refresh(offset, length),
     };
+  }
+
+  #diskFailed(): void {
+    if (this.#context.role === "Secondary") this.#target.close();
+    else if (!this.#roles.ending) this.#detachment.begin();
   }
 
   #check(peer: number): void {

@@ -15,8 +15,8 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     test: "tests/cluster/fencing_test.ts",
     patches: [{
       file: "src/cluster/state/pair_state.ts",
-      before: "  return { joint: false, togetherSince: null,",
-      after: "  return { joint: true, togetherSince: null,",
+      before: "    joint: false,",
+      after: "    joint: true,",
     }],
   },
   {

@@ -7,7 +7,7 @@ import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
 import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
-import { learned, sameList } from "../history/learned.ts";
+import { learned } from "../history/learned.ts";
 import { adoption } from "../history/own_writes.ts";
 import { historyAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
@@ -21,8 +21,7 @@ import type { TargetLink } from "../target/target_link.ts";
 import type { VolumeOrder } from "../types.ts";
 import { mint } from "./announced_take.ts";
 import { openReplica } from "./opening.ts";
-
-type RecordOrder = Extract<VolumeOrder, { type: "record" }>;
+import { followOwnRecord, type RecordOrder } from "./own_record.ts";
 
 /** The parts that a change of role concerns. */
 export interface RoleParts {
@@ -45,6 +44,8 @@ export class Roles {
   #ending = false;
   /** The last requests are done and the members' flush of a clean demotion has begun. */
   #flushing = false;
+  /** The members have flushed and the session is closed. The role ends when the metadata is durable. */
+  #leaving = false;
   /** Whether the last demotion was clean. */
   #lastClean = true;
   #closed = false;
@@ -63,6 +64,11 @@ export class Roles {
   /** Whether completions of operations are of no more interest. */
   get ending(): boolean {
     return this.#ending;
+  }
+
+  /** Whether this replica should have a session with its peer as the Primary. */
+  get replicates(): boolean {
+    return this.#context.role === "Primary" && !this.#leaving;
   }
 
   /** Works in what the last stop left, before anybody is answered. */
@@ -265,6 +271,7 @@ export class Roles {
   #finishClean(done: () => void): void {
     const context = this.#context;
     const { source, log } = this.#parts;
+    this.#leaving = true;
     source.stop();
     context.whenDrained(() => {
       log.spillAll();
@@ -310,6 +317,7 @@ export class Roles {
           context.changed = true;
           this.#ending = false;
           this.#flushing = false;
+          this.#leaving = false;
           this.#lastClean = clean;
           context.note("info", "demoted", `${context.node} is now Secondary`, {
             clean,
@@ -333,7 +341,9 @@ export class Roles {
     if (order.mine) context.ownRecord = order;
     if (order.mine) context.parting.givesWay = false;
     if (context.role === "Primary") {
-      if (order.mine && order.epoch === context.epoch) return this.#bear(order, done);
+      if (order.mine && order.epoch === context.epoch) {
+        return followOwnRecord(context, this.#parts, order, done);
+      }
       if (order.mine && order.epoch > context.epoch && this.#servesAlone) {
         this.#moveOn(order, done);
         return;
@@ -404,59 +414,6 @@ export class Roles {
       requests.review();
       done();
     });
-  }
-
-  /**
-   * The set's generation is durable here before anything is answered under it: where nobody else holds
-   * the record, only it tells the peer that this replica was written apart.
-   */
-  #bear(order: RecordOrder, done: () => void): void {
-    const context = this.#context;
-    const { superblock, resumed } = context;
-    const change = adoption(context, order.record.generation);
-    context.resumed = false;
-    const follow = (): void => {
-      if (context.role === "Primary") this.#adoptOwn(order);
-      if (resumed) this.#parts.source.recordChanged();
-      done();
-    };
-    if (change.generations === superblock.value.generations) follow();
-    else superblock.update(change, follow);
-  }
-
-  /** The newest known-chosen record of our own epoch: who must have a write from now on. */
-  #adoptOwn(order: RecordOrder): void {
-    const context = this.#context;
-    const { superblock, init } = context;
-    const { generation, upToDate } = order.record;
-    const own = superblock.value;
-    const told = order.version === context.version && sameList(upToDate, context.upToDate);
-    context.version = order.version;
-    context.upToDate = upToDate;
-    context.stepJoin({ type: "record", version: order.version, upToDate });
-    const alone = context.isOnlyMember && context.joining === null;
-    const sole = alone
-      ? (own.sole?.epoch === context.epoch
-        ? own.sole
-        : { epoch: context.epoch, bootId: init.bootId })
-      : context.joining !== null
-      ? own.sole
-      : null;
-    const pending = own.pending === generation ? null : own.pending;
-    if (pending !== own.pending || sole !== own.sole || !sameList(upToDate, own.upToDate)) {
-      superblock.update({ pending, upToDate, sole }, () => {
-        context.changed = true;
-        this.#parts.requests.review();
-      });
-    }
-    if (told) return;
-    context.countMembers();
-    context.note("debug", "record", "applied the current in-sync set", {
-      epoch: order.epoch,
-      version: order.version,
-      upToDate: upToDate.join(" "),
-    });
-    this.#parts.source.recordChanged();
   }
 
   #close(done: () => void): void {

@@ -10,17 +10,15 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import { Detach, PEER, type VolumeContext } from "../context.ts";
 import { isWalk, type Walks } from "../copying/walks.ts";
-import type { ActivityLog } from "../requests/activity_log.ts";
-import type { FlushPath } from "../requests/flush.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
-import type { ReadPath } from "../requests/read.ts";
-import type { Replication, WritePath } from "../requests/write.ts";
+import type { Replication } from "../requests/write.ts";
 import type { ConnectionState } from "../types.ts";
 import type { DetachLink } from "./diskless.ts";
 import { sendBlocks, sendOperation } from "./frames.ts";
 import { Joining, type JoiningLink } from "./joining.ts";
 import { Meeting } from "./meeting.ts";
 import { Redial } from "./redial.ts";
+import type { SourceParts } from "./source_parts.ts";
 
 /** Version of the link's protocol since which a Primary may do without a disk. */
 const VERSION_DETACH = 2;
@@ -39,19 +37,6 @@ const enum LinkState {
   /** Our own bits are being made durable, or SYNCREADY is awaited. */
   Preparing,
   Up,
-}
-
-/** The parts that the link drives; set once all exist. */
-export interface SourceParts {
-  readonly log: ActivityLog;
-  readonly writes: WritePath;
-  readonly reads: ReadPath;
-  readonly flushes: FlushPath;
-  readonly walks: Walks;
-  /** The peer takes all blocks as dirty about this replica. */
-  detached(): void;
-  /** The peer, a member, is met again: says DETACH if it holds all that was answered. */
-  resumeDetached(storageKept: boolean): boolean;
 }
 
 /** The Primary's session with its replica. */
@@ -341,6 +326,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #dial(): void {
     this.#state = LinkState.Dialing;
     this.#heardAt = this.#context.now;
+    this.#get.dialing();
     this.#context.io.dial(PEER);
   }
 

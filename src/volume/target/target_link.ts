@@ -132,7 +132,7 @@ export class TargetLink {
 
   /** The connection ended. What was submitted is carried out, but not answered. */
   disconnected(): void {
-    this.#reset();
+    if (this.#connected) this.#reset();
   }
 
   /** Ends the session from here: this replica becomes Primary, or its disk has failed. */

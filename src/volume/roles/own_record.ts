@@ -1,0 +1,69 @@
+/** Applies a record of a Primary's own epoch, which may change the in-sync set and its generation. */
+import type { VolumeContext } from "../context.ts";
+import { sameList } from "../history/learned.ts";
+import { adoption } from "../history/own_writes.ts";
+import type { Requests } from "../requests/client_queue.ts";
+import type { SourceLink } from "../source/source_link.ts";
+import type { VolumeOrder } from "../types.ts";
+
+/** The order that carries a group's record to one of its volumes. */
+export type RecordOrder = Extract<VolumeOrder, { type: "record" }>;
+
+interface Parts {
+  readonly requests: Requests;
+  readonly source: SourceLink;
+}
+
+/**
+ * The set's generation is durable here before anything is answered under it: where nobody else holds
+ * the record, only it tells the peer that this replica was written apart.
+ */
+export function followOwnRecord(
+  context: VolumeContext,
+  parts: Parts,
+  order: RecordOrder,
+  done: () => void,
+): void {
+  const { superblock, resumed } = context;
+  const change = adoption(context, order.record.generation);
+  context.resumed = false;
+  const follow = (): void => {
+    if (context.role === "Primary") adopt(context, parts, order);
+    if (resumed) parts.source.recordChanged();
+    done();
+  };
+  if (change.generations === superblock.value.generations) follow();
+  else superblock.update(change, follow);
+}
+
+/** The newest known-chosen record of our own epoch: who must have a write from now on. */
+function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
+  const { superblock, init } = context;
+  const { generation, upToDate } = order.record;
+  const own = superblock.value;
+  const told = order.version === context.version && sameList(upToDate, context.upToDate);
+  context.version = order.version;
+  context.upToDate = upToDate;
+  context.stepJoin({ type: "record", version: order.version, upToDate });
+  const alone = context.isOnlyMember && context.joining === null;
+  const sole = alone
+    ? (own.sole?.epoch === context.epoch ? own.sole : { epoch: context.epoch, bootId: init.bootId })
+    : context.joining !== null
+    ? own.sole
+    : null;
+  const pending = own.pending === generation ? null : own.pending;
+  if (pending !== own.pending || sole !== own.sole || !sameList(upToDate, own.upToDate)) {
+    superblock.update({ pending, upToDate, sole }, () => {
+      context.changed = true;
+      parts.requests.review();
+    });
+  }
+  if (told) return;
+  context.countMembers();
+  context.note("debug", "record", "applied the current in-sync set", {
+    epoch: order.epoch,
+    version: order.version,
+    upToDate: upToDate.join(" "),
+  });
+  parts.source.recordChanged();
+}
