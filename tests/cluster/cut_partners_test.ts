@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
-import { count, places, settled, tied } from "./tied_world.ts";
+import { ask, count, places, settled, tied } from "./tied_world.ts";
 import type { World } from "./world.ts";
 
 const TOGETHER = { togetherWith: ["web"] };
@@ -49,6 +49,45 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     fail(world, "a", "web");
     fail(world, "b", "web");
     assert.deepEqual([places(world), count(world, "start", "app")], ["- b", 2]);
+  });
+
+  Deno.test(`with ${cuts} cut, a partner that cannot follow is not stopped`, () => {
+    const world = settled(tied({ web: { togetherWith: ["app"] }, app: {} }));
+    for (const cut of cuts) world.cuts.add(cut);
+    world.run(15 * DEADTIME);
+    fail(world, "a", "app");
+    assert.deepEqual([places(world), count(world, "stop", "web")], ["a -", 0]);
+  });
+
+  Deno.test(`with ${cuts} cut, a group that has no room does not separate its partners`, () => {
+    const top = { candidates: ["b"], prefer: ["b"] };
+    const world = partitioned({
+      web: { neverWith: ["top"] },
+      ...LAYOUTS["a chain of partners"],
+      top,
+    });
+    fail(world, "a", "web");
+    fail(world, "a", "batch");
+    assert.equal(places(world), "- a - b");
+  });
+
+  Deno.test(`with ${cuts} cut, a partner follows to an agent that started during the cut`, () => {
+    const world = partitioned({ app: TOGETHER });
+    world.crash("b");
+    world.start("b");
+    world.run(12 * DEADTIME);
+    fail(world, "a", "web");
+    assert.equal(places(world), "b b");
+  });
+
+  Deno.test(`with ${cuts} cut, a push does not leave partners on different nodes`, () => {
+    const world = partitioned({ app: TOGETHER });
+    world.copy({ ...world.config, hash: "other" }, ["a", "b", "w"]);
+    world.run(DEADTIME);
+    assert.equal(ask(world, { type: "push", hash: "other" }), null);
+    fail(world, "a", "web");
+    // Only a heartbeat can show b that a has the same constraints.
+    assert.equal(places(world), cuts.includes("a>b") ? "- a" : "b b");
   });
 
   Deno.test(`with ${cuts} cut, a restart in place does not separate partners`, () => {

@@ -2,32 +2,57 @@
  * Priority between colocated groups (`together_with`) across a partial network partition.
  *
  * An owner never gives up a group for a node that it cannot reach. If only such a node can run a partner
- * of higher priority, that partner would stay down. It therefore starts regardless. The owner learns of
- * the start from the other voters and releases its own group, which then follows.
+ * of higher priority, that partner would stay down. It therefore starts regardless, provided that the
+ * other group can follow. The owner learns of the start from the other voters and releases its group.
  */
-import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
-import type { Group } from "../state/group_state.ts";
+import { type Claim, place } from "../../config/ties/placement.ts";
+import type { ClusterState } from "../state/cluster_state.ts";
 import { answers } from "../state/peer_state.ts";
-import { gatherFacts } from "./facts.ts";
-import { ableNodes, groupsNamed, holderOf } from "./whereabouts.ts";
+import { gatherFacts, gatherStanding } from "./facts.ts";
+import { ableNodes } from "./whereabouts.ts";
 
 /** Deadtimes in which the unreachable node may still start the partner itself, or become reachable. */
 const PATIENCE = 5;
 
-/** Whether the placement ignores that this group runs on `node`. */
-export function isOverruled(state: ClusterState, { config, ties }: Group, node: string): boolean {
-  const silence = silenceOf(state, node);
-  if (silence === null) return false;
-  const superiors = ties.placed.slice(0, ties.placed.indexOf(config.name))
-    .filter((name) => ties.partners.includes(name));
-  return groupsNamed(state, superiors).some((superior) => {
-    if (knownGroup(state, superior)?.stopped) return false;
-    const holder = holderOf(state, superior);
-    if (holder !== null) return silenceOf(state, holder) === null;
-    const input = gatherFacts(state, superior);
-    return Math.min(silence, input.freeFor ?? 0) >= PATIENCE * state.timing.deadtime &&
-      ableNodes(input).length > 0;
-  });
+/** The groups on unresponsive nodes that lose their place. The claims are in order of priority. */
+export function overruledAmong(state: ClusterState, claims: readonly Claim[]): string[] {
+  const isStranded = ({ at }: Claim) => at !== undefined && silenceOf(state, at) !== null;
+  return claims.filter((claim, rank) =>
+    isStranded(claim) && claims.slice(0, rank).some((superior) => {
+      if (!claim.partners.includes(superior.name)) return false;
+      if (superior.at !== undefined) return !isStranded(superior);
+      return isOverdue(state, superior, claim.at!) && canLead(state, claims, superior, claim.at!);
+    })
+  ).map(({ name }) => name);
+}
+
+/** The claim that a group would have if it were not running. */
+export function unplaced(state: ClusterState, claim: Claim): Claim {
+  const nodes = ableNodes(gatherFacts(state, state.groups.get(claim.name)!));
+  return { ...claim, nodes, at: undefined };
+}
+
+/** Whether `node` has had its time to start the group, and has the same constraints as this node. */
+function isOverdue(state: ClusterState, { name }: Claim, node: string): boolean {
+  const { hash } = state.config;
+  const { freeFor } = gatherStanding(state, state.groups.get(name)!);
+  return (state.membership.peers.get(node)!.heartbeat?.configHash ?? hash) === hash &&
+    Math.min(silenceOf(state, node)!, freeFor ?? 0) >= PATIENCE * state.timing.deadtime;
+}
+
+/** Whether a responsive node has room for a group and for all of its partners that run on `node`. */
+function canLead(
+  state: ClusterState,
+  claims: readonly Claim[],
+  leader: Claim,
+  node: string,
+): boolean {
+  const followers = claims.slice(claims.indexOf(leader))
+    .filter(({ name, at }) => at === node && leader.partners.includes(name));
+  const places = place(
+    claims.map((each) => followers.includes(each) ? unplaced(state, each) : each),
+  );
+  return [leader, ...followers].every(({ name }) => places.has(name));
 }
 
 /** Milliseconds since an unresponsive node last responded, or null if the node is responsive. */

@@ -9,7 +9,7 @@ import { sameRun } from "../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
-import { isOverruled } from "./overruled_partner.ts";
+import { overruledAmong, unplaced } from "./overruled_partner.ts";
 import { ableNodes, groupsNamed, holderOf, says } from "./whereabouts.ts";
 
 /** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
@@ -25,9 +25,9 @@ export function occupiedBy(state: ClusterState, group: Group): string | undefine
 
 /** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
 export function placesAround(state: ClusterState, group: Group, supposed?: Partial<Claim>): Places {
-  const claims = groupsNamed(state, group.ties.placed).map((each) => ({
-    ...claimOf(state, each),
-    ...(each === group && supposed),
+  const claims = claimsAround(state, group).map((each) => ({
+    ...each,
+    ...(each.name === group.config.name && supposed),
   })).sort((a, b) => Number(b.isFixed) - Number(a.isFixed));
   const key = JSON.stringify(claims);
   const slot = supposed === undefined ? "actual" : "supposed";
@@ -35,7 +35,21 @@ export function placesAround(state: ClusterState, group: Group, supposed?: Parti
   return group.plans[slot].places;
 }
 
-function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed: boolean } {
+/** `isFixed`: the constraints cannot move the group. `isOverruled`: see `overruled_partner.ts`. */
+type GroupClaim = Claim & { readonly isFixed: boolean; readonly isOverruled?: boolean };
+
+/** The claims of a group and of those that are placed with it, in order of priority. */
+export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[] {
+  const claims = groupsNamed(state, ties.placed).map((each) => claimOf(state, each));
+  const overruled = overruledAmong(state, claims);
+  return claims.map((each) =>
+    overruled.includes(each.name)
+      ? { ...unplaced(state, each), isFixed: false, isOverruled: true }
+      : each
+  );
+}
+
+function claimOf(state: ClusterState, group: Group): GroupClaim {
   const { config: { name }, ties: { partners, rivals } } = group;
   const input = gatherFacts(state, group);
   const { record } = input;
@@ -49,7 +63,6 @@ function claimOf(state: ClusterState, group: Group): Claim & { readonly isFixed:
       failingLeader(state, group, claim.wanted) === null;
     return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
   }
-  if (isOverruled(state, group, at)) return { ...claim, nodes: [] };
   const facts = factsOf(input, at);
   // Its node would not come to the same result, or has yet to adopt it.
   if (!facts?.alive || !facts.sameConfig || !sameRun(record?.owner, facts)) {

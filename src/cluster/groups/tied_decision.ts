@@ -7,8 +7,15 @@ import type { Decision } from "../protocol/decision.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherStanding, withNodes } from "./facts.ts";
-import { isOverruled } from "./overruled_partner.ts";
-import { isPlaced, isUnread, occupiedBy, placesAround, tieAgainst, withTies } from "./places.ts";
+import {
+  claimsAround,
+  isPlaced,
+  isUnread,
+  occupiedBy,
+  placesAround,
+  tieAgainst,
+  withTies,
+} from "./places.ts";
 import { awaitEarlier } from "./start_order.ts";
 import { groupsNamed } from "./whereabouts.ts";
 
@@ -45,11 +52,12 @@ function awaitRoom(state: ClusterState, group: Group, node: string): Decision | 
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
     return wait("unread", `The state of group ${unread.config.name} has not been read yet`);
   }
-  const against = tieAgainst(group, node, (name) => {
-    const other = state.groups.get(name)!;
-    const at = occupiedBy(state, other);
-    return at !== undefined && isOverruled(state, other, at) ? undefined : at;
-  });
+  const overruled = claimsAround(state, group).filter((each) => each.isOverruled);
+  const placeOf = (name: string) =>
+    overruled.some((each) => each.name === name)
+      ? undefined
+      : occupiedBy(state, state.groups.get(name)!);
+  const against = tieAgainst(group, node, placeOf);
   if (against === null) return null;
   return wait(
     "awaits-room",
@@ -74,9 +82,10 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
   }
   const against = tieAgainst(group, node, (name) => places.get(name));
   // During a push each of two partners would take the other for the one that cannot move.
-  const isEarly = groupsNamed(state, group.ties.partners).some((each) =>
-    factsOf(input, occupiedBy(state, each) ?? node)?.sameConfig === false
-  );
+  const isEarly = groupsNamed(state, group.ties.partners).some((each) => {
+    const facts = factsOf(input, occupiedBy(state, each) ?? node);
+    return facts !== undefined && facts.alive && !facts.sameConfig;
+  });
   if (against === null || isEarly) return serving(input);
   const isCut = input.nodes.some((each) =>
     group.config.candidates.includes(each.node) && (!each.alive || each.cutOff)

@@ -54,11 +54,13 @@ export function holderOf(state: ClusterState, group: Group): string | null {
 /** Whether voters still grant the group to heartbeats of this node that have not come here. */
 export function isHeardByOthers(state: ClusterState, group: Group, node: string): boolean {
   const peer = state.membership.peers.get(node);
-  return peer !== undefined &&
-    [...group.seenGrants.values()].some(({ grant, at }) =>
-      grant.node === node && state.now - at < state.timing.deadtime &&
-      (grant.incarnation - peer.incarnation || grant.seq - peer.highest) > 0
-    );
+  if (peer === undefined) return false;
+  // Frames of a run that has never heard this node are counted, but their contents are dropped.
+  const received = peer.heartbeat === null ? 0 : peer.highest;
+  return [...group.seenGrants.values()].some(({ grant, at }) =>
+    grant.node === node && state.now - at < state.timing.deadtime &&
+    (grant.incarnation - peer.incarnation || grant.seq - received) > 0
+  );
 }
 
 /** Nodes that could take a group if there were no other groups, the most wanted first. */
