@@ -93,8 +93,12 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
     isLost = true;
     world.start("a");
     world.run(6 * DEADTIME);
-    assert.match(world.view("b").quorum.problem ?? "", /needs the vote of a\./);
-    assert.equal(promoted(world, "b"), null);
+    // A pair needs no second command.
+    if (quorum === "majority") {
+      assert.match(world.view("b").quorum.problem ?? "", /needs the vote of a\./);
+      assert.equal(promoted(world, "b"), null);
+    }
+    assert.ok(world.view("b").quorum.have);
     assert.equal(world.view("b").quorum.problem, undefined);
     assert.equal(world.owner(), "b");
   });

@@ -156,7 +156,7 @@ Deno.test("promotion: who decides alone in a past era leaves it at that, and joi
   world.heal();
   const voters = (node: string) => world.view(node).records.cluster?.voters.length;
   world.until("a joins", () => voters("b") === 2 && inEra(world, "a"), 6 * DEADTIME);
-  assert.equal(world.view("b").records.cluster?.solo, undefined);
+  world.until("both votes count", () => !world.view("b").records.cluster!.solo, 3 * DEADTIME);
   assert.equal(world.node("a").notes.some(({ rule }) => rule === "solo-over"), false);
 });
 

@@ -10,7 +10,8 @@
  *
  * `survivor`: a joint node treats a silent peer as dead. Both nodes may do so at the same time.
  *
- * `voters/joint.ts` describes how a node becomes joint.
+ * `voters/joint.ts` describes how a node becomes joint. A `solo` node and the only voter of an era
+ * become joint without a read, because no decision can have been made without them.
  *
  * @module
  */

@@ -28,7 +28,7 @@ export function drivePair(state: ClusterState): void {
   const soleVoter = record.voters.length === 1 ? record.voters[0]!.node : undefined;
   if ((accepted.solo ?? soleVoter) === self.node && isListed(state)) {
     // No decision can have been made without this voter.
-    if (!pair.joint) becomeJoint(state, peer);
+    if (!pair.joint) becomeJoint(state, peer, "has the complete cluster state");
     return;
   }
   // A node that gives the peer's vote back has missed nothing, so it stays joint.
@@ -49,7 +49,9 @@ export function drivePair(state: ClusterState): void {
   const since = pair.togetherSince;
   const groups = [...state.registers.values()].filter((register) => register !== cluster);
   if (together) readJointly(groups, since);
-  if (groups.every(({ jointAt }) => jointAt >= since)) becomeJoint(state, peer);
+  if (groups.every(({ jointAt }) => jointAt >= since)) {
+    becomeJoint(state, peer, `has synchronized the cluster state with ${peer.node}`);
+  }
 }
 
 /** Said once: what this node lacks, and who can tell it. */
@@ -75,10 +77,8 @@ function readJointly(registers: Iterable<Register>, time: number): void {
   }
 }
 
-function becomeJoint(state: ClusterState, peer: Peer): void {
+function becomeJoint(state: ClusterState, peer: Peer, reason: string): void {
   state.pair.joint = true;
-  const text =
-    `${state.self.node} has synchronized the cluster state with ${peer.node} and can now ` +
-    `continue if ${peer.node} fails`;
+  const text = `${state.self.node} ${reason} and can now continue if ${peer.node} fails`;
   note(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, { node: peer.node });
 }
