@@ -46,7 +46,8 @@ export interface Verdict {
   readonly watch?: string;
 }
 
-const evidenceShape = object({
+/** The format of the state file `disk-VOLUME.json`. */
+export const evidenceShape = object({
   replicaId: text(1, 128),
   /** A change that the superblock may not record yet. */
   changed: optional(text(1, 65536)),

@@ -24,7 +24,8 @@ interface Remembered {
   readonly cacheLost: boolean;
 }
 
-const shape = object({
+/** The format of the state file `replica-VOLUME.json`. */
+export const memoryShape = object({
   replicaId: text(1, 128),
   size: optional(count),
   next: optional(count),
@@ -135,7 +136,7 @@ export class ReplicaMemory {
   #read(): Remembered | null {
     try {
       const text = Deno.readTextFileSync(`${this.#directory}/${this.#name}`);
-      return shape(JSON.parse(text), this.#name);
+      return memoryShape(JSON.parse(text), this.#name);
     } catch (error) {
       const damaged = error instanceof SyntaxError || error instanceof ShapeError;
       // A damaged one is worth as much as none: it is written anew in a moment.

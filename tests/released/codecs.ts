@@ -1,0 +1,88 @@
+/** The encoder and the decoder of each format in `formats/encodings.json`. */
+import { parseMessage } from "../../src/agent/exchange/message.ts";
+import { Manifest } from "../../src/backup/manifest.ts";
+import * as store from "../../src/snapshot/format.ts";
+import { parseJournal } from "../../src/status/journal_entries.ts";
+import { readGossip, readStored, writeStored } from "../../src/status/notify/shapes.ts";
+import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
+import { openFragment, sealFragment } from "../../src/wire/exchange.ts";
+import { openFrame, sealFrame } from "../../src/wire/frame.ts";
+import * as replication from "../../src/wire/replication.ts";
+import { decodeMark, encodeMark, readLog, writeLog } from "../../src/wire/voter_log.ts";
+
+/** The examples are untyped data, so that renaming a property in the sources cannot change them. */
+export interface Codec {
+  readonly encode: (example: never) => Uint8Array;
+  readonly decode: (bytes: Uint8Array) => unknown;
+}
+
+const KEY = new Uint8Array(32).fill(7);
+const FROM = { node: "a", incarnation: 3 };
+const DIRECTION = { cluster: "web", from: FROM, to: { node: "b", incarnation: 4 } };
+
+const utf8 = (text: string) => new TextEncoder().encode(text);
+const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const json = (value: unknown) => utf8(JSON.stringify(value));
+
+/** The codecs, by the name of their format. */
+export const CODECS: Readonly<Record<string, Codec>> = {
+  "cluster message": {
+    encode: (body) => sealFrame(1, KEY, "web", { ...FROM, seq: 5, protocol: 2, body }),
+    decode(bytes) {
+      const opened = openFrame(new Map([[1, KEY]]), "web", bytes);
+      return opened.frame?.body ?? opened;
+    },
+  },
+  "notices in a heartbeat": {
+    encode: json,
+    decode: (bytes) => readGossip(JSON.parse(textOf(bytes))),
+  },
+  "exchange message": {
+    encode(message) {
+      const fragment = { seq: 5, index: 0, count: 1, bytes: json(message) };
+      return sealFragment({ id: 1, key: KEY }, DIRECTION, new Uint8Array(12), fragment);
+    },
+    decode: (bytes) => parseMessage(openFragment(KEY, DIRECTION, bytes)!.bytes),
+  },
+  "replication message": {
+    encode: replication.encodeControl,
+    decode(bytes) {
+      const payload = bytes.subarray(replication.REPLICATION_HEADER_BYTES);
+      const decoded = replication.decodeControl(payload, replication.payloadChecksum(payload));
+      return decoded.message ?? decoded;
+    },
+  },
+  "replication header": {
+    encode(header: replication.FrameHeader) {
+      const view = new DataView(new ArrayBuffer(replication.REPLICATION_HEADER_BYTES));
+      replication.encodeHeader(view, 0, header, header.payload, header.payloadCrc);
+      return new Uint8Array(view.buffer);
+    },
+    decode(bytes) {
+      const header = new replication.FrameHeader();
+      return replication.decodeHeader(new DataView(bytes.buffer), 0, header) ?? header;
+    },
+  },
+  "voter log": {
+    encode: (records) => writeLog(2, records).bytes,
+    decode: (bytes) => readLog(bytes, { generation: 2, length: bytes.length }).records,
+  },
+  "voter mark": { encode: encodeMark, decode: decodeMark },
+  "superblock": {
+    encode: (superblock) => encodeSuperblock(superblock, 5),
+    decode: (bytes) => decodeSuperblock(bytes).superblock,
+  },
+  "snapshot store header": {
+    encode: (header) => store.encodeHeader(header, 5),
+    decode: (bytes) => store.findHeader(bytes)?.header,
+  },
+  "backup manifest": {
+    encode: (head) => new Manifest(head).encode(),
+    decode: (bytes) => Manifest.decode(bytes)?.head,
+  },
+  "notification ledger": {
+    encode: (entries) => utf8(writeStored(entries, 1000)),
+    decode: (bytes) => readStored(textOf(bytes), 1000),
+  },
+  "journal entry": { encode: json, decode: (bytes) => parseJournal(bytes)[0] },
+};

@@ -1,0 +1,73 @@
+/**
+ * Messages and state files are serialized objects, so the names of their properties are part of the
+ * formats. The examples have every optional field of version 0.2.0.
+ */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { evidenceShape } from "../../src/agent/disk/change_detector.ts";
+import { memoryShape } from "../../src/agent/disk/replica_memory.ts";
+import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
+import { BackupRecordFile } from "../../src/agent/snapshots/backup_record.ts";
+import { KnownFiles } from "../../src/agent/state/known_files.ts";
+import { SeenVotesFile } from "../../src/agent/state/seen_votes_file.ts";
+import { readState } from "../../src/backup/offsite/state.ts";
+import { ProgressFile } from "../../src/cli/update/progress_file.ts";
+import { copiesText, readCopies } from "../../src/status/timeline/stored_copies.ts";
+import { CODECS } from "./codecs.ts";
+import { releasedFile } from "./releases.ts";
+
+const readJson = (path: string) => JSON.parse(Deno.readTextFileSync(path));
+/** Removes the differences between prototypes, which are not part of a format. */
+const plain = (value: unknown) => JSON.parse(JSON.stringify(value ?? null));
+
+/** For each format, the examples by the SHA-256 of the bytes that version 0.2.0 encodes. */
+const ENCODINGS: Record<string, Record<string, never>> = readJson(
+  releasedFile("formats/encodings.json"),
+);
+
+for (const [format, examples] of Object.entries(ENCODINGS)) {
+  // Breaks when the layout changes, a field is renamed or dropped, or a new field is required.
+  Deno.test(`the released encoding is written and read: ${format}`, () => {
+    const { encode, decode } = CODECS[format]!;
+    for (const [sum, example] of Object.entries(examples)) {
+      const bytes = encode(example);
+      assert.equal(createHash("sha256").update(bytes).digest("hex"), sum);
+      assert.deepEqual(plain(decode(bytes)), example);
+    }
+  });
+}
+
+/** Each function returns what the program understands of a state file, in the form of that file. */
+const READERS: Record<string, (directory: string, path: string) => unknown> = {
+  "known-files.json": (directory) => new KnownFiles(directory).read(),
+  "seen-votes.json": (directory) => new SeenVotesFile(directory).read(),
+  "backup-data.json": (directory) => new BackupRecordFile(directory, "backup", "data").read(),
+  "peer-events.json": (directory) => JSON.parse(copiesText(readCopies(directory, 9000), 0)),
+  "replica-data.json": (_, path) => memoryShape(readJson(path), path),
+  "disk-data.json": (_, path) => evidenceShape(readJson(path), path),
+  "data.state": (_, path) => readState(path),
+  "update.json": (directory) => {
+    using file = new ProgressFile(directory);
+    return file.read();
+  },
+  "self-fences": (directory, path) => {
+    // A second reset rewrites the entry, and counts the first one only if it was understood.
+    new SelfFences(directory, "boot1").add("web", "stuck", 2, 1000);
+    const [entry] = readJson(path);
+    return [{ ...entry, count: entry.count - 1 }];
+  },
+};
+
+for (const [file, content] of Object.entries(readJson(releasedFile("formats/state_files.json")))) {
+  // Breaks when a field is renamed. Most readers would then silently ignore the file.
+  Deno.test(`the released state file ${file} is read completely`, async () => {
+    const directory = await Deno.makeTempDir();
+    try {
+      const path = `${directory}/${file}`;
+      await Deno.writeTextFile(path, JSON.stringify(content));
+      assert.deepEqual(plain(await READERS[file]!(directory, path)), content);
+    } finally {
+      await Deno.remove(directory, { recursive: true });
+    }
+  });
+}

@@ -1,0 +1,53 @@
+/**
+ * Nodes compare the hashes of their configurations, also during an upgrade. The hash covers the
+ * parsed configuration, so a new key must add no property to it unless the file specifies that key.
+ */
+import assert from "node:assert/strict";
+import { layoutOf } from "../../src/cluster/protocol/layout.ts";
+import { configOf } from "../config/sample.ts";
+import { releasedFile } from "./releases.ts";
+
+/** The hashes that version 0.2.0 computes. They must never change. */
+const HASHES = {
+  "4ba41b5.toml": "bc9eeff784e9d814c1a45f44ba7ba14dad0a1016eed615e853baf02f9241f3ae",
+  "7d1f035.toml": "73055b59009af206749d97d0584367308bae6a64cfeca9827f20221e9daf62d9",
+  "d2043cb.toml": "7596ac3c48e03ec3337c9434bf2e0ba68ce068f11048e3fe06510e37ceb184ee",
+  "formats/every_default.toml": "ebfb4f886611c3fac23dc3b655a7ea3db7018a1ea0ab4d8f9dfbee1988ecddde",
+  "formats/every_key.toml": "aecbb5f3ae2f5d2dc8d05f413616317d1c1f4cd75e7f9d207dd8d71bde704910",
+  "formats/fencing.toml": "7e20a58805ab2b436ddb3bcedfe811d7343ea0f1c3b84efd776bfd716c2d91f4",
+  "formats/survivor.toml": "0b113cac3aabc0c4a740c1abc88a237e2f657047e2fbcbc1fda02897947b0056",
+};
+
+const read = (file: string) => configOf(Deno.readTextFileSync(releasedFile(file)));
+
+for (const [file, hash] of Object.entries(HASHES)) {
+  // Breaks when a property of Config is renamed, a default changes, or a new default is stored.
+  Deno.test(`the configuration hash of ${file} is the released one`, () => {
+    assert.equal(read(file).hash, hash);
+  });
+}
+
+// Breaks when the id of a resource changes, so that two versions do not see that they share it.
+Deno.test("the digests of the resources are the released ones", () => {
+  assert.deepEqual(layoutOf(read("formats/every_default.toml")), {
+    "files@a": ["004ff927", "48509e4a"],
+    "files@b": ["004ff927", "48509e4a"],
+    "guest": ["5cafee44"],
+    "web": [
+      "5ed5c217",
+      "c09d1d60",
+      "96355d30",
+      "f1a7d204",
+      "4b4f8d5e",
+      "8d8bbb52",
+      "1bc3e519",
+      "b6817b8b",
+      "26cadd0a",
+      "d18bc9f2",
+      "7bb62c2f",
+      "b97facc8",
+      "f9edee23",
+    ],
+    "@files": ["3fbda528"],
+  });
+});
