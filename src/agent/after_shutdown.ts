@@ -6,6 +6,7 @@ import type { BatteryEnding, ShutdownAction } from "../cluster/protocol/shutdown
 import { cgroupNameOf } from "../os/process/cgroup.ts";
 import { showUnit, systemctl } from "../resource/systemd/systemctl.ts";
 import { AgentError } from "./agent_error.ts";
+import { runningTimeout } from "../os/process/running_time.ts";
 
 /** Milliseconds within which systemd has to accept the request. */
 const PATIENCE = 30_000;
@@ -33,7 +34,7 @@ export function endingOf({ shutdown, config, power }: ClusterState): Ending {
  * @throws {AgentError} if systemd does not accept the request
  */
 export async function afterShutdown(action: ShutdownAction, node: string): Promise<void> {
-  const signal = AbortSignal.timeout(PATIENCE);
+  const signal = runningTimeout(PATIENCE);
   const unit = action === "stop" ? await ownUnit(signal) : null;
   if (action === "stop" && unit === null) return;
   const args = unit === null ? [action] : ["stop", "--", unit];

@@ -25,6 +25,7 @@ import type { FileMemory } from "../cluster/protocol/config_hints.ts";
 import { FailoverObserver, moveNote } from "../status/failovers/observer.ts";
 import { AgentError } from "./agent_error.ts";
 import type { SharingEffect } from "../cluster/protocol/shared.ts";
+import { runningMs } from "../os/process/running_time.ts";
 
 /** What carries out the effects. Every call returns at once; answers come back as events. */
 export interface ClusterPorts {
@@ -98,16 +99,24 @@ export class ClusterShell {
   /** The core's next deadline, or null if a step has run since it was computed. */
   #deadline: number | null = null;
 
-  /** @param now monotonic milliseconds, the clock of all leases on this node */
-  constructor(state: ClusterState, ports: ClusterPorts, now: () => number) {
+  /**
+   * @param now monotonic milliseconds, the clock of all leases on this node
+   * @param running milliseconds of a clock that stops while the agent is paused
+   */
+  constructor(state: ClusterState, ports: ClusterPorts, now: () => number, running = runningMs) {
     this.state = state;
     this.#ports = ports;
     this.#now = now;
     this.#events = new EventQueue(state);
-    this.#effects = new EffectQueue(state, {
-      carryOut: (effect) => this.#timed(effect),
-      persist: (records) => void this.#persist(records),
-    }, now);
+    this.#effects = new EffectQueue(
+      state,
+      {
+        carryOut: (effect) => this.#timed(effect),
+        persist: (records) => void this.#persist(records),
+      },
+      now,
+      running,
+    );
   }
 
   /** Whether another node that is online reports that the group runs on it. */

@@ -28,6 +28,7 @@ import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";
+import { watchPauses } from "../os/process/running_time.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;
@@ -48,6 +49,7 @@ export interface DaemonOptions {
  */
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
+  using _pauses = watchPauses();
   const program = new Program();
   reserveDescriptors();
   reapInherited();

@@ -41,12 +41,17 @@ export class EffectQueue {
   readonly #state: ClusterState;
   readonly #ports: EffectPorts;
   readonly #now: () => number;
+  readonly #running: () => number;
   /** In order; the first one is a vote that is not durable yet, or nothing waits. */
   #effects: ClusterEffect[] = [];
   /** What each waiting effect concerns. */
   readonly #subjects = new WeakMap<ClusterEffect, RegisterName | undefined>();
   /** Which votes at the head of the effects are being made durable, and since when. */
-  #writing: { readonly votes: ReadonlySet<ClusterEffect>; readonly since: number } | null = null;
+  #writing: {
+    readonly votes: ReadonlySet<ClusterEffect>;
+    readonly since: number;
+    readonly runningSince: number;
+  } | null = null;
   /** The newest heartbeat that waits for votes. */
   #late: PromptEffect | null = null;
   /** The newest waiting heartbeat, until it is decided whether a sign of life replaces it. */
@@ -58,11 +63,15 @@ export class EffectQueue {
   /** The newest heartbeat whose votes are all durable. */
   #heartbeat: Heartbeat | null = null;
 
-  /** @param now milliseconds of the core's clock */
-  constructor(state: ClusterState, ports: EffectPorts, now: () => number) {
+  /**
+   * @param now milliseconds of the core's clock
+   * @param running milliseconds of a clock that stops while the agent is paused
+   */
+  constructor(state: ClusterState, ports: EffectPorts, now: () => number, running = now) {
     this.#state = state;
     this.#ports = ports;
     this.#now = now;
+    this.#running = running;
   }
 
   /** Whether everything is carried out. */
@@ -70,9 +79,9 @@ export class EffectQueue {
     return this.#effects.length === 0;
   }
 
-  /** For how long a vote has been on its way to the disk, milliseconds. */
+  /** For how long a vote has been on its way to the disk, in milliseconds without pauses of the agent. */
   get waitsFor(): number {
-    return this.#writing === null ? 0 : this.#now() - this.#writing.since;
+    return this.#writing === null ? 0 : this.#running() - this.#writing.runningSince;
   }
 
   /** When {@linkcode drain} has a sign of life to send. Most votes are durable before that time. */
@@ -129,10 +138,10 @@ export class EffectQueue {
 
   /** The votes that were asked for last are durable; gives how long that took, milliseconds. */
   durable(): number {
-    const { votes, since } = this.#writing!;
+    const { votes, runningSince } = this.#writing!;
     this.#remove((effect) => votes.has(effect));
     this.#writing = null;
-    return this.#now() - since;
+    return this.#running() - runningSince;
   }
 
   /**
@@ -153,7 +162,7 @@ export class EffectQueue {
     // Further votes must not overtake a waiting heartbeat, or a stream of them would cost the leases.
     if (this.#late !== null) this.#effects.push(this.#late);
     this.#late = null;
-    this.#writing = { votes: new Set(votes), since: this.#now() };
+    this.#writing = { votes: new Set(votes), since: this.#now(), runningSince: this.#running() };
     this.#ports.persist(votes.map(({ record }) => record));
   }
 
@@ -232,7 +241,9 @@ export class EffectQueue {
     const { body } = frame;
     const said = this.#heartbeat;
     const { deadtime } = this.#state.timing;
-    if (said === null || body.type !== "HEARTBEAT" || this.waitsFor > deadtime) return false;
+    // The last whole heartbeat also ages during a pause.
+    const isStale = this.#now() - this.#writing!.since > deadtime;
+    if (said === null || body.type !== "HEARTBEAT" || isStale) return false;
     // Grants count under the voters that a heartbeat names, and reserve the resources of its file.
     const isSame = said.votersVersion === body.votersVersion && said.era === body.era &&
       said.configHash === body.configHash;

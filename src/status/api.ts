@@ -24,6 +24,7 @@ import { METRICS_TYPE, metricsText } from "./metrics/text.ts";
 import type { ScriptArguments } from "./script_arguments.ts";
 import type { MergedLog } from "./timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "./types.ts";
+import { afterRunning } from "../os/process/running_time.ts";
 
 export { COMMAND_TIMEOUT, SOCKET };
 
@@ -284,7 +285,7 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
     throw error;
   }
   const late = Promise.withResolvers<undefined>();
-  const timer = setTimeout(() => late.resolve(undefined), commandTimeout);
+  const cancel = afterRunning(commandTimeout, () => late.resolve(undefined));
   try {
     const error = await Promise.race([provider.command(command), late.promise]);
     if (error === undefined) {
@@ -297,7 +298,7 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
     }
     return error === null ? Response.json({}) : refusal(409, error);
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }
 

@@ -32,6 +32,7 @@ const LOG: readonly VoterLogRecord[] = [
 /** The witness with a disk that makes votes durable when it is told to. */
 class Witness {
   now = 10_000;
+  #pausedFor = 0;
   /** What left, in order. */
   readonly sent: string[] = [];
   /** Votes that the disk was given at a time. */
@@ -66,10 +67,14 @@ class Witness {
         else this.sent.push(body.type);
       },
       note: () => {},
+      lease: () => {},
+      suspend: () => {},
+      stop: () => {},
       remember: () => {},
       rememberFiles: () => {},
     };
-    this.#shell = new ClusterShell(state, ports as ClusterPorts, () => this.now);
+    const running = () => this.now - this.#pausedFor;
+    this.#shell = new ClusterShell(state, ports as ClusterPorts, () => this.now, running);
     this.pass(KEEPALIVE);
     this.heartbeats = [];
   }
@@ -81,6 +86,12 @@ class Witness {
       this.#shell.dispatch({ type: "tick" });
       this.hear({ ...HEARTBEAT, heard: { w: { incarnation: 1, seq: this.#heard } } });
     }
+  }
+
+  /** Time passes while the agent does not run. */
+  pause(milliseconds: number): void {
+    this.now += milliseconds;
+    this.#pausedFor += milliseconds;
   }
 
   hear(body: Message): void {
@@ -162,4 +173,17 @@ Deno.test("who owns a group ends when its disk hangs, and who owns none waits", 
   witness.pass(10 * DEADTIME);
   witness.own("web");
   assert.throws(() => witness.pass(100), /a vote has been waiting to be written to .* for \d+ s/);
+});
+
+Deno.test("a pause of the agent does not count as time that a vote waits for the disk", async () => {
+  // Breaks when an active node exits after a hypervisor's snapshot, or reports a slow disk.
+  const witness = new Witness();
+  witness.ask(10);
+  witness.own("web");
+  witness.pause(60_000);
+  witness.pass(50);
+  await witness.written();
+  witness.pass(2 * KEEPALIVE);
+  assert.deepEqual(witness.failures, []);
+  assert.ok((witness.heartbeats.at(-1)!.voteTime ?? 0) < DEADTIME);
 });

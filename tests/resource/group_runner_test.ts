@@ -4,6 +4,8 @@ import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import type { VolumeControl } from "../../src/resource/kind.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
+import { watchPauses } from "../../src/os/process/running_time.ts";
+import { standStill } from "../os/stand_still.ts";
 
 interface Stage {
   readonly runner: GroupRunner;
@@ -365,3 +367,18 @@ withDirectory(
     );
   },
 );
+
+withDirectory("a pause of the agent does not count towards the timeout of a start", async () => {
+  // Breaks when a hypervisor's snapshot bans the node on which a group is starting.
+  using _pauses = watchPauses();
+  const promoted = Promise.withResolvers<void>();
+  const { runner, told } = stage([{ ...VOLUME, startTimeout: 1000 }], {
+    promote: () => promoted.promise,
+  });
+  runner.start(record(1));
+  standStill(1100);
+  setTimeout(promoted.resolve, 10);
+  await eventually("the end of the start", () => told.length > 0);
+  runner.close();
+  assert.deepEqual(told, ["started 1"]);
+});

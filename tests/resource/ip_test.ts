@@ -87,5 +87,6 @@ for (
     "addresses share a virtual MAC address until the last one stops",
     "a sweep removes routes and virtual MAC addresses",
     "announcements follow their count and their interval",
+    "an address that is lost in a pause of the agent has not failed",
   ]
 ) scenario(name, "network_scenarios.ts");

@@ -1,7 +1,7 @@
 /** Scenarios of routes, virtual MAC addresses and announcements, which ip_test.ts runs. */
 
 import assert from "node:assert/strict";
-import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { deleteAddress, interfaceByName } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
@@ -10,6 +10,8 @@ import { sweepLeftovers } from "../../src/resource/sweep.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
 import { run } from "./other_machine.ts";
+import { standStill } from "../os/stand_still.ts";
+import { addressPresent } from "../../src/resource/service_address.ts";
 
 const MAC = 'mac = "02:00:00:00:01:01"';
 
@@ -106,6 +108,27 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     let replies = 0;
     await eventually("four announcements", () => socket.receive()?.[21] === 2 && ++replies === 4);
     assert.ok(performance.now() - began > 2900);
+    await address.stop(never(), false);
+  },
+
+  async "an address that is lost in a pause of the agent has not failed"() {
+    // Breaks when repeated snapshots of a virtual machine use up the restarts of its address.
+    let holds = true;
+    const address = await started('"ip:10.9.0.5/24"', {
+      addressLifetime: 2,
+      leaseHolds: () => holds,
+    });
+    const { index } = interfaceByName("v0")!;
+    deleteAddress(index, "10.9.0.5", 24);
+    standStill(1100);
+    assert.deepEqual(await address.monitor(never()), { state: "running" });
+    holds = false;
+    address.suspend!();
+    address.resume!();
+    assert.deepEqual(await address.monitor(never()), { state: "running" });
+    assert.ok(!addressPresent("10.9.0.5", index));
+    holds = true;
+    await eventually("the address", () => addressPresent("10.9.0.5", index));
     await address.stop(never(), false);
   },
 };

@@ -4,6 +4,7 @@ import { nameUsers, usersOf } from "../../resource/mount/file_users.ts";
 import { foreignMounts, type Mount, mountTable } from "../../resource/mount/mount_table.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { readAttribute } from "./block_device.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** A file system that is only written back, out of sight, is waited for so long, in milliseconds. */
 export const BUSY_PATIENCE = 25_000;
@@ -18,8 +19,8 @@ type Complain = (text: string) => void;
 
 /** Resolves when nobody uses the device `/dev/NAME`. Rejects if somebody goes on to, and says who. */
 export async function whenUnused(path: string, complain: Complain): Promise<void> {
-  const began = performance.now();
-  const since = () => performance.now() - began;
+  const began = runningMs();
+  const since = () => runningMs() - began;
   for (;;) {
     const users = await usersInWords(path, complain);
     if (users === "") break;

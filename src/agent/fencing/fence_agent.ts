@@ -7,6 +7,7 @@
 import { basename } from "node:path";
 import type { FenceAgent } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
 
 /** How a run of an agent ended. `code` is null if it could not start or was killed. */
 export interface AgentResult {
@@ -122,11 +123,11 @@ export async function withTimeout<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const late = new AbortController();
-  const timer = setTimeout(() => late.abort(`timed out after ${timeout / 1000} s`), timeout);
+  const cancel = afterRunning(timeout, () => late.abort(`timed out after ${timeout / 1000} s`));
   try {
     return await work(AbortSignal.any([late.signal, signal]));
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }
 

@@ -9,6 +9,7 @@ import type { Message } from "../../status/notify/types.ts";
 import { postOf } from "../../status/notify/webhooks.ts";
 import { headline, paragraphs } from "../../status/notify/wording.ts";
 import { post } from "./http.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** A configured channel, or the alert command. */
 export type Channel = ChannelConfig | CommonChannel & BoundedCommand & { readonly kind: "command" };
@@ -36,7 +37,7 @@ export function deliver(
   sender: Sender,
 ): Promise<string | null> {
   const { cluster } = sender;
-  const signal = AbortSignal.any([sender.signal, AbortSignal.timeout(channel.timeout)]);
+  const signal = AbortSignal.any([sender.signal, runningTimeout(channel.timeout)]);
   switch (channel.kind) {
     case "command":
       return run({ command: channel.command, ...commandInput(message, sender) }, signal);

@@ -14,6 +14,7 @@ import type { HookStatus } from "../../status/health_types.ts";
 import { type Call, Triggers } from "../../status/hooks/triggers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { problemDelay } from "./notifications.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** The most calls in one queue. Beyond that, the oldest waiting call is skipped. */
 const MOST_WAITING = 256;
@@ -126,7 +127,7 @@ export class Hooks {
       BASCULE_NODE: this.#node,
       BASCULE_EVENT: event,
     };
-    const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(hook.timeout)]);
+    const signal = AbortSignal.any([this.#closing.signal, runningTimeout(hook.timeout)]);
     try {
       const { code, text } = await runCommand({ ...hook, environment, onLine: () => {} }, signal);
       return code === 0 ? null : text;

@@ -18,6 +18,7 @@ import { LazyFile } from "../state/lazy_file.ts";
 import { type Channel, channelsOf, deliver } from "./channels.ts";
 import { post } from "./http.ts";
 import { RecentEvents } from "./recent_events.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** How an agent ends. `left`: cleanly, but a resource is still running. */
 export type End = "in order" | "left" | "failed";
@@ -165,7 +166,7 @@ export class Notifications {
       if (firing.length === 0) continue;
       this.#refreshAt = now + REFRESH;
       const { name } = this.#config.cluster;
-      const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(channel.timeout)]);
+      const signal = AbortSignal.any([this.#closing.signal, runningTimeout(channel.timeout)]);
       const posted = post(channel, (url) => alertsPost(url, name, firing, Date.now()), signal);
       this.#track(posted.then((reason) => this.#log(channel, reason)));
     }

@@ -3,6 +3,7 @@ import type { UpsReading, UpsReport } from "../../cluster/protocol/power.ts";
 import type { PowerConfig, UpsConfig } from "../../config/power_types.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { Upsd, UpsdRefusal } from "./upsd.ts";
+import { afterRunning } from "../../os/process/running_time.ts";
 
 /** Milliseconds for a poll, for a command, and between two questions about a command's result. */
 const TIMES = { poll: 3000, command: 10_000, tracking: 100 } as const;
@@ -74,7 +75,7 @@ export class Ups {
 
   async #connected<T>(limit: number, work: (upsd: Upsd) => Promise<T>): Promise<T> {
     const { signal } = this.#call = new AbortController();
-    const timer = setTimeout(() => this.close(), limit);
+    const cancel = afterRunning(limit, () => this.close());
     const ended = new Promise<never>((_, reject) => {
       signal.onabort = () => reject(new Error(`upsd did not reply within ${limit / 1000} s`));
     });
@@ -84,7 +85,7 @@ export class Ups {
       if (!(error instanceof UpsdRefusal)) this.#disconnect();
       throw error;
     } finally {
-      clearTimeout(timer);
+      cancel();
       this.#call = null;
     }
   }

@@ -9,6 +9,7 @@ import { replaceProcess } from "../../os/process/exec.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { within } from "../../resource/process/process_group.ts";
 import { findProgram } from "../../resource/process/program.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** In the environment: the run before was told to stop while it restarted. */
 const STOPS = "BASCULE_STOPS";
@@ -37,7 +38,7 @@ export class Program {
   async rehearse(limit: number): Promise<ProtocolRange> {
     const lines: string[] = [];
     const command = [this.path, ...this.#words.slice(1), "--dry-run"];
-    const began = performance.now();
+    const began = runningMs();
     const ended = await within(
       limit,
       (signal) =>
@@ -45,7 +46,7 @@ export class Program {
     ).catch((error) => ({ code: null, text: `cannot be run: ${error.message}` }));
     const fit = lines.map((line) => FIT.exec(line)).find((match) => match !== null);
     if (fit && ended.code === 0) return { least: Number(fit[1]), newest: Number(fit[2]) };
-    const why = performance.now() - began >= limit
+    const why = runningMs() - began >= limit
       ? `did not start within ${limit / 1000} s`
       : [ended.text, lines.findLast((line) => line.trim() !== "") ?? "no output"].join(": ");
     throw new Error(`${this.path} ${why}`);

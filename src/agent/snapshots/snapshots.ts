@@ -17,6 +17,7 @@ import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 import { BackupSchedule, type Timing } from "./backup_schedule.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
 const SCHEDULE_INTERVAL = 10_000;
@@ -242,7 +243,7 @@ export class Snapshots {
       title: `the "${when}" command on ${this.#node}`,
       environment: { BASCULE_NODE: this.#node, BASCULE_VOLUME: volume, BASCULE_SNAPSHOT: name },
       onLine: () => {},
-    }, AbortSignal.timeout(hook.timeout));
+    }, runningTimeout(hook.timeout));
     if (code !== 0) throw new Error(text);
   }
 

@@ -25,6 +25,7 @@ import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** Smallest sector that the kernel knows, bytes. */
 const SECTOR = 512;
@@ -206,7 +207,7 @@ export class KernelDevice {
   }
 
   async #attach(): Promise<void> {
-    const end = performance.now() + BUSY_PATIENCE;
+    const end = runningMs() + BUSY_PATIENCE;
     if (this.#owner() !== "us") this.#close();
     else if (this.#inherited) await this.#reconnect();
     this.#inherited = false;
@@ -218,7 +219,7 @@ export class KernelDevice {
       } catch (error) {
         const busy = error instanceof OsError && error.code === "EBUSY";
         if (!busy || !this.#wanted) throw error;
-        if (performance.now() > end) {
+        if (runningMs() > end) {
           throw new Error(
             `${this.#path} is still open from its previous use: ${await this.#openedBy()}`,
           );
@@ -230,7 +231,7 @@ export class KernelDevice {
     this.#keepLink();
     const size = () => Number(readAttribute(this.#sysfs, "size")) * SECTOR;
     while (size() !== this.#served?.entry.size) {
-      if (!this.#wanted || performance.now() > end) {
+      if (!this.#wanted || runningMs() > end) {
         throw new Error(`${this.#path} has ${size()} bytes, which is not the size of the volume`);
       }
       await pause(RETRY);

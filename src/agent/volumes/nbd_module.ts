@@ -1,6 +1,7 @@
 /** Loads the kernel module that provides the devices /dev/nbdN. */
 import { runCommand } from "../../resource/process/child.ts";
 import { findProgram } from "../../resource/process/program.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 const FIX =
   "Install the package with the nbd module for this kernel, or a kernel that includes it. " +
@@ -12,7 +13,7 @@ const PATIENCE = 20_000;
 /** Loads the module, unless the kernel has it. The error includes the fix. */
 export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
-  const signal = AbortSignal.timeout(PATIENCE);
+  const signal = runningTimeout(PATIENCE);
   let why: string;
   try {
     const { text } = await runCommand({

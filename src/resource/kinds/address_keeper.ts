@@ -55,6 +55,8 @@ export class AddressKeeper {
   #renewal: ReturnType<typeof setTimeout> | undefined;
   #announcement: ReturnType<typeof setTimeout> | undefined;
   #renewedAt = 0;
+  /** The time of the last attempt to add or renew the address, or null while it is not held. */
+  #attemptedAt: number | null = null;
   /** Link-layer address that the neighbours were told last. */
   #toldMac = "";
 
@@ -85,6 +87,7 @@ export class AddressKeeper {
     this.#clearTimers();
     if (!this.#mayServe()) {
       this.#renewedAt = boottimeMs();
+      this.#attemptedAt = -Infinity;
       return this.#renewLater(this.#interval / 2);
     }
     this.#put();
@@ -101,8 +104,19 @@ export class AddressKeeper {
   /** Takes the address away; it is gone when this returns. Throws an OsError. */
   drop(): void {
     this.#clearTimers();
+    this.#attemptedAt = null;
     takeAddress(this.#kept, this.#lifetime);
     this.#kept.link?.lower();
+  }
+
+  /**
+   * Whether the kernel or the guard was right to remove the address, because the agent was paused or
+   * had no lease. That is no failure of the address: the next renewal under a lease restores it.
+   */
+  awaitsRenewal(guard?: { lapsedSince(time: number): boolean }): boolean {
+    const since = this.#attemptedAt;
+    if (since === null) return false;
+    return boottimeMs() - since > 2 * this.#interval || guard?.lapsedSince(since) === true;
   }
 
   get #interval(): number {
@@ -111,6 +125,7 @@ export class AddressKeeper {
 
   #put(): Before {
     const { address, prefix } = this.#kept;
+    this.#attemptedAt = boottimeMs();
     if (this.#record?.has(address) === false) this.#record.add(address);
     // While the interface was down, the switches may have learned a different port.
     if (this.#kept.link?.raise()) this.#toldMac = "";

@@ -24,6 +24,7 @@ import { Lacking } from "../process/lacking.ts";
 import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
 import { hasSystemd } from "../systemd/systemctl.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** States in which nothing of it runs. */
 const DOWN: readonly string[] = [
@@ -64,7 +65,7 @@ export class ContainerKind implements ResourceKind {
 
   async start(signal: AbortSignal): Promise<void> {
     const { startTimeout } = this.#config;
-    const began = performance.now();
+    const began = runningMs();
     const most = healthWaitOf(this.#config);
     // The runner's deadline includes the wait for the health check, which the engine must not use.
     let state = most === 0
@@ -77,7 +78,7 @@ export class ContainerKind implements ResourceKind {
     while (isStarting()) {
       await pause(ASK_INTERVAL, signal);
       if (signal.aborted) throw new Error("its health check has not passed yet");
-      if (performance.now() - began > limit) {
+      if (runningMs() - began > limit) {
         throw new Error(`its health check has given no result within ${limit / 1000} s`);
       }
       state = await this.#fit(signal);

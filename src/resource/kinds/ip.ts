@@ -19,6 +19,7 @@ import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { LONGEST_LABEL, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
 import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /**
  * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
@@ -171,7 +172,7 @@ export class IpKind implements ResourceKind {
     }
     if (!on.up) return { state: "failed", reason: `interface ${on.name} is down` };
     const { index, name } = this.#link?.on ?? on;
-    if (!addressPresent(address, index)) {
+    if (!addressPresent(address, index) && !this.#keeper.awaitsRenewal(this.#context.guard)) {
       return { state: "stopped", reason: `${address} is not on ${name}` };
     }
     return { state: "running" };
@@ -182,12 +183,12 @@ export class IpKind implements ResourceKind {
    * node is better; what is missing here is watched for.
    */
   async #awaitInterface(signal: AbortSignal): Promise<NetworkInterface> {
-    const end = performance.now() + this.#config.startTimeout * BOOT_SHARE;
+    const end = runningMs() + this.#config.startTimeout * BOOT_SHARE;
     for (let round = 0;; round++) {
       try {
         return await inTurn(() => this.#findInterface());
       } catch (error) {
-        const isLate = this.#sinceBoot() > BOOTING || performance.now() > end;
+        const isLate = this.#sinceBoot() > BOOTING || runningMs() > end;
         if (signal.aborted || isLate) throw error;
         const reason = error instanceof Error ? error.message : String(error);
         const text =

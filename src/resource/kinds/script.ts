@@ -10,6 +10,7 @@ import { endLeftovers, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { pause } from "../process/process_group.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** How often a script is asked whether what it began is done, in milliseconds. */
 const ASK_INTERVAL = 250;
@@ -77,7 +78,7 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const limit = performance.now() + START_PATIENCE * this.#startTimeout;
+    const limit = runningMs() + START_PATIENCE * this.#startTimeout;
     const begun = this.#begun;
     this.#begun = true;
     const { why, refused, absence } = await this.#try("start", signal);
@@ -180,7 +181,7 @@ export abstract class ScriptKind implements ResourceKind {
     for (;;) {
       const { state, reason } = await this.look(signal, true);
       if (state === "running") return;
-      if (performance.now() > limit) {
+      if (runningMs() > limit) {
         throw new Error(`the start action succeeded, but ${reason}. ${FIX}`);
       }
       await pause(ASK_INTERVAL, signal);

@@ -15,6 +15,7 @@ import {
   systemctl,
   type UnitState,
 } from "../systemd/systemctl.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** Types of services that systemd does not wait for. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
@@ -115,7 +116,7 @@ export class SystemdKind implements ResourceKind {
     const { unit, startTimeout } = this.#config;
     const patience = Math.min(startTimeout, RESTART_PATIENCE);
     const state = await showUnit(unit, signal);
-    const now = performance.now();
+    const now = runningMs();
     const isUp = UP.includes(state.ActiveState);
     if (isUp) this.#watch.follow(Number(state.MainPID));
     this.#units.follow(state);

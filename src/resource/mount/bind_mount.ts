@@ -11,6 +11,7 @@ import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withBelow } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** How long a busy mount is retried in an ordinary stop, and after each signal, in milliseconds. */
 const PATIENCE = { busy: 2_000, signalled: 3_000 } as const;
@@ -130,14 +131,14 @@ export class BindMountKind implements ResourceKind {
 
   /** Returns null when it is unmounted, or the reason why it is not after `patience` ms. */
   async #unmount(signal: AbortSignal, patience: number, lazy = false): Promise<string | null> {
-    const end = performance.now() + patience;
+    const end = runningMs() + patience;
     for (let mounts = await this.#mounts(); mounts.length > 0; mounts = await this.#mounts()) {
       // An administrator may have made this mount, and then it is probably shared.
       if (mounts.length > 1) await this.#run(["mount", "--make-rprivate", mounts[0]!.path], signal);
       const umount = ["umount", "--no-canonicalize", ...(lazy ? ["--lazy"] : [])];
       const why = await this.#run([...umount, mounts.at(-1)!.path], signal);
       if (why === null) continue;
-      if (performance.now() >= end) return why;
+      if (runningMs() >= end) return why;
       await pause(RETRY, signal);
     }
     return null;

@@ -27,6 +27,7 @@ import { Mounting } from "./mounting.ts";
 import { pause } from "../process/process_group.ts";
 import { question } from "../process/question.ts";
 import { patienceWith, whileWorking } from "./while_working.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
 const BUSY_PATIENCE = 2_000;
@@ -201,15 +202,12 @@ export class MountKind implements ResourceKind {
     return (mount) => isOurs(mount) || isHeld && isKeptIn(this.#config.path, mount);
   }
 
-  /**
-   * Null once it is unmounted, else why not. Tries again for so many milliseconds. `all`: further mounts of the
-   * file system go, too.
-   */
+  /** Retries for `patience` ms, and returns null or the error. `all` includes its other mounts. */
   async #unmount(signal: AbortSignal, patience: number, all = false): Promise<string | null> {
-    const end = performance.now() + patience;
+    const end = runningMs() + patience;
     for (;;) {
       const why = await this.#tryUnmount(signal, all);
-      if (why === null || signal.aborted || performance.now() >= end) return why;
+      if (why === null || signal.aborted || runningMs() >= end) return why;
       await pause(RETRY, signal);
     }
   }
@@ -318,9 +316,9 @@ export class MountKind implements ResourceKind {
 
   /** Tells how long a step of the forced stop took, and why not if that is its result. */
   async #timed<T>(step: string, work: Promise<T>): Promise<T> {
-    const began = performance.now();
+    const began = runningMs();
     const result = await work;
-    const seconds = ((performance.now() - began) / 1000).toFixed(1);
+    const seconds = ((runningMs() - began) / 1000).toFixed(1);
     const why = typeof result === "string" ? ` and failed: ${result}` : "";
     this.#context.log("info", `${this.#config.id}: ${step} took ${seconds} s${why}`);
     return result;

@@ -3,6 +3,7 @@
 import type { MountResource } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
 import { deviceNumber } from "./mount_table.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** A disk that has done nothing for so long will not go on, milliseconds. */
 const STALL_PATIENCE = 30_000;
@@ -34,12 +35,12 @@ export async function whileWorking<T>(
     .then((info) => `/sys/dev/block/${deviceNumber(info)}/stat`, () => "");
   const stalled = new AbortController();
   let moved = sectorsMoved(statistics);
-  let since = performance.now();
+  let since = runningMs();
   const timer = setInterval(() => {
     const now = sectorsMoved(statistics);
-    if (now !== moved || isExcused()) since = performance.now();
+    if (now !== moved || isExcused()) since = runningMs();
     moved = now;
-    if (performance.now() - since >= patience) stalled.abort("its disk is making no progress");
+    if (runningMs() - since >= patience) stalled.abort("its disk is making no progress");
   }, patience / LOOKS);
   try {
     return await action(AbortSignal.any([signal, stalled.signal]));

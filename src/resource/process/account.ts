@@ -3,6 +3,7 @@
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { Lacking } from "./lacking.ts";
 import { locateProgram } from "./program.ts";
+import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** What a child needs of an account. */
 export interface Account {
@@ -78,7 +79,7 @@ async function ask(program: string, ...args: string[]): Promise<string> {
       stdin: "null",
       stdout: "piped",
       stderr: "null",
-      signal: AbortSignal.timeout(5_000),
+      signal: runningTimeout(5_000),
     }).output();
     return new TextDecoder().decode(stdout);
   } catch (error) {

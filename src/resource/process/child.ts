@@ -23,6 +23,7 @@ import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
 import { Missing } from "./program.ts";
 import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** How long output is waited for after the child ended, in milliseconds. */
 const OUTPUT_PATIENCE = 200;
@@ -296,7 +297,7 @@ export async function runCommand(
 ): Promise<CommandResult> {
   const name = options.title ?? options.command[0];
   if (signal.aborted) throw new Error(`${name} was not run: ${signal.reason}`);
-  const began = performance.now();
+  const began = runningMs();
   let { onLine } = options;
   const child = await Child.spawn({ ...options, onLine: (line, from) => onLine(line, from) });
   const aborted = Promise.withResolvers<"aborted">();
@@ -307,7 +308,7 @@ export async function runCommand(
     const ended = await Promise.race([child.exited, aborted.promise]);
     if (ended === "aborted") {
       await child.kill();
-      const seconds = ((performance.now() - began) / 1000).toFixed(1);
+      const seconds = ((runningMs() - began) / 1000).toFixed(1);
       throw new Error(
         `${name} was killed after ${seconds} s with its whole process group` +
           (child.lastLine === "" ? "" : `; last output: ${child.lastLine}`),

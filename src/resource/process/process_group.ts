@@ -1,6 +1,7 @@
 /** Kills process groups and waits, with a time limit, until they have exited. */
 
 import { groupMembers, killGroup } from "../../os/process/process.ts";
+import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 
 /** How often a dying group is looked at, in milliseconds. */
 export const LOOK_INTERVAL = 20;
@@ -20,7 +21,7 @@ export async function endAll<T>(
 ): Promise<void> {
   let end = Infinity;
   for (let members = await left(); members.length > 0; members = await left()) {
-    if (performance.now() > end) {
+    if (runningMs() > end) {
       throw new Error(
         `pid ${members.map(pidOf).join(", ")} did not exit within ${KILL_PATIENCE / 1000} s ` +
           "of SIGKILL, and is probably blocked in I/O to an unresponsive disk",
@@ -28,38 +29,38 @@ export async function endAll<T>(
     }
     kill(members);
     // The time counts from the first signal, because the search before it may have been slow.
-    end = Math.min(end, performance.now() + KILL_PATIENCE);
+    end = Math.min(end, runningMs() + KILL_PATIENCE);
     await pause(LOOK_INTERVAL);
   }
 }
 
-/** Does something under a signal that is aborted after so many milliseconds. */
+/** Does something under a signal that is aborted after so many milliseconds of running time. */
 export async function within<T>(
   milliseconds: number,
   action: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const limit = new AbortController();
-  const timer = setTimeout(
-    () => limit.abort(`timed out after ${milliseconds / 1000} s`),
+  const cancel = afterRunning(
     milliseconds,
+    () => limit.abort(`timed out after ${milliseconds / 1000} s`),
   );
   try {
     return await action(limit.signal);
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }
 
-/** Resolves after so many milliseconds, or when the signal is aborted. */
+/** Resolves after so many milliseconds of running time, or when the signal is aborted. */
 export function pause(milliseconds: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
     const end = () => {
-      clearTimeout(timer);
+      cancel();
       signal?.removeEventListener("abort", end);
       resolve();
     };
-    const timer = setTimeout(end, milliseconds);
+    const cancel = afterRunning(milliseconds, end);
     signal?.addEventListener("abort", end, { once: true });
   });
 }

@@ -9,6 +9,7 @@ import { spawnLauncher, spawnOrdinary } from "../../os/process/scheduling.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { pause } from "./process_group.ts";
 import { findProgram, locateProgram } from "./program.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /**
  * After how many milliseconds it is looked whether a program leads its group already: first, and at most,
@@ -49,9 +50,9 @@ export async function startSession(
   const command = { ...options, args: [...before, program, ...args] };
   const process = await inTurn(() => spawn(setsid, command));
   endAsAnyOther(process.pid);
-  const limit = performance.now() + LEAD_PATIENCE;
+  const limit = runningMs() + LEAD_PATIENCE;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
-    if (performance.now() > limit) {
+    if (runningMs() > limit) {
       process.kill("SIGKILL");
       throw new Error(`${setsid} did not create a process group within ${LEAD_PATIENCE / 1000} s`);
     }

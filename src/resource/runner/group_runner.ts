@@ -22,6 +22,7 @@ import { readOn } from "../process/output/outlet.ts";
 import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** States in which a resource was started, and nothing is under way. */
 const UP = ["running", "suspended", "failed"];
@@ -64,9 +65,7 @@ export class GroupRunner {
   #retrying = false;
   readonly #retry = new StopRetry();
 
-  /**
-   * @param create makes the resources; tests put in their own
-   */
+  /** @param create makes the resources; tests put in their own */
   constructor(
     config: GroupConfig,
     context: GroupContext,
@@ -258,7 +257,7 @@ export class GroupRunner {
     this.#handling = true;
     try {
       for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
-        for (const effect of this.#runner.step(performance.now(), next)) this.#carryOut(effect);
+        for (const effect of this.#runner.step(runningMs(), next)) this.#carryOut(effect);
       }
     } finally {
       this.#handling = false;
@@ -275,7 +274,7 @@ export class GroupRunner {
 
   #setTimer(): void {
     clearTimeout(this.#timer);
-    const wait = Math.max(0, Math.ceil(this.#runner.wakeAt() - performance.now()));
+    const wait = Math.max(0, Math.ceil(this.#runner.wakeAt() - runningMs()));
     if (wait === Infinity || this.#closed) return;
     this.#timer = setTimeout(() => this.#feed({ type: "tick" }), Math.min(wait, 2 ** 31 - 1));
   }

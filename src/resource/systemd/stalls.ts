@@ -4,6 +4,7 @@
  */
 
 import { systemctl } from "./systemctl.ts";
+import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 
 /** The longest interval between two questions to systemd, in milliseconds. */
 const INTERVAL = 1_000;
@@ -37,15 +38,15 @@ export async function withinUnstalled<T>(
 ): Promise<T> {
   const limit = new AbortController();
   const abort = () => limit.abort(`timed out after ${timeout / 1000} s`);
-  let deadline = performance.now() + timeout;
-  let timer = setTimeout(abort, timeout);
+  let deadline = runningMs() + timeout;
+  let cancel = afterRunning(timeout, abort);
   using _stalls = watchStalls(timeout, (milliseconds) => {
-    clearTimeout(timer);
-    timer = setTimeout(abort, (deadline += milliseconds) - performance.now());
+    cancel();
+    cancel = afterRunning((deadline += milliseconds) - runningMs(), abort);
   });
   try {
     return await action(limit.signal);
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }

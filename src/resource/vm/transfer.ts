@@ -3,6 +3,7 @@ import type { MigrationSettings } from "../../config/types.ts";
 import { pause } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
 import { destroy, ensureRunning, qemuOf, RETRY_INTERVAL, stateOf, virsh } from "./domain.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** How long a cancelled migration may take to end before `virsh` is killed, in milliseconds. */
 const CANCEL_PATIENCE = 3_000;
@@ -66,8 +67,8 @@ async function staysPaused(name: string, signal: AbortSignal): Promise<boolean> 
     await pause(WATCH_INTERVAL, signal);
     if (signal.aborted) return false;
     const isPaused = await stateOf(name, signal).catch(() => "") === "paused (migrating)";
-    since = isPaused ? Math.min(since, performance.now()) : Infinity;
-    if (performance.now() - since >= PAUSE_LIMIT) return true;
+    since = isPaused ? Math.min(since, runningMs()) : Infinity;
+    if (runningMs() - since >= PAUSE_LIMIT) return true;
   }
 }
 

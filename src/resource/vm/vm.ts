@@ -14,6 +14,7 @@ import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
 import { checkDisks, checkLibvirt } from "./definition.ts";
 import { destroy, ensureRunning, qemuOf, stateOf, virsh } from "./domain.ts";
+import { runningMs } from "../../os/process/running_time.ts";
 
 /** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
 const SHUTDOWN_INTERVAL = 5_000;
@@ -109,7 +110,7 @@ export class VmKind implements ResourceKind {
       return { state: "stopped", reason: `the guest has powered off or crashed. ${details}` };
     }
     this.#watch.follow(qemu.pid);
-    const now = performance.now();
+    const now = runningMs();
     this.#stalledSince = state === IO_ERROR ? this.#stalledSince ?? now : null;
     const mayRecover = this.#stalledSince !== null && now - this.#stalledSince < IO_PATIENCE;
     return BROKEN.test(state) && !mayRecover
@@ -184,8 +185,8 @@ export class VmKind implements ResourceKind {
     const { name } = this.#config;
     for (let pressAt = 0; isRunning(qemu); await pause(LOOK_INTERVAL, signal)) {
       if (signal.aborted) throw new Error("the guest has not shut down");
-      if (performance.now() < pressAt) continue;
-      pressAt = performance.now() + SHUTDOWN_INTERVAL;
+      if (runningMs() < pressAt) continue;
+      pressAt = runningMs() + SHUTDOWN_INTERVAL;
       const state = await stateOf(name, signal).catch(() => "");
       const isPaused = state.startsWith("paused");
       if (BROKEN.test(state) || isPaused && qemu !== this.#own) return;

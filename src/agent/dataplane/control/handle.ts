@@ -51,6 +51,7 @@ import { startOwnThread } from "./thread.ts";
 import { attachmentSettings, type AttachmentStatus } from "../../../attachment/types.ts";
 import { StallWatch } from "../../../attachment/stall_watch.ts";
 import type { Roster } from "../../../cluster/protocol/shared.ts";
+import { afterRunning } from "../../../os/process/running_time.ts";
 
 /** What {@linkcode VolumeWorker.start} needs. */
 export interface VolumeWorkerOptions {
@@ -228,12 +229,12 @@ export class VolumeWorker {
     if (this.#over) return;
     this.#isClosing = true;
     this.#pipe.send({ type: "end" });
-    const timer = setTimeout(
-      () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
+    const cancel = afterRunning(
       CLOSE_PATIENCE,
+      () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
     );
     await this.#ended.promise;
-    clearTimeout(timer);
+    cancel();
   }
 
   /** The Worker does not open the store itself, because it must serve even if that never returns. */
