@@ -9,15 +9,25 @@
 export interface CodeInfo {
   /** The usual severity. The explanation mentions any exception. */
   readonly severity: "critical" | "warning" | "info";
-  /** Whether such a problem is always planned, and therefore never an alarm. */
+  /** Whether such a problem is always planned, and therefore no alarm at first. */
   readonly planned?: true;
+  /** The minutes after which a problem that is planned or harmless at first becomes an alarm. */
+  readonly limit?: number;
   readonly explanation: string;
 }
 
+/** Time limits in minutes: of an outage, of an automatic step, and of an administrator's work. */
+export const LIMITS = { outage: 1, step: 5, work: 240 } as const;
+
 const critical = (explanation: string): CodeInfo => ({ severity: "critical", explanation });
 const warning = (explanation: string): CodeInfo => ({ severity: "warning", explanation });
-const planned = (explanation: string): CodeInfo => ({ ...warning(explanation), planned: true });
+const planned = (limit: number, explanation: string): CodeInfo => ({
+  ...warning(explanation),
+  planned: true,
+  limit,
+});
 const info = (explanation: string): CodeInfo => ({ severity: "info", explanation });
+const brief = (explanation: string): CodeInfo => ({ ...info(explanation), limit: LIMITS.step });
 
 const TABLE = {
   "no-quorum": critical(
@@ -46,13 +56,20 @@ const TABLE = {
   "foreign-key": info(
     "A machine that is not a missing node sends heartbeats for this cluster with a different key.",
   ),
-  "maintenance": planned("Maintenance mode is on, so no group is started, stopped or moved."),
+  "maintenance": planned(
+    LIMITS.work,
+    "Maintenance mode is on, so no group is started, stopped or moved.",
+  ),
   "node-unreachable": warning(
     "No heartbeat arrives from a node. This includes the loss of its links, replicas and vote.",
   ),
-  "node-stopped": planned("The agent on a node was shut down cleanly."),
-  "node-standby": planned("A node is in standby mode and runs no groups."),
-  "node-joining": planned("A node is online, but has not yet been admitted as a voter."),
+  "node-stopping": brief("The agent on a node is shutting down."),
+  "node-stopped": planned(LIMITS.work, "The agent on a node was shut down cleanly."),
+  "node-standby": planned(LIMITS.work, "A node is in standby mode and runs no groups."),
+  "node-joining": planned(
+    LIMITS.step,
+    "A node is online, but has not yet been admitted as a voter.",
+  ),
   "node-unfit": critical("A node cannot run any group, for example without its required watchdog."),
   "watchdog-resetting": critical("A node is being reset by its watchdog."),
   "watchdog-failed": warning("The optional watchdog of a node cannot be used."),
@@ -84,8 +101,12 @@ const TABLE = {
   "group-down": critical("A group that should run is not running on any reachable node."),
   "group-failed": critical("A group has failed on every reachable node that could run it."),
   "group-frozen": critical("A group is suspended, because its active node has no lease."),
-  "group-in-transition": planned("A group is being started, stopped or taken over."),
-  "group-stopped": planned("An administrator has stopped a group."),
+  "group-interrupted": critical("A resource has failed, and its group is not serving again yet."),
+  "group-in-transition": planned(
+    LIMITS.outage,
+    "A group is being started, restarted, stopped or taken over.",
+  ),
+  "group-stopped": planned(LIMITS.work, "An administrator has stopped a group."),
   "instance-down": warning(
     "A group with `everywhere = true` is down on one node, but runs on another.",
   ),
@@ -94,8 +115,13 @@ const TABLE = {
   "failover-blocked": warning("A group cannot fail over, and no other problem explains why."),
   "no-failover-target": info("The configuration leaves a group no other node to fail over to."),
   "resource-failed": critical("A resource has failed or could not be stopped."),
+  "resource-unknown": planned(
+    LIMITS.outage,
+    "A health check cannot tell whether a resource runs, for example because systemd or libvirt " +
+      "does not answer.",
+  ),
   "stray-copy": critical("A copy of a service runs outside the cluster and cannot be stopped."),
-  "stray-search": info("A group waits until the nodes have searched for stray copies."),
+  "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),
   "disk-failed": critical("The disk of a replica has failed, is missing or was rejected."),
   "disk-file-lost": critical("The backing file of an open replica was deleted or replaced."),
@@ -117,7 +143,11 @@ const TABLE = {
   ),
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
-  "resync-running": planned("A replica is being resynchronized, and cannot take over until then."),
+  "resync-running": planned(
+    LIMITS.step,
+    "A replica is being resynchronized, and cannot take over until then. " +
+      "The time limit applies to a resync that makes no progress.",
+  ),
   "rollback-unfinished": warning(
     "A rollback or restore is running or was interrupted, so its group cannot be started.",
   ),

@@ -3,6 +3,7 @@
  */
 import type { Reach } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
+import type { Caveat } from "./caveat.ts";
 
 /** What the agent gives for each volume. */
 export interface VolumeControl {
@@ -61,6 +62,8 @@ export interface Health {
   /** With `failed`: no restart on this node can help. */
   readonly hard?: boolean;
   readonly reason?: string;
+  /** With `running`: a restart is not justified, but the resource is not known to serve. */
+  readonly caveat?: Caveat;
 }
 
 /** Exit codes of an LSB status: dead, and its pid file or its lock file is left. */

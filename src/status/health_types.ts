@@ -67,6 +67,8 @@ export interface Problem {
    * resync. It counts for the verdict, but it is not an alarm.
    */
   readonly planned?: true;
+  /** The condition was planned or harmless at first, and has exceeded its time limit. */
+  readonly overdue?: true;
   /** The groups that are not serving because of the problem. Any such group makes it `DOWN`. */
   readonly stops?: readonly string[];
 }

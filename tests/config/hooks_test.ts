@@ -13,7 +13,7 @@ Deno.test("configuration: a hook that could never run is an error", () => {
       ['on = ["active"], nodes = ["c"]', /there is no node "c"/],
       ['on = ["active"], volumes = ["data"]', /only selects problems/],
       ['on = ["problem"], problems = ["splitbrain"]', /no problem "splitbrain".*split-brain/],
-      ['on = ["problem"], problems = ["maintenance"]', /never an alarm/],
+      ['on = ["problem"], problems = ["slow-votes"]', /never an alarm/],
     ] as const
   ) assert.match(problemsOf(withHook(`${keys}, command = ["/h"]`)).join(), message);
   assert.match(problemsOf(withHook('on = ["fault"], command = ["h"]')).join(), /not an absolute/);

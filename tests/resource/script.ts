@@ -90,6 +90,10 @@ export class Script {
     return this;
   }
 
+  status(id: string) {
+    return this.#runner.status(this.#ids.indexOf(id));
+  }
+
   states(): string {
     return this.#runner.states().join(" ");
   }

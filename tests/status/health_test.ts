@@ -1,39 +1,21 @@
 import assert from "node:assert/strict";
-import type {
-  GroupStatus,
-  NodeStatus,
-  StatusDocument,
-  VolumeStatus,
-} from "../../src/status/types.ts";
 import { groupHealth, nodeHealth, syncHealth } from "../../src/status/web/health.ts";
 import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
 import { healthOf, isAlarm } from "../../src/status/health/health.ts";
-import { DOCUMENT, HEALTHY as WELL, RUNNING } from "./fixtures.ts";
-
-type Change = Partial<StatusDocument>;
-
-const ids = (change: Change) => {
-  const { verdict, problems } = healthOf({ ...WELL, ...change });
-  return [verdict, ...problems.map(({ id }) => id)].join(" ");
-};
-const first = (change: Change) => healthOf({ ...WELL, ...change }).problems[0]!;
-const commands = (change: Change) =>
-  first(change).remedies.map(({ steps }) =>
-    steps.flatMap(({ node, command }) => command === null ? [] : `${node}: ${command}`).join("; ")
-  );
-
-const node = (changes: Record<string, Partial<NodeStatus>>): Change => ({
-  nodes: WELL.nodes.map((each) => ({ ...each, ...changes[each.name] })),
-});
-const group = (change: Partial<GroupStatus>) => ({ groups: [{ ...WELL.groups[0]!, ...change }] });
-const volume = (change: Partial<VolumeStatus>) => ({
-  volumes: [{ ...WELL.volumes[0]!, ...change }],
-});
-const peer = (change: object) => ({ peers: [{ ...WELL.volumes[0]!.peers[0]!, ...change }] });
-const quorum = (change: Partial<StatusDocument["quorum"]>) => ({
-  quorum: { ...WELL.quorum, ...change },
-});
-const config = (change: Partial<typeof RUNNING>) => ({ config: { ...RUNNING, ...change } });
+import { DOCUMENT, HEALTHY as WELL } from "./fixtures.ts";
+import {
+  type Change,
+  commands,
+  config,
+  first,
+  group,
+  ids,
+  node,
+  peer,
+  quorum,
+  resource,
+  volume,
+} from "./changes.ts";
 
 const OFF = { state: "offline" } as const;
 const ALONE = {
@@ -58,9 +40,15 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DOWN group-frozen:web", group({ state: "frozen" })],
   ["DEGRADED stray-copy:web:node1", group({ strays: ["process 7"] })],
   [
-    "DEGRADED resource-failed:web:node1:ip:x",
+    "DOWN group-interrupted:web resource-failed:web:node1:ip:x",
     group({ resources: [{ id: "ip:x", kind: "ip", state: "unclean" }] }),
   ],
+  ["DOWN group-interrupted:web", resource({ state: "starting", failure: "it exited" })],
+  ["DOWN group-interrupted:web", resource({ failure: "systemd is restarting it" })],
+  ["DOWN group-in-transition:web", resource({ state: "starting" })],
+  ["DOWN group-in-transition:web", resource({ state: "stopped" })],
+  ["DOWN group-in-transition:web", group({ state: "stopping" })],
+  ["DEGRADED resource-unknown:web", resource({ doubt: "systemd does not answer" })],
   ["DEGRADED split-brain:data", volume({ split: SPLIT, standAlone: "diverged" })],
   ["DEGRADED disk-failed:data:node1", volume({ failure: "I/O error" })],
   ["DEGRADED disk-file-lost:data:node1", volume({ fileLost: "/d was deleted" })],

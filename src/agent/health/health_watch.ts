@@ -8,7 +8,7 @@ import type { Finding } from "../../cluster/protocol/config_hints.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
-import { healthOf } from "../../status/health/health.ts";
+import { ProblemAges } from "../../status/health/time_limits.ts";
 import type { ClusterHealth } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { BackingFiles } from "./backing_files.ts";
@@ -37,8 +37,7 @@ export class HealthWatch {
   readonly #ports: HealthPorts;
   readonly #files: BackingFiles;
   readonly #listeners = new Set<HealthListener>();
-  /** The time at which each current problem was first seen, by id. */
-  #since = new Map<string, string>();
+  readonly #ages = new ProblemAges();
   /** The offline nodes that announced their shutdown. */
   #stopped = new Set<string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -59,11 +58,7 @@ export class HealthWatch {
   /** Returns the current status document, including `health`. */
   status(): StatusDocument & { readonly health: ClusterHealth } {
     const document = this.#withStops(this.#files.described(this.#ports.document()));
-    const found = healthOf(document);
-    const now = new Date().toISOString();
-    this.#since = new Map(found.problems.map(({ id }) => [id, this.#since.get(id) ?? now]));
-    const problems = found.problems.map((each) => ({ ...each, since: this.#since.get(each.id)! }));
-    return { ...document, health: { ...found, problems } };
+    return { ...document, health: this.#ages.health(document, performance.now(), Date.now()) };
   }
 
   /** Calls `listener` after every evaluation. Returns the function that ends the subscription. */

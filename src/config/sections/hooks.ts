@@ -81,7 +81,7 @@ function nameOf(kind: string, known: readonly string[]): Reader<string> {
 const alarmCode: Reader<string> = (value, problems) => {
   const code = nameOf("problem", Object.keys(CODES))(value, problems);
   const [, info] = Object.entries(CODES).find(([each]) => each === code) ?? [];
-  return info?.planned || info?.severity === "info"
+  return info?.severity === "info" && info.limit === undefined
     ? fail(value, `${code} is never an alarm, so it runs no hook; remove it`, problems)
     : code;
 };

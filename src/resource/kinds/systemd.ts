@@ -126,7 +126,10 @@ export class SystemdKind implements ResourceKind {
       const limit = state.NRestarts === this.#restarts ? startTimeout : patience;
       this.#restarts = state.NRestarts;
       this.#unsteady = { since: this.#unsteady?.since ?? now, last: now };
-      if (now - this.#unsteady.since < limit) return { state: "running" };
+      if (now - this.#unsteady.since < limit) {
+        const caveat = { failure: "systemd is restarting it" };
+        return { state: "running", ...(!isUp && { caveat }) };
+      }
       const reason = `systemd keeps restarting it: ${await describe(unit, state)}`;
       return { state: "failed", reason };
     }

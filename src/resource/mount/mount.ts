@@ -169,8 +169,7 @@ export class MountKind implements ResourceKind {
       const reason = `${there.source} is mounted on ${path} instead of ${device}`;
       return { state: "failed", reason };
     }
-    const reason = await this.#health.fault(there);
-    return reason === null ? { state: "running" } : { state: "failed", reason };
+    return await this.#health.check(there);
   }
 
   /** Undefined: it is not the mount of a volume. */

@@ -6,6 +6,7 @@ import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
 import type { Mount } from "./mount_table.ts";
 import { question } from "../process/question.ts";
+import type { Health } from "../kind.ts";
 
 /** How the kernel marks a file system on which it gave up. */
 const BROKEN: readonly string[] = ["emergency_ro", "shutdown"];
@@ -20,10 +21,12 @@ export class MountHealth {
   #sound = "0";
   #counted = "0";
   #aborted = false;
+  /** The last look ended without an answer from the file system. */
+  #isSilent = false;
   /** XFS that has shut itself down looks sound in the table. To ask for the mount point touches no disk. */
-  readonly #givesErrors = question(
+  readonly #givesErrors = question<boolean | null>(
     () => Deno.stat(this.#config.path).then(() => false, hasIoError),
-    false,
+    null,
   );
   /** In a child: a thread of the agent that waits for the agent's own device would keep it from ever dying. */
   readonly #tryWrite = question(async () => {
@@ -34,13 +37,22 @@ export class MountHealth {
     await child.outputEnded();
     this.#aborted = /Read-only file system|Input\/output error/.test(child.lastLine);
     if (!this.#aborted) this.#sound = counted;
-  }, undefined);
+    return true;
+  }, false);
 
   /** `made`: as it was mounted. Some devices, but no volume, can only be read. */
   constructor(config: MountResource, made?: Mount) {
     this.#config = config;
     const options = config.volume === undefined && made ? made.options : config.options?.split(",");
     this.#wasReadOnly = options?.includes("ro") ?? false;
+  }
+
+  /** The result of a health check. */
+  async check(mount: Mount): Promise<Health> {
+    const reason = await this.fault(mount);
+    if (reason !== null) return { state: "failed", reason };
+    const caveat = { doubt: `${this.#config.path} does not respond` };
+    return { state: "running", ...(this.#isSilent && { caveat }) };
   }
 
   /** What is wrong with it, or null. */
@@ -50,13 +62,15 @@ export class MountHealth {
     if (readOnly || BROKEN.some((mark) => mount.options.includes(mark))) {
       return `${path} has become read-only, probably after an error. For the cause, run "dmesg"`;
     }
-    if (await this.#givesErrors()) {
+    const givesErrors = await this.#givesErrors();
+    this.#isSilent = givesErrors === null;
+    if (givesErrors) {
       return `${path} returns I/O errors, probably after a disk error. For the cause, run "dmesg"`;
     }
     // With errors=continue ext4 works on after most errors: only a write tells.
     this.#counted = await ext4Errors(mount);
     if (this.#counted === this.#sound || mount.options.includes("ro")) return null;
-    await this.#tryWrite();
+    if (!await this.#tryWrite()) this.#isSilent = true;
     if (!this.#aborted) return null;
     return `${path} rejects writes because its journal was aborted. For the cause, run "dmesg"`;
   }

@@ -2,16 +2,19 @@
 
 import type { Orders } from "./runner_orders.ts";
 import type { Slot } from "./runner_types.ts";
+import type { Caveat } from "../caveat.ts";
 
 /** The resource has started. The start counts as its first successful check. */
 export function beginCounting(slot: Slot): void {
   slot.failures = 0;
+  slot.caveat = undefined;
   slot.awaited = slot.state === "left" ? 0 : (slot.config.rise ?? 1) - 1;
   slot.state = "running";
 }
 
 /** Counts a successful check. In maintenance mode, an administrator may have repaired the resource. */
-export function countSuccess(slot: Slot, resource: number, orders: Orders): void {
+export function countSuccess(slot: Slot, resource: number, orders: Orders, caveat?: Caveat): void {
+  slot.caveat = caveat;
   slot.awaited = Math.max(0, slot.awaited - 1);
   // Otherwise a resource whose checks alternate could remain in the state "starting" for ever.
   if (slot.awaited > 0) return;
@@ -27,7 +30,7 @@ export function countFailure(
   slot: Slot,
   resource: number,
   orders: Orders,
-  { why, hard }: { readonly why: string; readonly hard: boolean },
+  { why, hard }: { readonly why: string; readonly hard: boolean | undefined },
 ): boolean {
   const { id, fall = 1, rise = 1 } = slot.config;
   if (slot.awaited > 0) slot.awaited = rise;

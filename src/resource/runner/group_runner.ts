@@ -211,11 +211,10 @@ export class GroupRunner {
 
   /** State of the resources, in order. */
   resources(): ResourceStatus[] {
-    const states = this.#runner.states();
     return this.#config.resources.map(({ id, kind }, index) => ({
       id,
       kind,
-      state: states[index]!,
+      ...this.#runner.status(index),
     }));
   }
 

@@ -58,6 +58,7 @@ export async function perform(
 }
 
 async function look(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
-  const { state, reason, hard = false } = await resource.monitor(signal);
-  return state === "running" ? {} : { failure: reason ?? `it is ${state}`, hard };
+  const { state, reason, hard = false, caveat } = await resource.monitor(signal);
+  if (state === "running") return { ...(caveat && { caveat }) };
+  return { failure: reason ?? `it is ${state}`, hard };
 }

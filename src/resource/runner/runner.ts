@@ -17,6 +17,7 @@ import {
   type Operation,
   type Replacement,
   type ResourceState,
+  type ResourceStatus,
   type RunnerEffect,
   type RunnerEvent,
   type RunnerResource,
@@ -24,9 +25,10 @@ import {
   slotOf,
   type Start,
   stateOf,
+  statusOf,
 } from "./runner_types.ts";
 import { beginCounting, countFailure, countSuccess, markFailed } from "./check_counts.ts";
-import { ageRestarts } from "./restart_window.ts";
+import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { Orders } from "./runner_orders.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 
@@ -66,6 +68,7 @@ export class Runner {
     this.#handle(now, event);
     this.#checkDeadlines(now);
     this.#advance(now);
+    forgetCauses(this.#slots, (index) => this.#goal === "up" && this.#isWanted(index));
     return this.#do.take();
   }
 
@@ -88,6 +91,11 @@ export class Runner {
   /** State of each resource, in order. */
   states(): ResourceState[] {
     return this.#slots.map((slot) => stateOf(slot, this.#suspended));
+  }
+
+  /** The state of one resource, with the cause of its failure. */
+  status(index: number): Omit<ResourceStatus, "id" | "kind"> {
+    return statusOf(this.#slots[index]!, this.#suspended);
   }
 
   #handle(now: number, event: RunnerEvent): void {
@@ -222,7 +230,7 @@ export class Runner {
     this.#rewindTo(now, Math.min(...resources), "the lease expired");
   }
 
-  #handleFinished(now: number, id: number, { failure, unclean, hard = false }: Finished): void {
+  #handleFinished(now: number, id: number, { failure, unclean, hard, caveat }: Finished): void {
     const resource = this.#slots.findIndex((slot) =>
       slot.operation?.id === id || slot.monitor?.id === id
     );
@@ -233,7 +241,7 @@ export class Runner {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
       slot.nextMonitor = now + slot.config.monitorInterval;
-      if (why === undefined) return countSuccess(slot, resource, this.#do);
+      if (why === undefined) return countSuccess(slot, resource, this.#do, caveat);
       if (!countFailure(slot, resource, this.#do, { why, hard })) return;
       markFailed(slot);
       return this.#fail(now, resource, why, hard);
@@ -324,25 +332,19 @@ export class Runner {
   #fail(now: number, resource: number, reason: string, hard = false): void {
     const slot = this.#slots[resource]!;
     if (this.#goal === "down" || this.#halted) return;
-    const { id, restartWindow } = slot.config;
-    const restarts = hard ? 0 : slot.config.restarts;
+    const { id } = slot.config;
+    slot.cause ??= reason;
     if (this.#held) {
       slot.pending = reason;
       const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
       return this.#do.note("error", "failed-held", resource, text);
     }
-    ageRestarts(slot, now);
-    if (slot.restarts.length >= restarts) {
-      const limit = restarts === 0
-        ? "it is not restarted in place"
-        : `the restart limit (${restarts} in ${restartWindow / 1000} s) is reached`;
-      this.#do.note("error", "restarts-used-up", resource, `${id}: ${reason}; ${limit}`);
-      return this.#halt(`${id}: ${reason}; ${limit}`);
+    const { attempt, text } = claimRestart(slot, now, reason, hard);
+    if (attempt === null) {
+      this.#do.note("error", "restarts-used-up", resource, text);
+      return this.#halt(text);
     }
-    slot.restarts.push(0);
-    const nth = slot.restarts.length;
-    this.#retryAt = Math.max(this.#retryAt, now + backoff(nth));
-    const text = `${id}: ${reason}; restarting it in place (attempt ${nth} of ${restarts})`;
+    this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
     this.#do.note("warning", "restart", resource, text);
     this.#rewindTo(now, resource, `${id}, which it depends on, failed`);
   }
@@ -356,9 +358,7 @@ export class Runner {
 
   #halt(reason: string): void {
     this.#halted = true;
-    this.#do.add(
-      this.#started ? { type: "failed", reason } : { type: "startFailed", reason },
-    );
+    this.#do.add({ type: this.#started ? "failed" : "startFailed", reason });
   }
 
   #checkDeadlines(now: number): void {

@@ -2,6 +2,7 @@
 
 import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
+import type { Caveat } from "../caveat.ts";
 
 /** An operation that was told to end gets this long, in milliseconds, before nobody waits any more. */
 export const ABORT_GRACE = 5_000;
@@ -34,7 +35,7 @@ export type ResourceState =
   | "unclean";
 
 /** One resource, for `status`. */
-export interface ResourceStatus {
+export interface ResourceStatus extends Caveat {
   readonly id: string;
   readonly kind: ResourceConfig["kind"];
   readonly state: ResourceState;
@@ -66,6 +67,7 @@ export type RunnerEvent =
     readonly unclean?: boolean;
     /** No restart in place can help. */
     readonly hard?: boolean;
+    readonly caveat?: Caveat;
   }
   /** A running resource ended by itself, or could not be resumed. */
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
@@ -125,6 +127,10 @@ export interface Slot {
   restarts: number[];
   /** The time of the first successful start after the last failure. */
   upSince: number | null;
+  /** Its first failure since all resources of the group last ran. */
+  cause: string | null;
+  /** From the last successful health check since its start. */
+  caveat: Caveat | undefined;
   /** Went down while the group was suspended. */
   pending: string | null;
   /** Withstood the forced stop: not tried again before the next start or stop of the group. */
@@ -143,6 +149,8 @@ export function slotOf(config: RunnerResource): Slot {
     awaited: 0,
     restarts: [],
     upSince: null,
+    cause: null,
+    caveat: undefined,
     pending: null,
     givenUp: false,
   };
@@ -161,6 +169,13 @@ export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
   if (slot.state === "left" || isRising(slot)) return "starting";
   const suspended = isFrozen && slot.state === "running" && slot.config.suspends;
   return suspended ? "suspended" : slot.state;
+}
+
+/** The state, together with what is known against the resource. */
+export function statusOf(slot: Slot, isFrozen: boolean): Omit<ResourceStatus, "id" | "kind"> {
+  const state = stateOf(slot, isFrozen);
+  const { cause, caveat } = slot;
+  return { state, ...(state === "running" && caveat), ...(cause !== null && { failure: cause }) };
 }
 
 /** What is to be done, in order. */

@@ -119,7 +119,7 @@ export class ManagedUnits {
         );
       }
       this.#isSilent = true;
-      return { state: "running" };
+      return { state: "running", caveat: { doubt: "systemd does not answer" } };
     } finally {
       done.abort("the health check has ended");
     }

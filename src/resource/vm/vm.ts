@@ -115,7 +115,7 @@ export class VmKind implements ResourceKind {
     const mayRecover = this.#stalledSince !== null && now - this.#stalledSince < IO_PATIENCE;
     return BROKEN.test(state) && !mayRecover
       ? { state: "failed", reason: `the guest is ${state}. ${details}` }
-      : { state: "running" };
+      : { state: "running", ...caveatOf(state) };
   }
 
   leftover(): Promise<Health> {
@@ -194,4 +194,12 @@ export class VmKind implements ResourceKind {
       await virsh(["shutdown", name], signal).catch(() => {});
     }
   }
+}
+
+/** A guest in these states is left alone, but it is not known to serve. */
+function caveatOf(state: string): Pick<Health, "caveat"> {
+  if (state.startsWith("running")) return {};
+  if (state === "") return { caveat: { doubt: "libvirt does not answer" } };
+  const text = `the guest is ${state}`;
+  return { caveat: state === IO_ERROR ? { failure: text } : { doubt: text } };
 }

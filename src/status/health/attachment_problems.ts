@@ -8,10 +8,8 @@ import { attachingGroups, type Survey } from "./survey.ts";
 export function attachmentProblems(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const primary = volume.shared && survey.groupOf(volume);
-  if (primary === undefined || !survey.isServing(primary)) return [];
-  const users = attachingGroups(survey.document, primary).filter((group) =>
-    survey.isServing(group)
-  );
+  if (primary === undefined || !survey.isActive(primary)) return [];
+  const users = attachingGroups(survey.document, primary).filter((group) => survey.isActive(group));
   const blocked = survey.reports("primary-blocked", name).find(({ node }) =>
     node === primary.owner
   );

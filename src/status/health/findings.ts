@@ -84,7 +84,7 @@ function replicationFindings(volume: VolumeStatus): Finding[] {
     if (why !== undefined) findings.push(found("replication-down", name, why));
     if (path !== undefined) findings.push(found("replication-mtu", name, path));
     if (resync !== undefined || connection.startsWith("Sync")) {
-      findings.push(found("resync-running", name));
+      findings.push(found("resync-running", name, String(resync?.doneBytes ?? "")));
     }
   }
   return findings;
@@ -125,12 +125,31 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
   return [
     ...(state === "frozen" && owner === node ? [found("group-frozen", name)] : []),
     ...strays.map((stray) => found("stray-copy", name, stray)),
+    ...(owner === node ? interruption(group) : []),
     ...resources.flatMap(({ id, state }) =>
       state === "failed" || state === "unclean"
         ? [found("resource-failed", name, `${state} ${id}`)]
         : []
     ),
+    ...resources.flatMap(({ id, doubt }) =>
+      doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
+    ),
   ];
+}
+
+/** To the other nodes, a group is running for as long as its active node renews the lease. */
+function interruption({ name, state, resources }: GroupStatus): Finding[] {
+  if (state !== "running" && state !== "stopping") return [];
+  const down = resources.filter(({ state }) => state !== "running");
+  const busy = down.find(({ state }) => state !== "stopped") ?? down[0];
+  const step = busy === undefined ? "" : `${busy.id} is ${busy.state}`;
+  if (state === "stopping") return [found("group-in-transition", name, step)];
+  const failed = resources.find(({ failure }) => failure !== undefined) ??
+    down.find(({ state }) => state === "failed" || state === "unclean");
+  if (failed === undefined) return step ? [found("group-in-transition", name, step)] : [];
+  const now = busy?.state === "starting" || busy?.state === "stopping" ? `. Now ${step}` : "";
+  const cause = failed.failure === undefined ? "" : ` (${failed.failure})`;
+  return [found("group-interrupted", name, `${failed.id} has failed${cause}${now}`)];
 }
 
 /** A fence finding is named by the node that the device controls. */

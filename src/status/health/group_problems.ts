@@ -4,6 +4,12 @@ import { confirmed, destructive, listed, manual, problem, remedy, run } from "./
 import { restoreSteps } from "./quorum_problems.ts";
 import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
+import {
+  failedResources,
+  interrupted,
+  stopManually,
+  unknownResources,
+} from "./resource_problems.ts";
 
 /** The decisions after which a group starts without an administrator. */
 const ABOUT_TO_START = [
@@ -33,6 +39,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
         remedies: [remedy(`Prepare ${node}`, manual(node, "Install or create what is missing"))],
       })
     ),
+    ...unknownResources(survey, group),
     ...strays(survey, group),
   ];
 }
@@ -72,6 +79,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
       remedies: [remedy("Start the group", run(node, "Start the group", `bascule start ${name}`))],
     });
   }
+  if (survey.isActive(group)) return interrupted(survey, survey.interruption(group)!, down);
   if (state === "frozen" || state === "running") {
     return problem("group-frozen", "group", name, {
       ...down,
@@ -164,32 +172,6 @@ function bans({ name, failed = {} }: GroupStatus): Problem[] {
       consequence: `${name} cannot fail over to ${node} while that node is banned`,
       remedies: [cleanup(name, [node])],
     })
-  );
-}
-
-function failedResources(survey: Survey, { name, failed = {} }: GroupStatus): Problem[] {
-  return survey.reports("resource-failed", name).flatMap(({ node, detail }) => {
-    const isUnclean = detail.startsWith("unclean ");
-    const id = detail.slice(detail.indexOf(" ") + 1);
-    // The ban already reports the failure that caused it.
-    if (!isUnclean && failed[node] !== undefined) return [];
-    return [problem("resource-failed", "group", name, {
-      at: `${node}:${id}`,
-      summary: `Resource ${id} of group ${name} ` +
-        `${isUnclean ? "could not be stopped" : "has failed"} on ${node}`,
-      consequence: isUnclean
-        ? `It may still be running on ${node}`
-        : "The agent restarts the resource or moves the group",
-      remedies: !isUnclean ? [] : [stopManually(name, node)],
-    })];
-  });
-}
-
-function stopManually(group: string, node: string): Remedy {
-  return remedy(
-    "Stop it manually",
-    manual(node, "End the remaining processes, or reboot the node"),
-    run(node, "Let the agent check again", `bascule cleanup ${group}`),
   );
 }
 

@@ -49,11 +49,17 @@ export function healthOf(document: StatusDocument): ClusterHealth {
   const isOpening = survey.online.some(({ opening }) => opening);
   const problems = found.map((each): Problem =>
     isOpening && WHILE_OPENING.includes(each.code) ? { ...each, planned: true } : each
-  ).sort((a, b) =>
+  );
+  return { ...judged(problems), failover };
+}
+
+/** Returns the verdict for a list of problems, and the list with the most severe problem first. */
+export function judged(found: readonly Problem[]): Pick<ClusterHealth, "verdict" | "problems"> {
+  const problems = found.toSorted((a, b) =>
     SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
     ORDER.indexOf(a.code) - ORDER.indexOf(b.code)
   );
-  return { verdict: verdictOf(problems), problems, failover };
+  return { verdict: verdictOf(problems), problems };
 }
 
 /** Returns the health that the agent reported, or computes it if the agent is too old for that. */

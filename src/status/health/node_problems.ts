@@ -97,8 +97,14 @@ function roleProblems({ document }: Survey, { name, state, voter, config }: Node
   return found;
 }
 
-function hostProblems({ name, unfit, voteTime = 0, reach = {} }: NodeStatus): Problem[] {
+function hostProblems({ name, stopping, unfit, voteTime = 0, reach = {} }: NodeStatus): Problem[] {
   const found: Problem[] = [];
+  if (stopping) {
+    found.push(problem("node-stopping", "node", name, {
+      summary: `The agent on ${name} is shutting down`,
+      consequence: `No group can start on ${name}`,
+    }));
+  }
   if (unfit) {
     found.push(problem("node-unfit", "node", name, {
       summary: `${name} cannot run any group: ${unfit}`,

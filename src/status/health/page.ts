@@ -1,5 +1,6 @@
 /** Generates the reference of problem codes, `docs/reference/problems.md`. */
 import { CODES } from "../../journal/problem_codes.ts";
+import { limitText } from "./time_limits.ts";
 
 const OPENING = `# Problem reference
 
@@ -8,8 +9,9 @@ by one of these codes. Codes never change, but later versions may add more.
 [Monitoring](../monitoring.md#health) explains the verdict and the severities. The remedy depends on
 the state of the cluster, so \`bascule status\` shows it with each problem.
 
-A *planned* problem counts for the verdict, but is not an alarm. Other problems are also marked as
-planned while an agent is starting or shutting down.
+A *planned* problem counts for the verdict, but is not an alarm until it exceeds its
+[time limit](../monitoring.md#time-limits). Other problems are also marked as planned while an agent
+is starting or shutting down.
 
 | Code | Severity | Meaning |
 | --- | --- | --- |
@@ -18,7 +20,8 @@ planned while an agent is starting or shutting down.
 /** Returns the whole page. */
 export function problemsPage(): string {
   return OPENING +
-    Object.entries(CODES).map(([code, { severity, planned, explanation }]) =>
-      `| \`${code}\` | ${severity}${planned ? ", planned" : ""} | ${explanation} |\n`
+    Object.entries(CODES).map(([code, { severity, planned, limit, explanation }]) =>
+      `| \`${code}\` | ${severity}${planned ? ", planned" : ""}` +
+      `${limit === undefined ? "" : ` for ${limitText(limit)}`} | ${explanation} |\n`
     ).join("");
 }

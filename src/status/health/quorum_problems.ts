@@ -133,7 +133,7 @@ function continueAlone(survey: Survey): Remedy[] {
   if (lost.length === 0) return [];
   const text = `If ${listed(lost)} ${lost.length === 1 ? "is" : "are"} permanently lost`;
   const off = lost.map((name) => manual(name, `Make sure that ${name} is powered off`));
-  const volumes = groups.filter((group) => !survey.isServing(group))
+  const volumes = groups.filter((group) => !survey.isActive(group))
     .flatMap((group) => survey.volumesOf(group).slice(0, 1))
     .filter((volume) => survey.replicasOf(volume).includes(node));
   const peer = volumes.flatMap((volume) => survey.replicasOf(volume))

@@ -129,8 +129,22 @@ export class Survey {
     });
   }
 
-  /** Whether a group is serving its clients. A former active node may still report it as frozen. */
-  isServing({ name, state, owner }: GroupStatus): boolean {
+  /** Whether a group is serving its clients, which requires all of its resources. */
+  isServing(group: GroupStatus): boolean {
+    return this.isActive(group) && this.interruption(group) === undefined;
+  }
+
+  /** Returns the report of the active node that some resources of a group are not running. */
+  interruption({ name, owner }: GroupStatus): Report | undefined {
+    return [
+      ...this.reports("group-interrupted", name),
+      ...this.reports("group-in-transition", name),
+    ]
+      .find(({ node }) => node === owner);
+  }
+
+  /** Whether a group has started and has its lease. A former active node may report it as frozen. */
+  isActive({ name, state, owner }: GroupStatus): boolean {
     return state === "running" &&
       !this.reports("group-frozen", name).some(({ node }) => node === owner);
   }

@@ -246,8 +246,8 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
 function suspensions(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const group = survey.groupOf(volume);
-  const isServing = group !== undefined && survey.isServing(group);
-  const stops = isServing ? [group.name] : [];
+  const isActive = group !== undefined && survey.isActive(group);
+  const stops = isActive ? [group.name] : [];
   const full = survey.reports("disk-full", name).map(({ node }) =>
     problem("disk-full", "volume", name, {
       at: node,
@@ -257,10 +257,10 @@ function suspensions(survey: Survey, volume: VolumeStatus): Problem[] {
       stops: group?.owner === node ? stops : [],
     })
   );
-  // A group that is not serving has a problem of its own, which includes its volumes.
+  // A group that is not active has a problem of its own, which includes its volumes.
   // A former active node that has not learned of the failover has no clients.
   const frozen = survey.reports("volume-frozen", name)
-    .filter(({ node }) => isServing && node === group?.owner);
+    .filter(({ node }) => isActive && node === group?.owner);
   return [
     ...full,
     ...frozen.map(({ node }) =>

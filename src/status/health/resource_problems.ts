@@ -1,0 +1,76 @@
+/** The problems of single resources of a group. */
+import type { Problem, Remedy } from "../health_types.ts";
+import type { GroupStatus } from "../types.ts";
+import { type Details, manual, problem, remedy, run } from "./problem.ts";
+import type { Report, Survey } from "./survey.ts";
+
+/** Returns the problem of a group that has an active node, on which not all resources run. */
+export function interrupted(
+  survey: Survey,
+  { code, name, node, detail }: Report,
+  down: Pick<Details, "consequence" | "stops">,
+): Problem {
+  const summary = `Group ${name} is not serving on ${node}: ${detail || "it is stopping"}`;
+  if (code === "group-in-transition") return problem(code, "group", name, { ...down, summary });
+  const repair = manual(node, `Fix the cause that "bascule logs ${name}" shows`);
+  return problem("group-interrupted", "group", name, {
+    ...down,
+    summary,
+    consequence: `${down.consequence}. ${reaction(survey)}`,
+    remedies: [
+      survey.document.maintenance
+        ? endMaintenance(node)
+        : remedy("If the restart does not finish, repair the service", repair),
+    ],
+  });
+}
+
+function reaction({ document }: Survey): string {
+  return document.maintenance
+    ? "The agent does not restart the resource until maintenance mode ends"
+    : "The agent restarts the resource or moves the group";
+}
+
+function endMaintenance(node: string): Remedy {
+  return remedy(
+    "Start the service manually, or let the agent restart it",
+    run(node, "End maintenance mode", "bascule maintenance off"),
+  );
+}
+
+/** Returns a problem if health checks of the group have ended without an answer. */
+export function unknownResources(survey: Survey, { name }: GroupStatus): Problem[] {
+  return survey.reports("resource-unknown", name).slice(0, 1).map(({ node, detail }) =>
+    problem("resource-unknown", "group", name, {
+      summary: `A resource of group ${name} is not known to be running on ${node}: ${detail}`,
+      consequence: "Clients may not be served, and the agent does not restart the resource",
+      remedies: [remedy("Restore the health check", manual(node, `Remove the cause (${detail})`))],
+    })
+  );
+}
+
+/** Returns a problem for each resource that is in the state `failed` or `unclean`. */
+export function failedResources(survey: Survey, { name, failed = {} }: GroupStatus): Problem[] {
+  return survey.reports("resource-failed", name).flatMap(({ node, detail }) => {
+    const isUnclean = detail.startsWith("unclean ");
+    const id = detail.slice(detail.indexOf(" ") + 1);
+    // The ban already reports the failure that caused it.
+    if (!isUnclean && failed[node] !== undefined) return [];
+    return [problem("resource-failed", "group", name, {
+      at: `${node}:${id}`,
+      summary: `Resource ${id} of group ${name} ` +
+        `${isUnclean ? "could not be stopped" : "has failed"} on ${node}`,
+      consequence: isUnclean ? `It may still be running on ${node}` : reaction(survey),
+      remedies: !isUnclean ? [] : [stopManually(name, node)],
+    })];
+  });
+}
+
+/** Returns the remedy for processes that the agent cannot stop. */
+export function stopManually(group: string, node: string): Remedy {
+  return remedy(
+    "Stop it manually",
+    manual(node, "End the remaining processes, or reboot the node"),
+    run(node, "Let the agent check again", `bascule cleanup ${group}`),
+  );
+}

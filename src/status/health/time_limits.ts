@@ -1,0 +1,78 @@
+/** Gives each problem its start time, and turns a planned one into an alarm when it lasts too long. */
+import { type Code, CODES, LIMITS } from "../../journal/problem_codes.ts";
+import { count } from "../amounts.ts";
+import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";
+import type { StatusDocument } from "../types.ts";
+import { healthOf, judged } from "./health.ts";
+import { manual, remedy } from "./problem.ts";
+import { Survey } from "./survey.ts";
+
+interface Age {
+  readonly since: string;
+  /** A value that changes while the work behind the problem advances. It is empty if unknown. */
+  readonly progress: string;
+  /** When the problem began or last made progress, in monotonic milliseconds. */
+  readonly from: number;
+}
+
+/** The ages of the current problems. */
+export class ProblemAges {
+  #ages = new Map<string, Age>();
+
+  /** Computes the health. `now` is monotonic, and `wall` is for display. Both are milliseconds. */
+  health(document: StatusDocument, now: number, wall: number): ClusterHealth {
+    const found = healthOf(document);
+    const ages = new Map<string, Age>();
+    let survey: Survey | undefined;
+    const problems = found.problems.map((each) => {
+      const before = this.#ages.get(each.id);
+      const progress = each.code !== "resync-running" ? "" : (survey ??= new Survey(document))
+        .reports(each.code, each.subject.name).map(({ detail }) => detail).join("");
+      const since = before?.since ?? new Date(wall).toISOString();
+      const from = before?.progress === progress ? before.from : now;
+      ages.set(each.id, { since, progress, from });
+      const limit = limitOf(each, progress, document);
+      return { ...(now - from < limit * 60_000 ? each : overdue(each, limit, document)), since };
+    });
+    this.#ages = ages;
+    return { ...found, ...judged(problems) };
+  }
+}
+
+/** Returns a limit such as "5 minutes" or "4 hours". */
+export function limitText(minutes: number): string {
+  return minutes < 60 ? count(minutes, "minute") : count(minutes / 60, "hour");
+}
+
+function limitOf({ code, planned }: Problem, progress: string, { nodes }: StatusDocument): number {
+  // Older agents do not send the progress of a resync.
+  if (code === "resync-running" && progress === "") return LIMITS.work;
+  const { limit } = CODES[code as Code];
+  if (limit !== undefined || !planned) return limit ?? Infinity;
+  // Any other problem is planned as a side effect, and may last as long as its cause.
+  const isWork = nodes.some(({ state, stopping }) => state === "standby" || stopping);
+  return isWork ? LIMITS.work : LIMITS.step;
+}
+
+function overdue(found: Problem, limit: number, document: StatusDocument): Problem {
+  const { planned: _planned, ...rest } = found;
+  const { code, severity, stops, summary, remedies } = found;
+  const what = code === "resync-running" ? "No progress has been seen" : "This has lasted";
+  return {
+    ...rest,
+    overdue: true,
+    severity: stops !== undefined || severity === "critical" ? "critical" : "warning",
+    summary: `${summary} ${what} for more than ${limitText(limit)}.`,
+    remedies: remedies.length > 0 ? remedies : [findDelay(found, document)],
+  };
+}
+
+function findDelay({ subject: { kind, name } }: Problem, { node, groups }: StatusDocument): Remedy {
+  const step = kind === "group"
+    ? manual(
+      groups.find((group) => group.name === name)?.owner ?? node,
+      `Fix the cause that "bascule explain ${name}" and "bascule logs ${name}" show`,
+    )
+    : manual(kind === "node" ? name : node, 'Fix the cause that "bascule events" shows');
+  return remedy("Find the cause of the delay", step);
+}

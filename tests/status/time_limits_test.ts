@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { isAlarm } from "../../src/status/health/health.ts";
+import { ProblemAges } from "../../src/status/health/time_limits.ts";
+import { type Change, group, node, peer, resource, volume } from "./changes.ts";
+import { HEALTHY } from "./fixtures.ts";
+
+function watching() {
+  const ages = new ProblemAges();
+  return (minute: number, change: Change) =>
+    ages.health({ ...HEALTHY, ...change }, minute * 60_000, 0);
+}
+
+const STANDBY = { state: "standby" } as const;
+const DOWN = group({ state: "stopped", owner: null });
+
+Deno.test("every planned or transient condition becomes an alarm with a remedy", () => {
+  // Breaks when a step that hangs, or work that was forgotten, is never notified.
+  const conditions: [number, string, Change][] = [
+    [1, "critical", group({ state: "starting" })],
+    [1, "critical", group({ state: "stopping" })],
+    [1, "critical", resource({ state: "starting" })],
+    [1, "warning", resource({ doubt: "systemd does not answer" })],
+    [5, "warning", group({ searching: ["node2"] })],
+    [5, "warning", node({ witness: { voter: false } })],
+    [5, "warning", node({ witness: { stopping: true } })],
+    [5, "critical", { ...DOWN, ...node({ node2: { opening: true } }) }],
+    [240, "warning", { maintenance: true }],
+    [240, "warning", node({ node2: { state: "offline", stopping: true } })],
+    [240, "critical", { ...DOWN, ...node({ node1: STANDBY, node2: STANDBY }) }],
+  ];
+  for (const [limit, severity, change] of conditions) {
+    const at = watching();
+    at(0, change);
+    assert.deepEqual(at(limit - 0.1, change).problems.filter(isAlarm), []);
+    const { verdict, problems } = at(limit, change);
+    assert.notEqual(verdict, "OK");
+    assert.equal(problems[0]!.severity, severity);
+    assert.ok(problems.every((each) => isAlarm(each) && each.overdue && each.remedies.length > 0));
+    at(limit + 1, {});
+    assert.deepEqual(at(limit + 2, change).problems.filter(isAlarm), []);
+  }
+});
+
+Deno.test("a resync is an alarm only while it makes no progress", () => {
+  const at = watching();
+  const alarms = [[0, 1], [300, 2], [304, 2], [305, 2], [306, 3]].map(([minute, doneBytes]) => {
+    const resync = { doneBytes, totalBytes: 9, bytesPerSecond: 0 };
+    return at(minute!, volume({ upToDate: ["node1"], ...peer({ resync }) })).problems.some(isAlarm);
+  });
+  assert.deepEqual(alarms, [false, false, false, true, false]);
+});
