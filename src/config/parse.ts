@@ -57,7 +57,7 @@ export function parseConfig(
   const config = readTable(root, problems, (reader): Config | undefined => {
     const claims = new Claims();
     const clusterTable = reader.section("cluster");
-    const written = clusterTable && readCluster(clusterTable, problems);
+    const written = clusterTable && readCluster(clusterTable, countNodes(root), problems);
     const pathsConfig = readPaths(reader.optional("paths", table)?.value, paths, problems);
     const nodesTable = reader.section("nodes");
     const nodes: NodeSet = nodesTable === undefined
@@ -141,6 +141,12 @@ function readOptional(
     ...(power && { power }),
     ...(hooks.length > 0 && { hooks }),
   };
+}
+
+/** The number of nodes in the file, including those with errors. Every node is a voter. */
+function countNodes(root: TomlTable): number {
+  const nodes = root.entries.get("nodes")?.value;
+  return nodes?.kind === "table" ? nodes.entries.size : 0;
 }
 
 /** The quorum mode of a section that has mistakes elsewhere. */

@@ -300,11 +300,10 @@ test("check shows every problem with file, line and column, and exits 2", async 
   const { code, out, err } = await bascule("-c", file, "check");
   assert.deepEqual([code, out], [2, ""]);
   assert.deepEqual(err.split("\n"), [
-    `${file}:1:2: cluster.quorum: this key is missing; add quorum = "majority"`,
     `${file}:5:12: cluster.deadtime: "90" has no unit; write "90ms" or "90s"`,
     `${file}:6:1: cluster.quorums: unknown key; did you mean "quorum"?`,
     `${file}:17:8: volumes.data.size: "20" has no unit; write "20GiB" or "20MiB"`,
-    `${file}: 4 errors; the key file was not checked`,
+    `${file}: 3 errors; the key file was not checked`,
     "",
   ]);
 });

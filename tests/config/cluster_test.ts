@@ -160,8 +160,36 @@ bad("path with dots", [['"/etc/bascule/key"', '"/etc/../key"']], [
   '3:12: cluster.key_file: "/etc/../key" contains ".."; write the path without it',
 ]);
 
+const NO_KEEPALIVE: Edit = ['keepalive = "200ms"', ""];
+const NO_DEADTIME: Edit = ['deadtime = "1s"', ""];
+const NO_QUORUM: Edit = ['quorum = "majority"', ""];
+
+Deno.test("omitting a key of [cluster] gives the same hash as specifying its default", () => {
+  const short = edited(['key_file = "/etc/bascule/key"', ""], NO_KEEPALIVE, NO_DEADTIME, NO_QUORUM);
+  assert.deepEqual(problemsOf(short), []);
+  assert.equal(configOf(short).hash, configOf(edited()).hash);
+});
+
+Deno.test("the default keepalive is shortened to fit a short deadtime", () => {
+  const keepaliveFor = (deadtime: string) =>
+    configOf(edited(NO_KEEPALIVE, ['"1s"', `"${deadtime}"`])).cluster.keepalive;
+  assert.deepEqual(["10s", "1s", "203ms", "20ms"].map(keepaliveFor), [200, 200, 40, 10]);
+});
+
+bad("keepalive that is too long for the default deadtime", [NO_DEADTIME, ['"200ms"', '"2s"']], [
+  "4:13: cluster.keepalive: 2s is more than half of the default deadtime of 1s, so one lost " +
+  'heartbeat could cause a failover; add deadtime = "10s"',
+]);
+
+bad("two nodes without a quorum mode", [
+  NO_QUORUM,
+  ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]', ""],
+], [
+  "1:2: cluster.quorum: this key is required with fewer than 3 nodes; add a third node with " +
+  'witness = true, or add quorum = "fencing" and a fence method for each of two nodes',
+]);
+
 bad("unknown key with a near one", [["key_file", "keyfile"]], [
-  '1:2: cluster.key_file: this key is missing; add key_file = "/etc/bascule/key"',
   '3:1: cluster.keyfile: unknown key; did you mean "key_file"?',
 ]);
 

@@ -1,19 +1,8 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
-import { configOf } from "./sample.ts";
 
 const MANUAL = textOf("docs/reference/configuration.md");
-
-Deno.test("whole configurations in the manual are good", () => {
-  const pages = [MANUAL, textOf("docs/install.md")];
-  const blocks = pages.flatMap((page) => [...page.matchAll(/^```toml\n([^]*?)^```$/gm)]);
-  const whole = blocks.map(([, text]) => text!).filter((text) =>
-    /^\[cluster\]$[^]*^\[nodes\./m.test(text)
-  );
-  assert.ok(whole.length > 0);
-  for (const text of whole) configOf(text);
-});
 
 Deno.test("the manual names every key that the sources ask for", () => {
   const question = /\b(?:reader\.(?:required|optional|section)|entries\.(?:get|has))\(\s*"(\w+)"/g;

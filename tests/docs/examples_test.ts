@@ -87,6 +87,20 @@ function tomlOf(value: unknown): string {
   return isTable(value) ? `{ ${pairsOf(value)} }` : JSON.stringify(value);
 }
 
+// Breaks when an example is valid only after the next test has merged it with another example.
+Deno.test("every complete configuration in the manual is valid exactly as it is printed", () => {
+  // The excerpts of the importer's output are compared with the importer.
+  const complete = blocksIn("toml").filter(({ page, text }) =>
+    page === "README.md" ||
+    page !== "docs/migrate.md" && /^\[cluster\]/m.test(text) && /^\[nodes\b/m.test(text)
+  );
+  const pages = complete.map(({ page }) => page);
+  assert.ok(pages.includes("README.md") && pages.includes("docs/reference/configuration.md"));
+  for (const { page, text } of complete) {
+    assert.deepEqual(parseConfig(text, page).problems, [], page);
+  }
+});
+
 Deno.test("every piece of configuration in the manual is good in the manual's example", () => {
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);

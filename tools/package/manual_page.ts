@@ -1,7 +1,6 @@
 /** Generates bascule(8). Its commands and options come from the parsers that produce `--help`. */
-import { DEFAULT_KEY_FILE } from "../../src/cli/config/config_key.ts";
 import { DEFAULT_CONFIG_FILE } from "../../src/config/file.ts";
-import { DEFAULT_PATHS } from "../../src/config/values/default_paths.ts";
+import { DEFAULT_KEY_FILE, DEFAULT_PATHS } from "../../src/config/values/default_paths.ts";
 import {
   commandEntries,
   type CommandEntry,

@@ -13,13 +13,11 @@ import { path } from "@optique/run/valueparser";
 import { addKey, createKeyFile } from "../../config/secrets/key_file.ts";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
+import { DEFAULT_KEY_FILE } from "../../config/values/default_paths.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-
-/** Where the annotated configuration expects the key. */
-export const DEFAULT_KEY_FILE = "/etc/bascule/key";
 
 /** The command `config key`. */
 export const configKeyCommand = defineCommand(

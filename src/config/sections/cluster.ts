@@ -4,7 +4,7 @@
  * @module
  */
 
-import { DEFAULT_PATHS } from "../values/default_paths.ts";
+import { DEFAULT_KEY_FILE, DEFAULT_PATHS } from "../values/default_paths.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { Problems } from "../syntax/problem.ts";
@@ -15,12 +15,15 @@ import {
   choice,
   duration,
   type Field,
+  pathTo,
   readTable,
+  type TableReader,
   text,
 } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import { type ClusterConfig, type PathsConfig, QUORUM_MODES, type QuorumMode } from "../types.ts";
 import { formatDuration } from "../syntax/units.ts";
+import { LEAST_VOTERS } from "./nodes.ts";
 import { fitWatchdog, watchdog } from "./watchdog.ts";
 
 /** What survivor mode risks, in one sentence for `check` and the start of an agent. */
@@ -35,6 +38,10 @@ export const BOOT_ALONE_RISK =
 
 /** More heartbeats a second would load a machine without telling more. */
 const SHORTEST_KEEPALIVE = 10;
+
+/** The default times in milliseconds. They are part of the configuration hash and cannot change. */
+const DEADTIME = 1000;
+const KEEPALIVE = 200;
 
 /** Longer than it takes to switch a machine off over its management board. */
 const FENCE_DELAY = 5000;
@@ -53,13 +60,16 @@ export interface ReadCluster extends ClusterConfig {
 }
 
 /** Reads `[cluster]`; nothing if a required key is missing or wrong. */
-export function readCluster(table: TomlTable, problems: Problems): ReadCluster | undefined {
+export function readCluster(
+  table: TomlTable,
+  voters: number,
+  problems: Problems,
+): ReadCluster | undefined {
   return readTable(table, problems, (reader) => {
     const name = reader.required("name", text, `"web"`);
     if (name !== undefined) checkPlainName(name.value, name.at, problems);
-    const keyFile = reader.required("key_file", absolutePath, `"/etc/bascule/key"`);
-    const keepalive = reader.required("keepalive", duration(SHORTEST_KEEPALIVE), `"200ms"`);
-    const deadtime = reader.required("deadtime", duration(), `"1s"`);
+    const keyFile = reader.optional("key_file", absolutePath);
+    const { keepalive, deadtime } = readHeartbeatTimes(reader, table, problems);
     const warntime = reader.optional("warntime", duration());
     const initdead = reader.optional("initdead", duration());
     const shrinkAfter = reader.optional("shrink_after", duration());
@@ -69,11 +79,7 @@ export function readCluster(table: TomlTable, problems: Problems): ReadCluster |
     const realtime = reader.optional("realtime", boolean);
     const alert = reader.optional("alert", boundedCommand(ALERT_TIMEOUT, ALERT_EXAMPLE));
     const watches = reader.optional("watchdog", watchdog);
-    const quorum = reader.required(
-      "quorum",
-      choice(QUORUM_MODES),
-      `"majority"`,
-    );
+    const quorum = readQuorum(reader, table, voters, problems);
     const fenceDelay = reader.optional("fence_delay", duration(0));
     const bootAlone = reader.optional("boot_alone", boolean);
     if (quorum !== undefined) checkMode(quorum, { fenceDelay, bootAlone }, problems);
@@ -88,12 +94,12 @@ export function readCluster(table: TomlTable, problems: Problems): ReadCluster |
       );
     }
 
-    if (!name || !keyFile || !keepalive || !deadtime || !quorum) return undefined;
+    if (!name || !keepalive || !deadtime || !quorum) return undefined;
     const times = { keepalive: keepalive.value, deadtime: deadtime.value, quorum: quorum.value };
     return {
       ...(watches && { watchdog: fitWatchdog(watches, times, problems) }),
       name: name.value,
-      keyFile: keyFile.value,
+      keyFile: keyFile?.value ?? DEFAULT_KEY_FILE,
       keepalive: keepalive.value,
       warntime: warntime?.value ?? Math.floor(deadtime.value / 2),
       deadtime: deadtime.value,
@@ -109,6 +115,48 @@ export function readCluster(table: TomlTable, problems: Problems): ReadCluster |
       ...(alert !== undefined && { alert: alert.value }),
     };
   });
+}
+
+/** Applies the defaults. An invalid value gets none, because it would cause misleading errors. */
+function readHeartbeatTimes(
+  reader: TableReader,
+  { at }: TomlTable,
+  problems: Problems,
+): Pick<Times, "keepalive" | "deadtime"> {
+  const keepalive = reader.optional("keepalive", duration(SHORTEST_KEEPALIVE));
+  const written = reader.optional("deadtime", duration());
+  const deadtime = reader.has("deadtime") ? written : { value: DEADTIME, at };
+  if (keepalive && !reader.has("deadtime") && 2 * keepalive.value > DEADTIME) {
+    problems.error(
+      keepalive.at,
+      `${formatDuration(keepalive.value)} is more than half of the default deadtime of ` +
+        `${formatDuration(DEADTIME)}, so one lost heartbeat could cause a failover; add ` +
+        `deadtime = "${formatDuration(5 * keepalive.value)}"`,
+    );
+    return { keepalive, deadtime: undefined };
+  }
+  if (reader.has("keepalive") || deadtime === undefined) return { keepalive, deadtime };
+  const fifth = Math.max(SHORTEST_KEEPALIVE, Math.floor(deadtime.value / 5));
+  return { keepalive: { value: Math.min(KEEPALIVE, fifth), at }, deadtime };
+}
+
+/** Two nodes have no default, because one of their modes needs hardware and the other risks data. */
+function readQuorum(
+  reader: TableReader,
+  table: TomlTable,
+  voters: number,
+  problems: Problems,
+): Field<QuorumMode> | undefined {
+  const written = reader.optional("quorum", choice(QUORUM_MODES));
+  if (reader.has("quorum")) return written;
+  const at = { ...table.at, key: pathTo(table, "quorum") };
+  if (voters >= LEAST_VOTERS) return { value: "majority", at };
+  problems.error(
+    at,
+    `this key is required with fewer than ${LEAST_VOTERS} nodes; add a third node with ` +
+      'witness = true, or add quorum = "fencing" and a fence method for each of two nodes',
+  );
+  return undefined;
 }
 
 /** Times that count from the last heartbeat, as they are written. */

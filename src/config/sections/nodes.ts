@@ -16,7 +16,7 @@ import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import { type GroupConfig, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
 
 /** A majority of fewer voters cannot lose one. */
-const LEAST_VOTERS = 3;
+export const LEAST_VOTERS = 3;
 
 /** What later sections may refer to, kept even where a node has errors of its own. */
 export interface NodeSet {
