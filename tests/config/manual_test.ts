@@ -14,6 +14,11 @@ Deno.test("the manual names every key that the sources ask for", () => {
   assert.deepEqual(asked.filter((key) => !isNamed(key)), []);
 });
 
+Deno.test("the overview in the manual lists every top-level table", () => {
+  const names = (pattern: RegExp) => [...MANUAL.matchAll(pattern)].map(([, name]) => name);
+  assert.deepEqual(names(/^\| \[`\[(.*?)\]`\]/gm), names(/^## `\[(.*)\]`$/gm));
+});
+
 /** Texts are TOML; tables are written in braces. */
 type Value = string | { readonly [key: string]: Value };
 
