@@ -1,10 +1,13 @@
 /** What earlier releases stored: the folder `released` has the files of clusters that were killed at work. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
+import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
-import { LAST_RELEASE, releasedFile, RELEASES } from "../released/releases.ts";
+import { releasedFile, RELEASES } from "../released/releases.ts";
 import { e2eTest, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
+import { say } from "./restarts.ts";
 
 const SIZE = 24 << 20;
 const CONFIGURATION = `
@@ -31,9 +34,32 @@ prefer = ["serveur-a"]
 resources = ["volume:data"]
 `;
 
-/** SHA-256 of the volume, as a client reads it. */
-async function contentAt(node: Node): Promise<string> {
-  const client = await node.nbd();
+/** The same with the snapshot stores, the backup repository and the off-site copy of the archive. */
+const WITH_COPIES = `${
+  CONFIGURATION.replace(/^serveur-(.) = \{/gm, '$& store = "DIRECTORY/$1.store",')
+}
+[volumes.data.snapshots]
+size = "64MiB"
+[volumes.data.backup]
+to = "DIRECTORY/backups"
+[volumes.data.offsite]
+to = "DIRECTORY/offsite"
+every = "24h"
+`;
+
+/** The text of a released file, or null if the release has no such file. */
+function releasedText(name: string): string | null {
+  return existsSync(releasedFile(name)) ? Deno.readTextFileSync(releasedFile(name)).trim() : null;
+}
+
+const sumOf = (path: string) => createHash("sha256").update(Deno.readFileSync(path)).digest("hex");
+
+/** SHA-256 of the volume or of one of its snapshots, as a client reads it. */
+async function contentAt(node: Node, snapshot?: string): Promise<string> {
+  const client = snapshot === undefined ? await node.nbd() : await NbdConnection.open(
+    node.socket.replace(/\.sock$/, "@snapshots.sock"),
+    `data@${snapshot}`,
+  );
   const hash = createHash("sha256");
   for (let at = 0; at < SIZE; at += 1 << 20) hash.update(await client.read(at, 1 << 20));
   await client.disconnect();
@@ -63,18 +89,60 @@ function keysOf(value: unknown, path = ""): string[] {
 }
 
 /** The released status is that of b after a failover from a, so this brings about the same state. */
-async function checkStatusKeys(a: Node, b: Node): Promise<void> {
+async function checkStatusKeys(a: Node, b: Node, released: unknown): Promise<void> {
   await a.kill();
   await until("b takes over", () => runs(b));
-  const released = JSON.parse(Deno.readTextFileSync(releasedFile(`${LAST_RELEASE}.status.json`)));
   // Only a machine without io_uring gives a reason for its engine.
   const expected = new Set(keysOf(released).filter((key) => key !== ".volumes[].engine.why"));
-  const present = new Set(keysOf(JSON.parse((await b.bascule("status", "--json")).stdout)));
-  assert.deepEqual([...expected.difference(present)], []);
+  // Some keys appear only after the witness has reported the failure.
+  await until("the status has all released keys", async () => {
+    for (const key of keysOf(JSON.parse((await b.bascule("status", "--json")).stdout))) {
+      expected.delete(key);
+    }
+    return expected.size === 0;
+  }).catch((cause) => {
+    throw new Error(`the status lacks ${[...expected].join(", ")}`, { cause });
+  });
+}
+
+/** Finishes a duplicate of the off-site copy, before an agent can update the original. */
+async function checkOffsite(node: Node, directory: string, kept: string): Promise<void> {
+  // The archive has only whole seconds, so the image would seem to be modified by another program.
+  const modified = new Date(
+    JSON.parse(Deno.readTextFileSync(`${directory}/offsite/data.state`)).modifiedAt,
+  );
+  await Deno.utime(`${directory}/offsite/data.img`, modified, modified);
+  await must(["cp", "--archive", `${directory}/offsite`, `${directory}/finished`]);
+  await say(node, "offsite", "finish", "data", `${directory}/finished`, "--yes");
+  assert.equal(sumOf(`${directory}/finished/data.img`), kept);
+}
+
+/** The released backup can be restored, and both kinds of copy continue from their released state. */
+async function checkCopies(
+  node: Node,
+  directory: string,
+  kept: string,
+  content: string,
+): Promise<void> {
+  await say(node, "backup", "run", "data");
+  await say(node, "backup", "verify", "data");
+  for (const [number, sum] of [["1", kept], ["2", content]] as const) {
+    const image = `${directory}/restored-${number}.img`;
+    await say(node, "backup", "restore", "data", number, "--to", image);
+    assert.equal(sumOf(image), sum);
+  }
+  // A scheduled update may hold the lock.
+  await until(
+    "the off-site copy is updated",
+    async () => (await node.bascule("offsite", "run", "data")).code === 0,
+  );
+  assert.equal(sumOf(`${directory}/offsite/data.img`), content);
 }
 
 async function openReleased(release: string): Promise<void> {
-  const content = Deno.readTextFileSync(releasedFile(`${release}.sha256`)).trim();
+  const content = releasedText(`${release}.sha256`)!;
+  const kept = releasedText(`${release}.snapshot.sha256`);
+  const status = releasedText(`${release}.status.json`);
   const names = ["serveur-a", "serveur-b", "temoin"];
   const network = await Network.create(
     names.map((name, index) => ({ name, number: index + 1, networks: [0] })),
@@ -84,7 +152,7 @@ async function openReleased(release: string): Promise<void> {
   try {
     const archive = releasedFile(`${release}.tar.xz`);
     await must(["tar", "--extract", "--file", archive, "--directory", directory]);
-    const toml = CONFIGURATION.replaceAll("DIRECTORY", directory);
+    const toml = (kept === null ? CONFIGURATION : WITH_COPIES).replaceAll("DIRECTORY", directory);
     await Deno.writeTextFile(`${directory}/bascule.toml`, toml);
     const executable = await basculeExecutable();
     for (const [index, name] of names.entries()) {
@@ -94,18 +162,23 @@ async function openReleased(release: string): Promise<void> {
       if (name !== "temoin") await Deno.rename(`${directory}/${letter}.img`, node.disk);
       nodes.push(node);
     }
-    for (const node of nodes) node.start();
     const [a, b] = nodes as [Node, Node, Node];
+    if (kept !== null) await checkOffsite(b, directory, kept);
+    for (const node of nodes) node.start();
     const isWhole = async () => (await b.volume())?.upToDate.length === 2;
     await until(
       "b serves, and a has what it missed",
       async () => await runs(b) && await isWhole(),
     );
     assert.equal(await contentAt(b), content);
+    if (kept !== null) {
+      for (const node of [a, b]) assert.equal(await contentAt(node, "kept"), kept);
+      await checkCopies(b, directory, kept, content);
+    }
     await b.bascule("move", "web", "serveur-a");
     await until("a serves", () => runs(a));
     assert.equal(await contentAt(a), content);
-    if (release === LAST_RELEASE) await checkStatusKeys(a, b);
+    if (status !== null) await checkStatusKeys(a, b, JSON.parse(status));
   } catch (error) {
     const logs = nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-3000)}`).join("\n");
     throw new Error(`${error instanceof Error ? error.message : error}\n${logs}`, {

@@ -113,7 +113,7 @@ async function withReleasedCluster(
 
 /** With beta upgraded and alpha not, the group moves both ways and neither node waits for the other. */
 async function operateMixedCluster(upgrade: Upgrade): Promise<void> {
-  const { beta } = upgrade.cluster;
+  const { alpha, beta } = upgrade.cluster;
   await upgrade.underLoad(async () => {
     await say(beta, "maintenance", "on");
     await say(beta, "maintenance", "off");
@@ -123,11 +123,18 @@ async function operateMixedCluster(upgrade: Upgrade): Promise<void> {
   await upgrade.move();
   await say(beta, "unmove", "web");
   assert.doesNotMatch(beta.log, /search-overdue|stray-/);
-  assert.match(
-    (await beta.bascule("events", "--all")).stderr,
-    /The events of alpha are missing, because alpha runs an older version of bascule/,
-  );
-  assert.doesNotMatch(upgrade.cluster.alpha.log, /frames-refused/);
+  for (const node of [alpha, beta]) {
+    await upgrade.cluster.until(`${node.name} has the events of the other version`, async () => {
+      const { code, stderr } = await node.bascule("events", "--all");
+      return code === 0 && stderr === "";
+    });
+    const { nodes = [] } = await node.status() ?? {};
+    assert.deepEqual(
+      nodes.map(({ sameConfig }) => sameConfig),
+      upgrade.cluster.nodes.map(() => true),
+    );
+  }
+  assert.doesNotMatch(alpha.log + beta.log, /frames-refused/);
 }
 
 e2eTest(

@@ -96,7 +96,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/push_test.ts": 39,
   "tests/e2e/random_faults_test.ts": 50,
   "tests/e2e/refusal_test.ts": 25,
-  "tests/e2e/released_test.ts": 10,
+  "tests/e2e/released_test.ts": 20,
   "tests/e2e/resize_test.ts": 17,
   "tests/e2e/resource_test.ts": 26,
   "tests/e2e/restart_database_test.ts": 14,
