@@ -140,7 +140,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.start(never());
     const pid = await mainPid("web");
     const unblock = await blockSystemd();
-    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    assert.deepEqual(await kind.monitor(never()), {
+      state: "running",
+      caveat: { doubt: "systemd does not answer" },
+    });
     assert.match(context.lines.join(), /systemd does not answer/);
     Deno.kill(pid, "SIGKILL");
     await eventually("it is dead", () => !lives(pid));
