@@ -27,7 +27,8 @@ import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
 import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
 import { type FencePorts, FenceRunner } from "./fencing/fence_runner.ts";
-import { Groups, type GroupsPorts } from "./groups/groups.ts";
+import { Groups } from "./groups/groups.ts";
+import type { GroupsPorts } from "./groups/groups_ports.ts";
 import { HealthWatch } from "./health/health_watch.ts";
 import { KeyRing } from "./links/key_ring.ts";
 import { linkNote, Links } from "./links/links.ts";
@@ -352,6 +353,7 @@ export class Agent {
         this.#groups.hold(on);
         this.#watchdog.recheck();
       },
+      enforceLeases: (on) => void this.#groups.enforceLeases(on),
       config: (config) => this.#follow(config),
       shutdownDone: () => void this.#close(),
       note: (note) => this.#init.note(note),

@@ -79,6 +79,8 @@ export interface ClusterPorts {
   commandDone(id: number, error: string | null): void;
   /** Maintenance begins or ends. */
   maintenance(on: boolean): void;
+  /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
+  enforceLeases(on: boolean): void;
   /** This configuration runs from now on. */
   config(config: Config): void;
   /** Everything is stopped and released, or the time for it is over. */
@@ -270,6 +272,8 @@ export class ClusterShell {
         return ports.commandDone(effect.id, effect.error ?? null);
       case "maintenance":
         return ports.maintenance(effect.on);
+      case "enforceLeases":
+        return ports.enforceLeases(effect.on);
       case "config":
         return ports.config(effect.config);
       case "shutdownDone":

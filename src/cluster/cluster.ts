@@ -77,6 +77,7 @@ import {
 } from "./state/register_state.ts";
 import { handleFenced } from "./voters/fencing.ts";
 import { votesOf } from "./voters/seen_votes.ts";
+import { handleEnforced } from "./groups/lease_enforcement.ts";
 import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
 import { handleHoldKept } from "./register/windows.ts";
 import { handleAttachment } from "./groups/shared_volumes.ts";
@@ -150,6 +151,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     shutdown: null,
     restart: null,
     maintenance,
+    enforcement: null,
     pushed: config,
     file: null,
     ran: init.files?.ran ?? [],
@@ -286,6 +288,8 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleHoldKept(state, event.durable);
     case "swept":
       return handleSwept(state, event.group);
+    case "leasesEnforced":
+      return handleEnforced(state);
     case "searched":
       return handleSearched(state, event.group);
     case "migration":

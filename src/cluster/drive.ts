@@ -1,5 +1,6 @@
 /** The order in which the core applies its rules after an event. */
 import { drivePower } from "./groups/battery_shutdown.ts";
+import { driveEnforcement } from "./groups/lease_enforcement.ts";
 import { driveGroup } from "./groups/lifecycle.ts";
 import { followMaintenance } from "./groups/maintenance.ts";
 import { driveMissedPush } from "./groups/missed_push.ts";
@@ -31,6 +32,7 @@ export function drive(state: ClusterState, scope: Scope): void {
   driveSharedVolumes(state, groups, driveRead);
   if (scope === null) driveFencing(state);
   driveCommands(state);
+  if (scope === null) driveEnforcement(state);
   forgetHold(state);
   driveShutdown(state);
 }

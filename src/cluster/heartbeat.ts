@@ -5,6 +5,7 @@ import { batchTime } from "./event_queue.ts";
 import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
 import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
+import { statedEnforcement } from "./groups/lease_enforcement.ts";
 import { powerOf } from "./groups/power_risk.ts";
 import { statedSearches } from "./groups/search.ts";
 import { hearShutdown } from "./groups/shutdown_plan.ts";
@@ -80,6 +81,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...statedClaims(state),
     failed: statedFailures(state),
     ...statedSearches(state),
+    ...statedEnforcement(state),
     ...statedMigrations(state),
     reach: state.reach,
     ...(power && { power }),

@@ -3,6 +3,7 @@
  * it, or after a time limit. `groups/shutdown_plan.ts` begins the shutdown.
  */
 import { batteryEnding } from "./groups/battery_shutdown.ts";
+import { isUnleased } from "./groups/lease_enforcement.ts";
 import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
 import { totalStopTime } from "./groups/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
@@ -25,7 +26,9 @@ export function driveShutdown(state: ClusterState): void {
   const busy = groups.filter(({ phase, left, arrival }) =>
     phase !== "idle" || left !== null || arrival !== null
   );
-  if (busy.length === 0 && !takesInFlight(state)) {
+  // The peer takes the vote that is handed over as proof that no resource runs on this node.
+  const hasLeftovers = isUnleased(state);
+  if (busy.length === 0 && !hasLeftovers && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
     const isSettled = handOver(state) && !isCounted(state);
     if (!isSettled && now - shutdown.idleAt < 3 * timing.deadtime) return;
@@ -40,14 +43,14 @@ export function driveShutdown(state: ClusterState): void {
     return;
   }
   shutdown.idleAt = null;
-  const running = busy.some(({ phase }) => phase !== "releasing");
+  const running = hasLeftovers || busy.some(({ phase }) => phase !== "releasing");
   if (!running) shutdown.stoppedAt ??= now;
   const late = shutdown.stoppedAt !== null && now - shutdown.stoppedAt >= 3 * timing.deadtime;
   if (!late && now - shutdown.at < patienceOf(state)) return;
   shutdown.done = true;
   concludePlan(state);
   const names = busy.map(({ config }) => config.name).join(", ") ||
-    "A group that was being taken over";
+    (hasLeftovers ? "Unmonitored services" : "A group that was being taken over");
   const text = running
     ? `${names} did not stop in time on ${state.self.node}. The agent exits anyway`
     : `${names} could not be released in time by ${state.self.node}. Another node can take ` +

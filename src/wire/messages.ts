@@ -220,6 +220,8 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   replicas: map(name, replicaHealth),
   starting: optional(list(name)),
   searching: optional(list(name)),
+  unleased: optional(flag),
+  endsMaintenance: optional(count),
   stopping: optional(list(name)),
   leaving: optional(list(name)),
   volumesOnly: optional(list(name)),

@@ -95,7 +95,13 @@ export class ScriptedFences extends Fences {
     if (device === null) return;
     const { offAt, answersAt, confirmed } = device;
     const { schedule } = this.world;
-    if (offAt !== null) schedule.after(offAt, () => this.world.machine(node).kill(false));
+    const target = this.world.machine(node);
+    if (offAt !== null) {
+      schedule.after(offAt, () => {
+        target.kill(false);
+        target.guards.clear();
+      });
+    }
     schedule.after(answersAt, () => {
       if (machine.agent !== agent) return;
       const detail = confirmed ? "off" : "the switch does not answer";

@@ -79,7 +79,9 @@ e2eTest(
         async () => /may still be running unmonitored/.test((await alpha.group())?.reason ?? ""),
       );
       assert.equal(await services(cluster, alpha), 1);
-      await alpha.powerCut();
+      // Breaks when a clean stop leaves the service behind.
+      await alpha.stop();
+      assert.equal(await services(cluster, alpha), 0);
       await say(beta, "maintenance", "off", "--force");
       await cluster.waitForOwner(beta);
     }),

@@ -11,20 +11,27 @@ function tested(
   file: string,
   before: string,
   after: string,
+  test = "tests/cluster/maintenance_test.ts",
 ): Mutation {
-  const test = "tests/cluster/maintenance_test.ts";
   return { number, name, seeds: 1, test, patches: [{ file, before, after }] };
 }
 
 /** Numbered from 341. */
 export const MAINTENANCE_MUTATIONS: readonly Mutation[] = [
-  tested(341, "maintenance-ends-without-the-owner", END, "silent.size === 0", "silent.size >= 0"),
+  tested(
+    341,
+    "maintenance-ends-without-the-owner",
+    END,
+    "owned.has(node)",
+    "owned.has(node) && false",
+  ),
   tested(
     342,
-    "an-owner-that-just-died-counts-as-heard",
+    "maintenance-ends-before-leases-are-enforced",
     END,
-    "(peer.lastHeard ?? -Infinity) > at",
-    "isAlive(peer)",
+    "awaited.length === 0",
+    "awaited.length >= 0",
+    "tests/cluster/maintenance_faults_test.ts",
   ),
   tested(343, "cleanup-does-not-search", SEARCH, "isCleanup && ", "isCleanup && false && "),
   tested(

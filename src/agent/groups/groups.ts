@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
 import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
@@ -20,25 +19,10 @@ import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { GroupContext } from "../../resource/runner/group_ports.ts";
 import { RunningResources } from "../../resource/runner/running_resources.ts";
+import type { GroupsPorts } from "./groups_ports.ts";
 import { guardOf } from "./guard_of_group.ts";
 import { Leftovers } from "./leftovers.ts";
-import { deviceVolumes, volumeControl, type VolumePorts } from "./volume_control.ts";
-
-/** What groups need of the agent. */
-export interface GroupsPorts extends VolumePorts {
-  /** Disconnects kernel devices of an earlier run, but those of these volumes. */
-  sweepDevices(spared: readonly string[]): Promise<void>;
-  /** See `ResourceContext.vacate`. */
-  vacate(address: string): Promise<() => void>;
-  /** See `ResourceContext.runsElsewhere`. */
-  runsElsewhere?(group: string): boolean;
-  /** Has this machine reset, for what did not stop; resolves only if that does not happen. */
-  selfFence(group: string, left: string): Promise<void>;
-  /** To the cluster core. */
-  event(event: ClusterEvent): void;
-  /** One line for the log and the journal. */
-  note(note: Note): void;
-}
+import { deviceVolumes, volumeControl } from "./volume_control.ts";
 
 /** A group with what drives it here. */
 export interface RunningGroup {
@@ -228,6 +212,15 @@ export class Groups {
     this.#sweepWithoutGroups();
     if (!on) this.#managed.forEach(({ leftovers }) => leftovers.release());
     for (const { runner } of this.#managed.values()) runner.hold(on);
+  }
+
+  /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
+  async enforceLeases(on: boolean): Promise<void> {
+    const groups = [...this.#managed.values()];
+    for (const { guard } of groups) guard?.hold(this.#held && !on);
+    if (!on) return;
+    await Promise.all(groups.map(({ leftovers }) => leftovers.stopSurvivors()));
+    this.#ports.event({ type: "leasesEnforced" });
   }
 
   /** Whether something runs here, or may, that another node could start as well. */

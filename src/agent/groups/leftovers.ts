@@ -136,6 +136,13 @@ export class Leftovers {
     if (this.#unswept) void this.#sweepAll();
   }
 
+  /** Stops the resources that have outlived a previous agent process, even in maintenance mode. */
+  async stopSurvivors(): Promise<void> {
+    this.giveUp("the agent is shutting down, or maintenance mode is ending");
+    while (this.#sweeping !== null) await this.#sweeping;
+    if (this.isUnmonitored) await this.#sweepAll(() => false);
+  }
+
   /** Not while the group runs here, or an operator works: then it is looked at later. */
   async sweepAgain(): Promise<void> {
     const { isHeld, runner } = this.#init;
@@ -167,8 +174,8 @@ export class Leftovers {
   }
 
   /** Devices first, so that nothing waits for them. */
-  async #sweepAll(): Promise<void> {
-    const { isHeld, sweepDevices } = this.#init;
+  async #sweepAll(isHeld = this.#init.isHeld): Promise<void> {
+    const { sweepDevices } = this.#init;
     this.#unswept = false;
     const begins = this.#known.then(() => !(this.#unswept = isHeld()));
     await this.#sweep(begins.then((begins) => begins ? sweepDevices() : undefined), begins);

@@ -67,6 +67,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     recorded: false,
     emptied: null,
     proposed: false,
+    endsMaintenance: false,
     noQuorumSince: null,
     hopeAt: state.now,
     cleanups: null,
@@ -78,7 +79,8 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
 
 /** Groups that a command stops at one node and starts at another. */
 function movedBy({ groups }: ClusterState, command: OperatorCommand): Group[] {
-  if (command.type === "standby") return [...groups.values()];
+  const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
+  if (command.type === "standby" || endsMaintenance) return [...groups.values()];
   if (!("group" in command) || command.type === "unmove" || command.type === "cleanup") return [];
   const { placed = [], earlier = [] } = groups.get(command.group)?.ties ?? {};
   return [...new Set([...placed, ...earlier])].flatMap((name) => groups.get(name) ?? []);
@@ -261,8 +263,7 @@ function maintenance(
   const record = knownCluster(state);
   if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.maintenance === on) return { done: true };
-  // A change that was proposed may be chosen, so it cannot be reported as refused.
-  const objection = on || force || pending.proposed ? null : objectionToEnd(state, pending);
+  const objection = on || force ? null : objectionToEnd(state, pending);
   return objection ?? clusterChange("maintenance", record, { maintenance: on });
 }
 

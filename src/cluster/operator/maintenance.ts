@@ -1,44 +1,88 @@
 /** Checks whether maintenance mode may end. */
+import { isUnleased } from "../groups/lease_enforcement.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
-import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { expectsFence } from "../voters/fencing.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 
 /**
- * In maintenance a group outlives its agent, so the end of a lease does not prove that the group has
- * stopped. Every owner must therefore be heard after the command was given. Null: all of them were.
+ * In maintenance mode a group outlives its agent, and an owner may never learn that the mode has
+ * ended. Every owner must therefore confirm first that it enforces its leases again. Returns null
+ * when all of them have.
  */
-export function objectionToEnd(state: ClusterState, { at }: PendingCommand): Progress | null {
-  const { now, self, timing: { deadtime } } = state;
+export function objectionToEnd(state: ClusterState, pending: PendingCommand): Progress | null {
+  const { now, self, timing, membership: { peers } } = state;
+  const { at } = pending;
   // The peer has been fenced, or has stopped cleanly. The known record may not show that yet.
   if (state.fencing.lent || acceptedCluster(state.acceptor)?.solo === self.node) return null;
-  const silent = new Map<Peer, string[]>();
   // A register that cannot be read must not keep the cluster in maintenance.
   const isUnread = ({ register }: Group) => needsRead(state.registers.get(register)!);
-  if ([...state.groups.values()].some(isUnread) && now - at < 2 * deadtime) return "waiting";
-  for (const [name, record] of recordsOfGroups(state)) {
-    // No other node would start a second copy of an instance.
-    if (isInstance(name) && state.groups.has(name)) continue;
-    const peer = state.membership.peers.get(record?.owner?.node ?? "");
-    if (peer === undefined || (peer.lastHeard ?? -Infinity) > at) continue;
-    silent.set(peer, [...silent.get(peer) ?? [], name]);
+  if ([...state.groups.values()].some(isUnread) && now - at < 2 * timing.deadtime) return "waiting";
+  const owned = groupsByOwner(state);
+  const owners = [...peers.values()].filter(({ node }) => owned.has(node));
+  const silent = owners.filter((peer) => !answers(peer, timing));
+  if (silent.length > 0) {
+    if (now - state.startedAt < timing.deadtime || expectsFence(state)) return "waiting";
+    return refusal(state, pending, unreachableText(state, silent, owned));
   }
-  if (silent.size === 0) return null;
-  if ([...silent.keys()].some(isAlive) || now - state.startedAt < deadtime) return "waiting";
-  const owners = [...silent].map(([{ node }, names]) =>
-    `${node} is unreachable and may still be running ${names.join(", ")}`
-  );
-  const nodes = [...silent.keys()].map(({ node }) => node).join(" and ");
-  const error =
-    `maintenance mode is still on: ${owners.join("; ")}. Ending maintenance mode now could ` +
+  // The request stops services, so it is not made if the command is about to be refused.
+  if (owners.some(({ answeredAt }) => answeredAt <= at)) return "waiting";
+  state.urgent ||= !pending.endsMaintenance;
+  pending.endsMaintenance = true;
+  const awaited = owners.filter((peer) => !hasConfirmed(state, peer)).map(({ node }) => node);
+  if (owned.has(self.node) && isUnleased(state)) awaited.push(self.node);
+  if (awaited.length === 0) return null;
+  if (now < pending.deadline) return "waiting";
+  const nodes = awaited.join(" and ");
+  const text = `services may still be running unmonitored on ${nodes}. Check "bascule status" ` +
+    `on ${nodes}, and run "bascule maintenance off" again`;
+  return refusal(state, pending, text);
+}
+
+/** Agents before version 0.3.0 never report `unleased`, so they confirm by reading the record. */
+function hasConfirmed(state: ClusterState, { heartbeat }: Peer): boolean {
+  return heartbeat !== null && !heartbeat.unleased &&
+    (heartbeat.known["cluster"]?.version ?? 0) >= knownCluster(state)!.version;
+}
+
+function refusal(state: ClusterState, { proposed }: PendingCommand, reason: string): Progress {
+  if (!proposed) return { done: true, error: `maintenance mode is still on: ${reason}` };
+  // A change that was proposed may yet be chosen, so it cannot be reported as refused.
+  const register = state.registers.get("cluster")!;
+  if (register.attempt !== null || needsRead(register)) return "waiting";
+  return { done: true, error: `the end of maintenance mode is not confirmed: ${reason}` };
+}
+
+function unreachableText(
+  { self }: ClusterState,
+  silent: readonly Peer[],
+  owned: ReadonlyMap<string, readonly string[]>,
+): string {
+  const owners = silent.map((peer) => {
+    const why = isAlive(peer) ? `receives no heartbeats from ${self.node}` : "is unreachable";
+    return `${peer.node} ${why} and may still be running ${owned.get(peer.node)!.join(", ")}`;
+  });
+  const nodes = silent.map(({ node }) => node).join(" and ");
+  return `${owners.join("; ")}. Ending maintenance mode now could ` +
     `start a second copy on another node. Start the agent on ${nodes}, or restore the network, ` +
     'and run "bascule maintenance off" again. If you have verified that the services are not ' +
     `running on ${nodes}, run "bascule maintenance off --force"`;
-  return { done: true, error };
+}
+
+function groupsByOwner(state: ClusterState): Map<string, string[]> {
+  const owned = new Map<string, string[]>();
+  for (const [name, record] of recordsOfGroups(state)) {
+    // No other node would start a second copy of an instance.
+    if (isInstance(name) && state.groups.has(name)) continue;
+    const node = record?.owner?.node;
+    if (node !== undefined) owned.set(node, [...owned.get(node) ?? [], name]);
+  }
+  return owned;
 }
 
 /** Also those of groups that only an earlier file names, because a silent node may still run that. */

@@ -111,6 +111,8 @@ export type ClusterEvent =
   | { readonly type: "swept"; readonly group: string }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
+  /** Answers an `enforceLeases` effect that has `on`. */
+  | { readonly type: "leasesEnforced" }
   /** Earlier runs have died so often, one after the other, soon after they had the group running. */
   | { readonly type: "crashLoop"; readonly group: string; readonly deaths: number }
   | MigrationEvent
@@ -193,6 +195,8 @@ export type ClusterEffect =
   | { readonly type: "commandDone"; readonly id: number; readonly error?: string }
   /** Maintenance begins or ends: while it lasts no resource is started or stopped for what it does. */
   | { readonly type: "maintenance"; readonly on: boolean }
+  /** While this is on, no resource outlives its lease, even in maintenance mode. */
+  | { readonly type: "enforceLeases"; readonly on: boolean }
   /** Another configuration runs from now on; it differs in nothing that needs a restart. */
   | { readonly type: "config"; readonly config: Config }
   | MigrationEffect

@@ -24,6 +24,10 @@ export interface GroupHints {
   readonly starting?: readonly string[];
   /** Groups for whose stray copies the sender is searching its machine, see `groups/search.ts`. */
   readonly searching?: readonly string[];
+  /** Resources on the sender may run without a lease, see `groups/lease_enforcement.ts`. */
+  readonly unleased?: boolean;
+  /** The version of the `cluster` record whose maintenance mode the sender is about to end. */
+  readonly endsMaintenance?: number;
   /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
   readonly stopping?: readonly string[];
   /** Own groups with ties that stop, or wait for their turn to. */

@@ -143,6 +143,13 @@ export interface ClusterState {
   };
   /** As last told by a `maintenance` effect. */
   maintenance: boolean;
+  /** Leases are enforced in spite of maintenance mode. See `groups/lease_enforcement.ts`. */
+  enforcement: {
+    /** The version of the `cluster` record at the last request. */
+    readonly version: number;
+    readonly requestedAt: number;
+    readonly isDone: boolean;
+  } | null;
   /** The configuration that runs, as it was written; `config` also names the nodes that leave. */
   pushed: Config;
   /** What the configuration file holds, where that is not what runs. */

@@ -27,6 +27,8 @@ export interface PendingCommand {
   emptied: readonly Group[] | null;
   /** A change of a record was proposed: it may come into force whatever is answered. */
   proposed: boolean;
+  /** For `maintenance off`: every owner has responded, and is now asked to enforce its leases. */
+  endsMaintenance: boolean;
   /** Since when no majority is heard; null: one is. */
   noQuorumSince: number | null;
   /** For `stop` and `start`: when a node last had the group, or could take it. */

@@ -277,7 +277,9 @@ export class Agent {
         return;
       case "maintenance":
         for (const group of this.groups.values()) group.hold(effect.on);
-        return;
+        return machine.guards.hold(effect.on);
+      case "enforceLeases":
+        return machine.guards.enforceLeases(this, effect.on);
       case "config":
         return this.#addGroups(effect.config);
       case "shutdownDone":

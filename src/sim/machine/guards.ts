@@ -45,6 +45,9 @@ export class Guards {
   /** What waits for the end of a group's sweep. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #leases = new Map<string, Pick<Cell, "until" | "kept">>();
+  /** Groups whose programs have outlived an agent in maintenance mode, and have no deadline. */
+  readonly #unleased = new Set<string>();
+  #held = false;
 
   constructor(machine: GuardHost) {
     this.#machine = machine;
@@ -52,13 +55,40 @@ export class Guards {
 
   /** By group: the epoch of what is left. */
   get left(): Record<string, number> {
-    return Object.fromEntries([...this.#cells].map(([group, { epoch }]) => [group, epoch]));
+    const cells = [...this.#cells].filter(([group]) =>
+      !this.runsUnleased(group) || this.runsOn(group)
+    );
+    return Object.fromEntries(cells.map(([group, { epoch }]) => [group, epoch]));
   }
 
   /** Whether something of the group runs that no agent tends. */
   runsOn(group: string): boolean {
     const cell = this.#cells.get(group);
     return cell !== undefined && cell.state !== "tended" && this.#machine.now < cell.until;
+  }
+
+  /**
+   * Whether programs of the group have outlived an agent in maintenance mode. `runsOn` does not count
+   * them, because the administrator of a random world forces commands without checking for them.
+   */
+  runsUnleased(group: string): boolean {
+    return this.#unleased.has(group);
+  }
+
+  /** Maintenance mode begins or ends. */
+  hold(on: boolean): void {
+    this.#held = on;
+    if (!on) this.#unleased.clear();
+  }
+
+  /** While this is on, no program outlives its lease. */
+  enforceLeases(agent: Core, on: boolean): void {
+    this.#held = !on && agent.state.maintenance;
+    if (!on) return;
+    this.#later(agent, this.#unleased.size * SWEEP * agent.state.timing.deadtime, () => {
+      this.#unleased.clear();
+      agent.dispatch({ type: "leasesEnforced" });
+    });
   }
 
   /** Whether the processes of the group are neither frozen nor killed. */
@@ -89,6 +119,7 @@ export class Guards {
         );
       }
       if (adopts) world.adoptions++;
+      if (adopts) this.#unleased.delete(group);
       if (epoch > (last?.epoch ?? 0)) world.newestStarts.set(group, { node: name, epoch });
       const deaths = adopts || left?.state === "tended" ? left.deaths : 0;
       this.#cells.set(group, { epoch, since: now, until: 0, kept: 0, deaths, state: "tended" });
@@ -129,17 +160,20 @@ export class Guards {
     for (const [group, cell] of this.#cells) {
       if (cell.state !== "tended") continue;
       const { until = 0, kept = 0 } = this.#leases.get(group) ?? {};
+      if (this.#held && until > now) this.#unleased.add(group);
       const deaths = planned ? 0 : now - cell.since < PROVEN ? cell.deaths + 1 : 1;
       const most = now + SOLE * world.options.deadtime;
       Object.assign(cell, { until: Math.min(until, most), kept, deaths, state: "left" });
     }
     this.#waiting.clear();
     this.#leases.clear();
+    this.#held = false;
   }
 
   /** The machine is off. */
   clear(): void {
     this.#cells.clear();
+    this.#unleased.clear();
   }
 
   /** A new run finds the cells, before its first frame leaves. */
