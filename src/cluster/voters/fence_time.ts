@@ -46,7 +46,11 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   const isMovable = ({ config }: Group) => !isInstance(config.name);
   const peerOwns = theirs.some(isMovable) ||
     !Object.keys(peer.heartbeat?.asks ?? {}).every(isInstance);
-  const turn = held.some(isMovable) ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
+  // The peer goes by the record, which may name an earlier run of this node.
+  const isRecordedHere = (group: Group) =>
+    group.phase === "idle" && knownGroup(state, group)?.owner?.node === self.node;
+  const owns = [...held, ...groups.filter(isRecordedHere)].some(isMovable);
+  const turn = owns ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
   const movable = groups.filter((group) => isMovable(group) && !knownGroup(state, group)?.stopped);
   const servesOnlyInstances = !groups.every(isMovable) && movable.length > 0 &&
     !movable.some((group) => isServing(group) && !isLeaving(group) || wouldTake(state, group));
