@@ -180,7 +180,7 @@ export class Agent {
     void agent.#groups.sweep(agent.#known.promise);
     agent.#readiness = new Readiness(config, node.name, {
       unready: (groups) => agent.#dispatch({ type: "unready", groups }),
-      note: init.note,
+      ...agent.#groupsPorts(),
     });
     const started = `Agent started on ${node.name} (cluster ${config.cluster.name})`;
     agent.#note("info", "agent-started", started);

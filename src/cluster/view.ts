@@ -308,7 +308,7 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
     movedTo: record?.wanted ?? null,
     why: decisionNow(state, group, now),
     failed: Object.fromEntries(
-      Object.entries(failures).map(([node, { reason }]) => [node, failureText(reason)]),
+      Object.entries(failures).map(([node, failure]) => [node, failureText(failure)]),
     ),
     failures,
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),

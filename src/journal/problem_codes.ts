@@ -111,7 +111,9 @@ const TABLE = {
     "A group with `everywhere = true` is down on one node, but runs on another.",
   ),
   "group-banned": warning("A group failed on a node, and cannot fail over to that node."),
-  "group-unready": warning("A node is missing a program, unit, user or interface of a group."),
+  "group-unready": warning(
+    "A node is missing a program, unit, user, interface or free port for a group.",
+  ),
   "failover-blocked": warning("A group cannot fail over, and no other problem explains why."),
   "no-failover-target": info("The configuration leaves a group no other node to fail over to."),
   "resource-failed": critical("A resource has failed or could not be stopped."),
@@ -124,6 +126,10 @@ const TABLE = {
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),
   "disk-failed": critical("The disk of a replica has failed, is missing or was rejected."),
+  "replica-unavailable": critical(
+    "A replica cannot be opened although its disk has not failed, for example because its port " +
+      "is in use.",
+  ),
   "disk-file-lost": critical("The backing file of an open replica was deleted or replaced."),
   "disk-full": critical("The disk of a replica is full, so writes are suspended."),
   "disk-changed": warning(

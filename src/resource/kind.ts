@@ -24,6 +24,8 @@ export interface VolumeControl {
   openReadOnly?(signal: AbortSignal): Promise<void>;
   /** The clients that an earlier run has left continue after the next `promote`. */
   inherit?(): void;
+  /** Describes the port of the export if another program has it, or resolves to null. */
+  takenPort?(): Promise<string | null>;
   /** How the volume is now. */
   health(): Health;
   /** Null: the kernel is not to have it as a device. */

@@ -132,6 +132,7 @@ const replicaHealth = shapeOf<ReplicaHealth>()(object({
 
 const groupFailure = shapeOf<GroupFailure>()(object({
   reason: text(0, TEXT_MAX),
+  cause: optional(text(0, TEXT_MAX)),
   count,
   againIn: optional(count),
   released: optional(flag),

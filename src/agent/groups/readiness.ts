@@ -8,12 +8,13 @@ import { volumesOf } from "../../cluster/state/group_state.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { lackOf } from "../../resource/host/prerequisites.ts";
 import { unknownOwners } from "../volumes/export_access.ts";
+import { takenPort, type VolumePorts } from "./volume_control.ts";
 
 /** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
 
 /** What it tells. */
-export interface ReadinessPorts {
+export interface ReadinessPorts extends Pick<VolumePorts, "health"> {
   /** By group: what is lacking. Told when that changes. */
   unready(groups: Readonly<Record<string, string>>): void;
   /** One line for the log and the journal. */
@@ -53,8 +54,12 @@ export class Readiness {
   async #look(): Promise<void> {
     for (const group of this.#groups) {
       const { name, resources } = group;
-      const [unknown] = await unknownOwners(volumesOf(group, this.#volumes));
-      const lack = unknown ?? await lackOf(resources, this.#node);
+      const volumes = volumesOf(group, this.#volumes);
+      const [unknown] = await unknownOwners(volumes);
+      const taken = await Promise.all(
+        volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
+      );
+      const lack = unknown ?? taken.find(Boolean) ?? await lackOf(resources, this.#node);
       if (this.#closed) return;
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }

@@ -4,6 +4,7 @@ import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { replicaWait } from "../../cluster/groups/stop_time.ts";
 import { isPrimaryGroup } from "../../config/ties/shared.ts";
+import { takenExport } from "../network/taken_ports.ts";
 
 /** What the volumes of the agent offer to groups. */
 export interface VolumePorts {
@@ -34,8 +35,10 @@ export function volumeControl(
   const isShared = volumes.some(({ name, shared }) => name === volume && shared);
   const common = { replicaWait: replicaWait(volumes, volume) };
   if (!isShared || isPrimaryGroup(group)) {
+    const hasPort = volumes.some((each) => each.name === volume && each.export.tcp);
     return {
       ...common,
+      ...(hasPort && { takenPort: () => takenPort(ports, volumes, volume) }),
       promote: () => ports.promote(volume, record()),
       demote: (forced) => ports.demote(volume, forced),
       health: () => ports.health(volume),
@@ -62,4 +65,13 @@ export function deviceVolumes({ name, resources }: GroupConfig): string[] {
   return resources.flatMap((each) =>
     each.kind === "volume" || each.kind === "attachment" ? [each.volume] : []
   );
+}
+
+/** Describes the port of an export if another program has it. A Secondary listens on no port. */
+export function takenPort(
+  ports: Pick<VolumePorts, "health">,
+  volumes: Config["volumes"],
+  volume: string,
+): Promise<string | null> {
+  return takenExport(volumes, volume, (each) => ports.health(each).state !== "stopped");
 }

@@ -1,7 +1,7 @@
 /** Finds the prerequisites of a configuration that are missing on the local machine. */
 import { whyNoLine } from "../../agent/links/serial_link.ts";
 import { targetOf } from "../../agent/notify/http.ts";
-import { takenPorts } from "../../agent/network/taken_ports.ts";
+import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
@@ -15,6 +15,9 @@ import { checksOn } from "../../config/ties/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { lackOfCheck } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/ties/shared.ts";
+import { request } from "../../status/client.ts";
+import { isPortTaken } from "../../status/health/causes.ts";
+import type { StatusDocument } from "../../status/types.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -39,7 +42,9 @@ export async function hostFindings(
   return [
     ...anywhere,
     ...addresses(config, node),
-    ...(hasSocket(config.paths.runtime) ? [] : await takenPorts(config, node)),
+    ...(hasSocket(config.paths.runtime)
+      ? await takenBesideAgent(config)
+      : await takenPorts(config, node)),
     ...await unknownOwners(volumesServedOn(config, node.name)),
     ...disks(config, node.name),
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
@@ -49,6 +54,20 @@ export async function hostFindings(
     ...await channels(config, node.name),
     ...await services(config, node.name),
   ];
+}
+
+/** A running agent has its ports itself, except for the exports of its Secondaries. */
+async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
+  const answer = await request(paths.runtime, "GET", "/v1/status").catch(() => null);
+  const states = (answer as StatusDocument | null)?.volumes ?? [];
+  const mayListen = (volume: string) =>
+    states.find(({ name }) => name === volume)?.role !== "Secondary";
+  const found = await Promise.all(
+    states.map(({ name, failure = "" }) =>
+      isPortTaken(failure) ? `volumes.${name}: ${failure}` : takenExport(volumes, name, mayListen)
+    ),
+  );
+  return found.filter((each) => each !== null);
 }
 
 /** Addresses that heartbeats and replication go out from, and that no interface has. */

@@ -43,7 +43,7 @@ function describe(state: ClusterState, group: Group): string | null {
   if (record.owner !== null && peer?.liveness !== "alive") {
     return failover(`${from} stopped responding`);
   }
-  if (before?.failed) return failover(`it failed on ${from}: ${failureText(before.failed.reason)}`);
+  if (before?.failed) return failover(`it failed on ${from}: ${failureText(before.failed)}`);
   if (record.owner !== null) {
     if (peer!.incarnation > record.owner.incarnation) {
       return failover(`the agent on ${from} restarted`);

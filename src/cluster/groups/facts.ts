@@ -110,7 +110,8 @@ export function statedFailures(state: ClusterState): Record<string, GroupFailure
   for (const [name, group] of state.groups) {
     const failure = statedFailure(state, group);
     if (failure === null) continue;
-    stated[name] = { ...failure, reason: shortened(state, failure.reason) };
+    const cause = failure.cause && { cause: shortened(state, failure.cause) };
+    stated[name] = { ...failure, reason: shortened(state, failure.reason), ...cause };
   }
   return stated;
 }
@@ -135,7 +136,8 @@ function shortened({ groups }: ClusterState, reason: string): string {
 export function statedFailure(state: ClusterState, group: Group): GroupFailure | null {
   const { failed, failures } = group;
   if (failed === null) return null;
-  const stated = { reason: failed.reason, count: failures };
+  const { reason, cause } = failed;
+  const stated = { reason, ...(cause && { cause }), count: failures };
   if (failed.until === Infinity) {
     return isReleased(state, group) ? { ...stated, released: true } : stated;
   }

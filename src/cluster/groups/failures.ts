@@ -6,7 +6,7 @@
 import type { PastFailure } from "../protocol/events.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { failureText } from "../protocol/wording.ts";
+import { failureText, UNCLEAN_STOP } from "../protocol/wording.ts";
 
 /** The longest bar, in multiples of `failure_timeout`. */
 const MOST = 16;
@@ -23,14 +23,16 @@ export function markFailed(
   const bar = length ?? Math.min(failureTimeout * 2 ** (group.failures - 1), failureTimeout * MOST);
   const until = state.now + bar;
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
-  group.failed = { reason, cleanups, at: state.now, until };
+  const first = group.failed?.cause ?? group.failed?.reason;
+  const cause = reason === UNCLEAN_STOP && first !== reason && first;
+  group.failed = { reason, ...(cause && { cause }), cleanups, at: state.now, until };
   state.urgent = true;
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
     : `for ${Math.ceil(bar / 1000)} s`;
   const text =
-    `Group ${name} failed on ${state.self.node}: ${failureText(reason)}. The group is banned ` +
-    `from ${state.self.node} ${when}`;
+    `Group ${name} failed on ${state.self.node}: ${failureText(group.failed)}. The group ` +
+    `is banned from ${state.self.node} ${when}`;
   const known = { epoch: group.epoch, reason, failures: group.failures };
   note(state, "error", "failed", text, known, { group: name });
 }

@@ -129,7 +129,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     if (group.failed !== null) {
       return refuse(
         `group ${name} was promoted on ${state.self.node} but failed: ` +
-          `${failureText(group.failed.reason)}`,
+          `${failureText(group.failed)}`,
       );
     }
     // The record that the new era began with.

@@ -84,7 +84,7 @@ function awaitTarget(
   }
   if (failed !== null) {
     const error = `group ${name} was moved to ${target} and failed on that node: ` +
-      `${failureText(failed.reason)}. Another node will take over if possible; run "bascule ` +
+      `${failureText(failed)}. Another node will take over if possible; run "bascule ` +
       `explain ${name}" for details`;
     return { done: true, error };
   }

@@ -100,10 +100,10 @@ export function nodeObjection(facts: NodeFacts): string | null {
   }
   if (facts.conflict !== undefined) return facts.conflict;
   if (facts.failed !== null) {
-    const { reason, count, againIn } = facts.failed;
+    const { count, againIn } = facts.failed;
     const times = count > 1 ? `${count} failures` : "a failure";
     const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
-    return `is banned after ${times} (${failureText(reason)}${again})`;
+    return `is banned after ${times} (${failureText(facts.failed)}${again})`;
   }
   const { failed, pending } = facts.rating;
   if (failed !== undefined) return `fails the required check ${failed}`;

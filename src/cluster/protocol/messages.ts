@@ -154,6 +154,8 @@ export interface ReplicaHealth {
 /** What keeps a group off a node that failed it, as that node tells the others. */
 export interface GroupFailure {
   readonly reason: string;
+  /** After an unclean stop: the failure that made the stop necessary. */
+  readonly cause?: string;
   /** Failures since the last cleanup that have not aged out. */
   readonly count: number;
   /** Milliseconds until it may try again by itself; absent: only after a cleanup. */

@@ -1,5 +1,5 @@
 /** Phrases that several messages of the cluster core share. */
-import type { NodeRun } from "./messages.ts";
+import type { GroupFailure, NodeRun } from "./messages.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 
 /**
@@ -9,8 +9,9 @@ import type { OperatorCommand } from "./operator_command.ts";
 export const UNCLEAN_STOP = "it did not stop in order";
 
 /** The reason of a group's failure, as it is shown to users. */
-export function failureText(reason: string): string {
-  return reason === UNCLEAN_STOP ? "the group did not stop cleanly" : reason;
+export function failureText({ reason, cause }: Pick<GroupFailure, "reason" | "cause">): string {
+  const text = reason === UNCLEAN_STOP ? "the group did not stop cleanly" : reason;
+  return cause === undefined ? text : `${cause}; then ${text}`;
 }
 
 /** A duration in seconds, such as `0.5 s`. */

@@ -260,6 +260,8 @@ export function markedRecord(
 /** Why a group may not run on this node now. */
 export interface OwnFailure {
   readonly reason: string;
+  /** After an unclean stop: the failure that made the stop necessary. */
+  readonly cause?: string;
   /** A cleanup with a higher number forgets it. */
   readonly cleanups: number;
   readonly at: number;

@@ -183,6 +183,20 @@ export function listenTcp(
   port: number,
   { backlog = 128, foreign = false }: TcpListening = {},
 ): number {
+  return bindTcp(host, port, foreign, backlog);
+}
+
+/** Whether `listenTcp` would find the port in use. The probe never listens, so it blocks nobody. */
+export function isTcpPortTaken(host: string, port: number): boolean {
+  try {
+    closeQuietly(bindTcp(host, port, true, null));
+    return false;
+  } catch (error) {
+    return error instanceof OsError && error.errno === ERRNO.EADDRINUSE;
+  }
+}
+
+function bindTcp(host: string, port: number, foreign: boolean, backlog: number | null): number {
   const sockaddr = encodeInetSockaddr(host, port);
   const where = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   return withSocket(sockaddr[0]!, where, (fd) => {
@@ -196,7 +210,7 @@ export function listenTcp(
       setOption(fd, level, option, 1, "IP_FREEBIND");
     }
     check(libc.bind(fd, sockaddr, sockaddr.length), "bind", where);
-    check(libc.listen(fd, backlog), "listen", where);
+    if (backlog !== null) check(libc.listen(fd, backlog), "listen", where);
   });
 }
 

@@ -4,6 +4,7 @@
  */
 import type { AttachmentResource, VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
+import { Lacking } from "../process/lacking.ts";
 
 /** `"volume:NAME"`. */
 export class VolumeKind implements ResourceKind {
@@ -18,8 +19,15 @@ export class VolumeKind implements ResourceKind {
     this.#control.device?.()?.inherit?.();
   }
 
-  start(signal: AbortSignal): Promise<void> {
-    return orAborted(signal, this.#control.promote(signal));
+  async start(signal: AbortSignal): Promise<void> {
+    // An export that cannot listen ends the data plane, and the stop after that is not clean.
+    if (this.#control.takenPort) await orAborted(signal, this.ready());
+    await orAborted(signal, this.#control.promote(signal));
+  }
+
+  async ready(): Promise<void> {
+    const taken = await this.#control.takenPort?.();
+    if (taken) throw new Lacking(taken);
   }
 
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {

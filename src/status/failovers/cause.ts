@@ -38,7 +38,7 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
   const disk = group.volumes.find(({ name }) => before?.replicas[name]?.disk === "Diskless");
   const diskText = disk && `the disk of volume ${disk.name} on ${node} failed`;
   if (before?.alive && before.failed) {
-    return failover(CERTAIN, `it failed on ${node}: ${failureText(before.failed.reason)}`);
+    return failover(CERTAIN, `it failed on ${node}: ${failureText(before.failed)}`);
   }
   if (isSeized(state, group, from)) {
     if (peer !== undefined && peer.liveness !== "alive") {

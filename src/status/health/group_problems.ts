@@ -10,6 +10,7 @@ import {
   stopManually,
   unknownResources,
 } from "./resource_problems.ts";
+import { startRepair } from "./causes.ts";
 
 /** The decisions after which a group starts without an administrator. */
 const ABOUT_TO_START = [
@@ -36,7 +37,12 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
         at: node,
         summary: `Group ${group.name} would fail on ${node}: ${lacks}`,
         consequence: `A failover to ${node} would be attempted, but would not succeed`,
-        remedies: [remedy(`Prepare ${node}`, manual(node, "Install or create what is missing"))],
+        remedies: [
+          remedy(
+            `Prepare ${node}`,
+            manual(node, startRepair(lacks) ?? "Install or create what is missing"),
+          ),
+        ],
       })
     ),
     ...unknownResources(survey, group),
@@ -98,7 +104,7 @@ function stateProblem(survey: Survey, group: GroupStatus): Problem {
     return problem("group-failed", "group", name, {
       ...down,
       summary: `Group ${name} has failed ${listed(reasons)}`,
-      remedies: [cleanup(name, Object.keys(failed))],
+      remedies: [cleanup(name, failed)],
     });
   }
   const unknown = owner === null
@@ -154,11 +160,16 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
   return [...restore, ...promotions];
 }
 
-function cleanup(group: string, nodes: readonly string[]): Remedy {
+function cleanup(group: string, failed: Readonly<Record<string, string>>): Remedy {
+  const nodes = Object.keys(failed);
   return remedy(
     "Fix the cause, and let the cluster try again",
     ...nodes.map((node) =>
-      manual(node, `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`)
+      manual(
+        node,
+        startRepair(failed[node]!) ??
+          `Fix the cause that "bascule explain ${group}" and "bascule logs ${group}" show`,
+      )
     ),
     run(nodes[0]!, "Lift the ban", `bascule cleanup ${group}`),
   );
@@ -170,7 +181,7 @@ function bans({ name, failed = {} }: GroupStatus): Problem[] {
       at: node,
       summary: `Group ${name} failed on ${node}: ${reason}`,
       consequence: `${name} cannot fail over to ${node} while that node is banned`,
-      remedies: [cleanup(name, [node])],
+      remedies: [cleanup(name, { [node]: reason })],
     })
   );
 }

@@ -7,12 +7,15 @@ import { confirmed, destructive, manual, problem, remedy, restart, run } from ".
 import { snapshotProblems } from "./snapshot_problems.ts";
 import type { Report, Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
+import { replicaRepair } from "./causes.ts";
 
 /** Returns the problems of a volume. Only the first cause of missing redundancy is reported. */
 export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const causes = [
-    ...failedDisks(survey, volume).map((each) => diskFailed(survey, volume, each)),
+    ...failedDisks(survey, volume).map((each) =>
+      unavailable(each) ?? diskFailed(survey, volume, each)
+    ),
     ...changedDisks(survey, volume),
     ...splitBrain(survey, volume),
   ];
@@ -63,6 +66,22 @@ function failedDisks(survey: Survey, { name, role, peers, upToDate }: VolumeStat
 /** Returns another node from which the replica on `node` could be rebuilt now. */
 function goodPeer(survey: Survey, volume: VolumeStatus, node: string): string | undefined {
   return survey.replicasOf(volume).find((each) => each !== node && survey.isInSync(volume, each));
+}
+
+/** A replica whose data is intact must never get the remedy that recreates it. */
+function unavailable({ name, node, detail }: Report): Problem | undefined {
+  const repair = replicaRepair(detail);
+  return repair === undefined ? undefined : problem("replica-unavailable", "volume", name, {
+    at: node,
+    summary: `The replica of volume ${name} on ${node} cannot be opened: ${detail}`,
+    consequence: `The volume is not replicated to ${node}, and its group cannot run there`,
+    remedies: [
+      remedy(
+        "Remove the cause. The agent then opens the replica automatically",
+        manual(node, repair),
+      ),
+    ],
+  });
 }
 
 function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Report): Problem {
