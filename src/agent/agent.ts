@@ -148,6 +148,7 @@ export class Agent {
       this.#requests = new Requests({
         ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
         ...{ fences: this.#fences, hooks: this.#hooks, network: this.#network },
+        crashes: init.crashes,
         file: () => this.readFile(),
         parked: () => this.#ended.resolve("parked"),
         event: (event) => this.#dispatch(event),
@@ -187,9 +188,9 @@ export class Agent {
     return agent;
   }
 
-  #watchHealth({ config, node, secrets }: AgentInit): HealthWatch {
+  #watchHealth({ config, node, secrets, alerts, crashes }: AgentInit): HealthWatch {
     return new HealthWatch(config, node.name, {
-      document: () => secrets.hide(this.#document()),
+      document: () => secrets.hide({ ...this.#document(), ...alerts.status, ...crashes.status }),
       opening: (volume) => this.#volumes.engine(volume),
       announce: (findings) => this.#reception.findings = findings,
     });

@@ -7,6 +7,8 @@ import type { Program } from "./restart/program.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { Note } from "../cluster/protocol/messages.ts";
 import type { NoticeCarrier } from "./links/reception.ts";
+import type { Notifications } from "./notify/notifications.ts";
+import type { CrashRecord } from "./state/crash_record.ts";
 
 /** What an agent needs. */
 export interface AgentInit {
@@ -20,7 +22,8 @@ export interface AgentInit {
   readonly secrets: ScriptArguments;
   /** Log and journal. */
   readonly note: (note: Note) => void;
-  readonly alerts: NoticeCarrier & { follow(config: Config): void };
+  readonly alerts: NoticeCarrier & Pick<Notifications, "follow" | "status">;
+  readonly crashes: CrashRecord;
   /** How the kernel schedules this process, for the status. */
   readonly scheduling: "real-time" | "ordinary";
 }

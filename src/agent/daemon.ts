@@ -7,7 +7,7 @@ import type { Note } from "../cluster/protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
-import { boottimeMs } from "../os/clock.ts";
+import { bootId, boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
 import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
 import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
@@ -29,6 +29,7 @@ import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
+import { CrashRecord } from "./state/crash_record.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;
@@ -88,7 +89,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     warnOfRisks(options, note);
     service.ready();
     if (program.stops || signal.aborted) stop();
-    const outcome = await agent.ended;
+    const outcome = await state.crashes.during(agent.ended);
     if (outcome === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);
@@ -177,7 +178,8 @@ function openState({ config, node }: DaemonOptions) {
     await Promise.all([journal.close(), logs.flush()]);
     endLogging();
   };
-  return { voter, journal, alerts, note, secrets, close };
+  const crashes = new CrashRecord(config.paths.runtime, bootId(), boottimeMs);
+  return { voter, journal, alerts, crashes, note, secrets, close };
 }
 
 /** Its socket may be full, gone or refused: that is no reason to leave the cluster. Gives whether it was told. */

@@ -29,6 +29,7 @@ import { withSharedVolumes } from "./groups/shared_commands.ts";
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
   readonly fences: Pick<FenceRunner, "fenceByHand">;
+  readonly crashes: { clear(): void };
   readonly event: (event: ClusterEvent) => void;
   readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
 }
@@ -75,6 +76,11 @@ export class Requests {
     const unfinished = command.type === "start" && againstStart(state, volumes, command.group);
     if (unfinished) return unfinished;
     if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
+    if (command.type === "clearCrashes") {
+      note("info", "command", `Command received: clear the crashes of ${state.self.node}`);
+      this.#parts.crashes.clear();
+      return null;
+    }
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;
       const what = resource ?? group ?? "the agent";

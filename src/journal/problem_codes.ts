@@ -71,6 +71,7 @@ const TABLE = {
     "A node is online, but has not yet been admitted as a voter.",
   ),
   "node-unfit": critical("A node cannot run any group, for example without its required watchdog."),
+  "agent-unstable": warning("The agent on a node has crashed at least 3 times in 24 hours."),
   "watchdog-resetting": critical("A node is being reset by its watchdog."),
   "watchdog-failed": warning("The optional watchdog of a node cannot be used."),
   "state-directory": critical("The state directory of a node is full, unwritable or deleted."),
@@ -85,6 +86,7 @@ const TABLE = {
     "A node recently needed a long time to store a vote. If that recurs, it delays failovers.",
   ),
   "link-down": warning("A heartbeat link is down between nodes that are online."),
+  "link-lossy": warning("A heartbeat link keeps losing packets."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
   "ping-failed": warning("A node cannot reach a ping target."),
   "check-failing": warning("A named check fails on a node."),
@@ -97,6 +99,7 @@ const TABLE = {
   "voters-outdated": warning("The voters differ from the nodes in the configuration file."),
   "push-waiting": warning("A change of the voters has begun and is waiting for a node."),
   "file-differs": info("A script or certificate differs between nodes, which may be intended."),
+  "channel-failed": warning("No node can deliver the messages of a notification channel."),
   "hook-failed": info("The last run of a hook on a node failed or exceeded its timeout."),
   "group-down": critical("A group that should run is not running on any reachable node."),
   "group-failed": critical("A group has failed on every reachable node that could run it."),
@@ -121,6 +124,9 @@ const TABLE = {
     LIMITS.outage,
     "A health check cannot tell whether a resource runs, for example because systemd or libvirt " +
       "does not answer.",
+  ),
+  "resource-unstable": warning(
+    "A resource was restarted after a failure at least 3 times in 24 hours on one node.",
   ),
   "stray-copy": critical("A copy of a service runs outside the cluster and cannot be stopped."),
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),

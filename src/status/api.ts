@@ -64,6 +64,7 @@ export type AgentCommand =
   | VolumeCommand
   | RestartCommand
   | FenceCommand
+  | { readonly type: "clearCrashes" }
   | SnapshotCommand;
 
 /** What the agent gives. */
@@ -311,6 +312,7 @@ export function checkCommand(value: unknown): AgentCommand {
     "move",
     "unmove",
     "cleanup",
+    "clearCrashes",
     "stop",
     "start",
     "maintenance",
@@ -365,8 +367,9 @@ export function checkCommand(value: unknown): AgentCommand {
     case "fence":
     case "confirmOff":
       return object({ type: oneOf("fence", "confirmOff"), node: name }, "refuse")(value, "command");
+    case "clearCrashes":
     case "forceQuorum":
-      return object({ type: oneOf("forceQuorum") }, "refuse")(value, "command");
+      return object({ type: oneOf(type) }, "refuse")(value, "command");
     case "promote":
       return object({ type: oneOf("promote"), group: name }, "refuse")(value, "command");
   }

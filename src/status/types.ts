@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { GroupChange } from "../config/changes/diff.ts";
+import type { ConfigStatus } from "./config_status.ts";
 import type {
   DiskState,
   GroupFailure,
@@ -28,6 +28,8 @@ import type { BackupStatus } from "./backup_status.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 import type { SharedStatus } from "../attachment/types.ts";
+
+export type { ConfigStatus };
 
 /** The cluster as one node sees it. */
 export interface StatusDocument {
@@ -68,6 +70,10 @@ export interface StatusDocument {
   readonly unknownTo?: readonly string[];
   /** What is wrong with the state directory there, and the mend; absent: nothing. */
   readonly stateDirectory?: string;
+  /** How often the agent on this node has crashed in the last 24 hours; absent: never. */
+  readonly crashes?: number;
+  /** The notification channels on which no node can deliver; absent: none. */
+  readonly failedChannels?: readonly string[];
   readonly hooks?: readonly HookStatus[];
   /**
    * Datagrams that came to the heartbeat links since the start and were no frames of this cluster, and
@@ -100,32 +106,6 @@ export interface WatchdogStatus {
   /** Without it this node runs no group. */
   readonly required: boolean;
   readonly problem: string | null;
-}
-
-/** Which configuration the node that answers runs, has on its disk, and the cluster was given. */
-export interface ConfigStatus {
-  /** Hash of what runs. */
-  readonly running: string;
-  /** Hash of what was pushed last; null: nothing was yet. */
-  readonly pushed: string | null;
-  /** That push came while this node was away: what runs here is older. */
-  readonly missed?: true;
-  /** Hash of what the file holds, where that is another and good one. */
-  readonly file: string | null;
-  /** What is wrong with the file, if something is. */
-  readonly problem: string | null;
-  /** How file and running configuration differ, one line each, by what it takes to bring it into force. */
-  readonly live: readonly string[];
-  readonly restart: readonly string[];
-  readonly refused: readonly string[];
-  /** What the file does to the resources of groups; absent: nothing. */
-  readonly groups?: readonly GroupChange[];
-  /** Voters that the running configuration does not name any more. */
-  readonly leaving: readonly string[];
-  /** What the change of voters still waits for; null: nothing. */
-  readonly waitsFor?: string | null;
-  /** How the voters differ from the configured nodes until a push; null: they do not. */
-  readonly voters?: string | null;
 }
 
 /** Whether this node and those it hears can decide. */
@@ -210,6 +190,8 @@ export interface LinkStatus {
   readonly lost?: number;
   /** The share of the latest heartbeats that was lost, from 0 to 1. */
   readonly loss?: number;
+  /** The share of the last 100 heartbeats that was lost, if the link keeps losing some. */
+  readonly frequentLoss?: number;
   /** The median of the latest round-trip times. Absent unless the link works in both directions. */
   readonly roundTripMs?: number;
 }

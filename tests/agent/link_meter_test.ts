@@ -160,3 +160,14 @@ Deno.test("extreme numbers cost no time, and links that a node does not have are
   meter.keep((node) => node !== "node2");
   assert.deepEqual(echoed(), {});
 });
+
+Deno.test("a link is lossy while it keeps losing heartbeats, but not after a single outage", () => {
+  const pair = new Pair();
+  const after = (beats: number, isLost: (nth: number) => boolean) => {
+    pair.run(beats * KEEPALIVE, (_from, link, nth) => link === 1 && isLost(nth) ? [] : [1]);
+    return pair.seenBy(pair.node1).map(({ frequentLoss }) => frequentLoss);
+  };
+  assert.deepEqual(after(80, (nth) => nth > 10 && nth < 70), [undefined, undefined]);
+  assert.deepEqual(after(110, (nth) => nth % 5 < 3), [undefined, 0.6]);
+  assert.deepEqual(after(110, () => false), [undefined, undefined]);
+});

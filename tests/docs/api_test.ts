@@ -65,6 +65,7 @@ Deno.test("the API reference lists every key of the status document and of an ev
   const files = [
     "types.ts",
     "journal_entries.ts",
+    "config_status.ts",
     "failovers/types.ts",
     "timeline/types.ts",
     "health_types.ts",

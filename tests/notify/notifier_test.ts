@@ -212,3 +212,18 @@ Deno.test("invalid data in a heartbeat or in the state file is ignored", () => {
     assert.deepEqual(readStored(text, 0), []);
   }
 });
+
+Deno.test("a channel has failed only while no node can deliver on it", () => {
+  const bench = new Bench();
+  const failedWith = (...broken: string[]) => {
+    for (const node of NODES) {
+      bench.host(node).channels.mail = broken.includes(node) ? "fails" : "works";
+    }
+    bench.see(NODES, problem(`problem-${bench.now}`));
+    bench.run(60_000);
+    return NODES.flatMap((node) => bench.host(node).notifier!.failedChannels);
+  };
+  assert.deepEqual(failedWith("a", "b"), []);
+  assert.deepEqual(failedWith(...NODES), ["mail", "mail", "mail"]);
+  assert.deepEqual(failedWith("b", "w"), []);
+});

@@ -133,6 +133,7 @@ export class Groups {
     const cleanups = managed.known?.cleanups ?? 0;
     managed.known = record;
     if ((record.cleanups ?? 0) <= cleanups) return;
+    this.#restarts.clear(group);
     managed.runner.retryStop();
     void managed.leftovers.sweepAgain();
   }

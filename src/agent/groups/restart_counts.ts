@@ -4,22 +4,34 @@
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { recentCrashes } from "../../status/health/crashes.ts";
 
 /** The restarts on this node since the agent started. */
 export class RestartCounts {
   readonly #counts = new Map<string, number>();
+  readonly #times = new Map<string, readonly number[]>();
 
   /** Counts an event of a group's runner if it reports a restart, and returns the event. */
-  count(note: Note): Note {
+  count(note: Note, now = boottimeMs()): Note {
     if (note.rule !== "restart") return note;
     const key = `${note.group} ${note.known.resource}`;
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
+    this.#times.set(key, recentCrashes([...this.#times.get(key) ?? [], now], now));
     return note;
   }
 
   /** Adds the number of restarts to the status of a resource, if there were any. */
-  describe(group: string, resource: ResourceStatus): ResourceStatus {
-    const restarts = this.#counts.get(`${group} ${resource.id}`);
-    return restarts === undefined ? resource : { ...resource, restarts };
+  describe(group: string, resource: ResourceStatus, now = boottimeMs()): ResourceStatus {
+    const key = `${group} ${resource.id}`;
+    const restarts = this.#counts.get(key);
+    if (restarts === undefined) return resource;
+    const recentRestarts = recentCrashes(this.#times.get(key) ?? [], now).length;
+    return { ...resource, restarts, recentRestarts };
+  }
+
+  /** Forgets the recent restarts of a group after a cleanup. The totals remain. */
+  clear(group: string): void {
+    for (const key of this.#times.keys()) if (key.startsWith(`${group} `)) this.#times.delete(key);
   }
 }

@@ -24,13 +24,22 @@ const LONGEST_TRIP = 60_000;
 const TRIPS = 15;
 /** The reported loss is the share among this many heartbeats. */
 const RECENT = 300;
+/**
+ * A link is lossy from this many gaps among this many heartbeats, until as many arrive without a
+ * gap. Gaps are counted instead of losses, so that a repaired cable is not reported as lossy.
+ */
+const LOSSY = { gaps: 8, among: 100 } as const;
 
 /** What the status document shows about the quality of a link. */
-export type LinkQuality = Pick<LinkStatus, "received" | "lost" | "loss" | "roundTripMs">;
+export type LinkQuality = Pick<
+  LinkStatus,
+  "received" | "lost" | "loss" | "frequentLoss" | "roundTripMs"
+>;
 
 interface Link {
   received: number;
   lost: number;
+  isLossy: boolean;
   /** For each of the latest heartbeats, whether it was lost. */
   readonly recent: boolean[];
   /** The latest round-trip times, in milliseconds. */
@@ -113,12 +122,13 @@ export class LinkMeter {
     const peer = this.#peers.get(node);
     if (peer?.links[link] === undefined) return {};
     settle(peer, now);
-    const { received, lost, recent, trips, newest } = peer.links[link];
+    const { received, lost, isLossy, recent, trips, newest } = peer.links[link];
     const isCurrent = newest !== null && now - newest.at < this.#deadtime && trips.length > 0;
     return {
       received,
       lost,
-      ...(recent.length > 0 && { loss: rounded(recent.filter(Boolean).length / recent.length) }),
+      ...(recent.length > 0 && { loss: share(recent) }),
+      ...(isLossy && { frequentLoss: share(recent.slice(-LOSSY.among)) }),
       ...(isCurrent && { roundTripMs: rounded(median(trips)) }),
     };
   }
@@ -133,7 +143,7 @@ export class LinkMeter {
     if (known?.links.length === shared) return known;
     const links = Array.from(
       { length: shared },
-      () => ({ received: 0, lost: 0, recent: [], trips: [], newest: null }),
+      () => ({ received: 0, lost: 0, isLossy: false, recent: [], trips: [], newest: null }),
     );
     const peer = { incarnation: -1, number: 0, expected: [], links };
     this.#peers.set(node, peer);
@@ -172,8 +182,18 @@ function settle({ expected, links }: Peer, now: number): void {
       if (arrivedOn.has(index)) link.received++;
       else link.lost++;
       append(link.recent, !arrivedOn.has(index), RECENT);
+      if (link.isLossy || !arrivedOn.has(index)) link.isLossy = keepsLosing(link);
     });
   }
+}
+
+function keepsLosing({ recent, isLossy }: Link): boolean {
+  const gaps = recent.slice(-LOSSY.among).filter((lost, at, all) => lost && !all[at - 1]).length;
+  return gaps >= (isLossy ? 1 : LOSSY.gaps);
+}
+
+function share(losses: readonly boolean[]): number {
+  return rounded(losses.filter(Boolean).length / losses.length);
 }
 
 function timestamp(milliseconds: number): number {

@@ -75,6 +75,12 @@ export class Notifications {
     this.#notifier.settings = settingsOf(config, this.#node);
   }
 
+  /** The key for the status document. */
+  get status(): Pick<StatusDocument, "failedChannels"> {
+    const { failedChannels } = this.#notifier;
+    return failedChannels.length === 0 ? {} : { failedChannels };
+  }
+
   /** Takes an entry of the event log, as context for the alert command. */
   handle(note: Note): void {
     if (this.#config.cluster.alert !== undefined) this.#events.add(note, boottimeMs());

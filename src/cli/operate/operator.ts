@@ -96,9 +96,15 @@ export const cleanupCommand = defineCommand(
     brief: message`Clear the failures of a group, so that banned nodes can run it again.`,
     description:
       `Run this command after you have fixed the cause. In addition, nodes that do not run the
-      group stop any stray copies of its resources.`,
+      group stop any stray copies of its resources. The command also clears the warning about
+      repeated restarts.`,
   },
-  object({ group: groupArgument }),
+  object({
+    group: optional(groupArgument),
+    agent: option("--agent", {
+      description: message`Clear the count of the local agent's crashes.`,
+    }),
+  }),
   runCleanup,
 );
 
@@ -155,8 +161,16 @@ export async function runUnmove(
 
 /** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runCleanup(
-  options: GlobalOptions & { readonly group: string },
+  options: GlobalOptions & { readonly group: string | undefined; readonly agent?: boolean },
 ): Promise<number> {
+  if (options.agent) {
+    await askAgent(runtimeDirectory(options), "POST", "/v1/command", { type: "clearCrashes" });
+    printLine("The crashes of the local agent have been cleared");
+  }
+  if (options.group === undefined) {
+    if (options.agent) return EXIT.done;
+    throw new CommandError("specify a GROUP or --agent", EXIT.usage);
+  }
   await tell(options, { type: "cleanup", group: options.group });
   printLine(`The failures of ${options.group} have been cleared`);
   return EXIT.done;

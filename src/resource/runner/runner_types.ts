@@ -41,6 +41,8 @@ export interface ResourceStatus extends Caveat {
   readonly state: ResourceState;
   /** Restarts in place after a failure, since the agent started. Absent if there were none. */
   readonly restarts?: number;
+  /** Those of the last 24 hours that no cleanup has cleared. */
+  readonly recentRestarts?: number;
 }
 
 /** What can happen. */

@@ -8,6 +8,7 @@ import type { Finding } from "../../cluster/protocol/config_hints.ts";
 import { count, formatBytes } from "../amounts.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
+import { REPEATED } from "./crashes.ts";
 
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MOST_SENT = 12;
@@ -39,6 +40,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ...volumes.flatMap(replicationFindings),
     ...volumes.flatMap(snapshotFindings),
     ...volumes.flatMap(backupFindings),
+    ...crashFindings(document),
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
@@ -152,6 +154,18 @@ function interruption({ name, state, resources }: GroupStatus): Finding[] {
   return [found("group-interrupted", name, `${failed.id} has failed${cause}${now}`)];
 }
 
+function crashFindings({ crashes = 0, groups }: StatusDocument): Finding[] {
+  return [
+    ...(crashes < REPEATED.crashes ? [] : [found("agent-unstable", "", String(crashes))]),
+    ...groups.flatMap(({ name, resources }) =>
+      resources.filter(({ recentRestarts = 0 }) => recentRestarts >= REPEATED.crashes)
+        .map(({ id, recentRestarts }) =>
+          found("resource-unstable", name, `${recentRestarts} ${id}`)
+        )
+    ),
+  ];
+}
+
 /** A fence finding is named by the node that the device controls. */
 function fenceFindings({ fenceDevices = [] }: StatusDocument): Finding[] {
   return [...Map.groupBy(fenceDevices, ({ node }) => node)].flatMap(([node, devices]) => {
@@ -178,8 +192,12 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
     );
     const down = links.filter((link) => !up || !link.up).map(({ name }) => name);
     const narrow = links.filter((link) => link.narrow).map(({ name }) => name);
+    const lossy = links.flatMap(({ name, frequentLoss }) =>
+      frequentLoss === undefined ? [] : `${name}=${Math.round(100 * frequentLoss)}`
+    );
     return [
       ...(down.length > 0 ? [found("link-down", String(index), down.join(" "))] : []),
+      ...(lossy.length > 0 ? [found("link-lossy", String(index), lossy.join(" "))] : []),
       ...(narrow.length > 0 ? [found("link-mtu", String(index), narrow.join(" "))] : []),
     ];
   });

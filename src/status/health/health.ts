@@ -15,6 +15,7 @@ import { nodeProblems } from "./node_problems.ts";
 import { powerProblems } from "./power_problems.ts";
 import { manual, problem, remedy } from "./problem.ts";
 import { quorumProblems } from "./quorum_problems.ts";
+import { recurringProblems } from "./recurring_problems.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
@@ -36,6 +37,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ...nodeProblems(survey),
     ...fenceProblems(survey),
     ...powerProblems(survey),
+    ...recurringProblems(survey),
     ...configProblems(survey),
     ...document.groups.flatMap((group) =>
       groupProblems(survey, group, explained.includes(group.name))

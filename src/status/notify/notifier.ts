@@ -134,6 +134,22 @@ export class Notifier {
       .map((item) => ({ ...this.#message(item, now), delayedMs: null }));
   }
 
+  /**
+   * The channels on which each node has had a chance to fail since the last delivered message. The
+   * ledger is shared, so all nodes agree. A single message that is always rejected does not count.
+   */
+  get failedChannels(): string[] {
+    const { channels, nodes } = this.settings;
+    return channels.map(({ name }) => name).filter((name) => {
+      const items = this.ledger.items.filter(({ turns }) => Object.hasOwn(turns, name));
+      const done = items.filter(({ turns }) => turns[name]!.done);
+      const delivered = Math.max(...done.map(({ born }) => born));
+      const failures = items.filter(({ born, notice }) => born > delivered && notice !== undefined)
+        .reduce((sum, { turns }) => sum + turns[name]!.failures, 0);
+      return failures > nodes.length;
+    });
+  }
+
   /** Nodes boot at different speeds, and the stored ledger may be out of date. */
   #isStarting(now: number): boolean {
     return !this.#peers.allHeard && now - this.#startedAt < this.settings.initdead;

@@ -1,0 +1,12 @@
+/** Defines when the crashes of a service or of an agent count as repeated. */
+
+/** This many crashes within this many hours are a problem. */
+export const REPEATED = { crashes: 3, hours: 24 } as const;
+
+/** A crash loop must not make the list grow without limit. */
+const MOST_KEPT = 1000;
+
+/** Returns the crashes that still count. All times are monotonic milliseconds. */
+export function recentCrashes(times: readonly number[], now: number): number[] {
+  return times.filter((at) => now - at < REPEATED.hours * 3600_000).slice(-MOST_KEPT);
+}
