@@ -148,8 +148,7 @@ export class Agent {
       this.#requests = new Requests({
         ...{ state, groups: this.#groups, volumes: this.#volumes, program: init.program },
         ...{ fences: this.#fences, hooks: this.#hooks, network: this.#network },
-        crashes: init.crashes,
-        file: () => this.readFile(),
+        ...{ crashes: init.crashes, file: () => this.readFile() },
         parked: () => this.#ended.resolve("parked"),
         event: (event) => this.#dispatch(event),
         note: (...said) => this.#note(...said),

@@ -84,7 +84,7 @@ Deno.test("loss is reported for the link and the direction in which it occurs", 
   pair.run(70_000, (from, link, nth) => from === "node2" && link === 1 && nth % 4 === 0 ? [] : [3]);
   assert.deepEqual(pair.seenBy(pair.node1), [
     { received: 344, lost: 0, loss: 0, roundTripMs: 6 },
-    { received: 258, lost: 86, loss: 0.25, roundTripMs: 6 },
+    { received: 258, lost: 86, loss: 0.25, frequentLoss: 0.25, roundTripMs: 6 },
   ]);
   assert.deepEqual(pair.seenBy(pair.node2).map(({ loss }) => loss), [0, 0]);
   pair.run(62_000, healthy);

@@ -217,7 +217,7 @@ Deno.test("a channel has failed only while no node can deliver on it", () => {
   const bench = new Bench();
   const failedWith = (...broken: string[]) => {
     for (const node of NODES) {
-      bench.host(node).channels.mail = broken.includes(node) ? "fails" : "works";
+      bench.host(node).channels.mail = broken.includes(node) ? "refuses" : "works";
     }
     bench.see(NODES, problem(`problem-${bench.now}`));
     bench.run(60_000);

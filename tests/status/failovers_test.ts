@@ -7,6 +7,7 @@ import type { Move } from "../../src/status/failovers/types.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "../cluster/configs.ts";
 import type { Wire } from "../cluster/devices.ts";
 import { World } from "../cluster/world.ts";
+import { view } from "../../src/cluster/view.ts";
 
 /** A settled cluster in which `a` serves, with one observer for each agent process. */
 class Observed extends World {
@@ -166,3 +167,30 @@ for (const quorum of ["survivor", "fencing", "majority"] as const) {
     assert.deepEqual(world.node("b").notes.filter(({ text }) => /has expired/.test(text)), []);
   });
 }
+
+Deno.test("the time in which a passive node received no heartbeats is not counted as downtime", () => {
+  for (const unheard of [["a"], ["a", "w"]]) {
+    const world = new Observed(1, { volume: false });
+    for (const node of unheard) world.cuts.add(`${node}>b`);
+    world.run(10 * DEADTIME);
+    world.crash("a");
+    world.run(KEEPALIVE);
+    world.heal();
+    const took = world.movesTo("b");
+    const { downMs } = world.record("b").recent[0]!;
+    if (unheard.length > 1) assert.equal(downMs, null);
+    else assert.ok(Math.abs(downMs! - took) <= 3 * KEEPALIVE, `${downMs} and ${took}`);
+  }
+});
+
+Deno.test("an unclean stop does not replace the failure that caused the stop", () => {
+  const world = new Observed(1);
+  const { epoch } = world.node("a").state!.groups.get("web")!;
+  world.event("a", { type: "failed", group: "web", reason: "the port is in use" });
+  world.event("a", { type: "stopped", group: "web", epoch, clean: false });
+  world.movesTo("b");
+  const state = world.node("w").state!;
+  assert.deepEqual(view(state, state.now).groups[0]!.failed, {
+    a: "the port is in use; then the group did not stop cleanly",
+  });
+});

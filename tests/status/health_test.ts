@@ -212,7 +212,14 @@ Deno.test("agents are restarted for a pushed configuration in one problem, the a
     ...node({ node2: { findings }, witness: { config: "bbbb" } }),
   };
   assert.equal(ids(pushed), "DEGRADED restart-required:web");
-  assert.match(commands(pushed)[0]!, /^node2: systemctl restart bascule; node1: /);
+  assert.deepEqual(commands(pushed), ["node2: bascule restart; node1: bascule restart"]);
+  const pushing = (...restart: string[]) => config({ pushed: "bbbb", file: "bbbb", restart });
+  for (const change of [quorum({ mode: "fencing" }), pushing("x was 1", "groups.db is removed")]) {
+    assert.match(commands({ ...pushed, ...change })[0]!, /^node2: systemctl restart bascule; /);
+  }
+  const others = node({ node2: { config: "bbbb" }, witness: { config: "bbbb" } });
+  assert.equal(first({ ...pushing("volumes.new is new"), ...others }).planned, true);
+  assert.equal(first(pushed).planned, undefined);
 });
 
 Deno.test("/health passes only if the verdict is OK", () => {

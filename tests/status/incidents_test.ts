@@ -96,3 +96,12 @@ Deno.test("every event is in exactly one incident, in order", () => {
     assert.ok(incidents.every(({ headline, events }) => events.includes(headline)));
   }));
 });
+
+Deno.test("a planned shutdown and the next start are not headed by the lack of a node", () => {
+  const stop = ["0 node1 info shutdown", "1 node1 warning no-candidate web"];
+  const start = ["100 node1 info agent-started", "101 node1 warning no-candidate web"];
+  const rest = ["110 node2 info agent-started", "111 node2 info running web"];
+  const headings = (...lines: string[]) => summaries(...lines).map((each) => each.split(" [")[0]);
+  assert.deepEqual(headings(...stop, ...start, ...rest), ["info shutdown", "info running"]);
+  assert.deepEqual(headings(...start), ["warning no-candidate"]);
+});

@@ -10,7 +10,7 @@ import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import type { GroupChange } from "../../config/changes/diff.ts";
-import { restartsItself } from "../../config/changes/self_restart.ts";
+import { restartKind, restartsItself } from "../../config/changes/self_restart.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { restartSequence } from "../../status/health/config_problems.ts";
@@ -200,11 +200,8 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
   }`;
 }
 
-/** Differences with which a running group cannot be adopted. */
-const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is (removed|taken out))/;
-
 function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): string {
-  if (quorum.mode !== "majority" || lines.some((line) => HANDOVER.test(line))) {
+  if (restartKind(quorum.mode, lines) === "switchover") {
     return 'Run "systemctl restart bascule" on each of these nodes, one at a time (its groups move to another node)';
   }
   return 'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)';

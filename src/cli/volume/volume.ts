@@ -29,6 +29,7 @@ import { splitLines } from "./split_lines.ts";
 import { problemLines } from "../inspect/problem_lines.ts";
 import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
 import { attachmentLines } from "./attachment_lines.ts";
+import { upToDateNames } from "../../status/health/survey.ts";
 
 /** The command `volume create`. */
 export const volumeCreateCommand = defineCommand(
@@ -247,7 +248,7 @@ export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocu
     volume.peers.map(({ node, disk, outOfSyncBytes }) =>
       `${node} ${disk}${outOfSyncBytes > 0 ? `, ${outOfSyncBytes} bytes out of sync` : ""}`
     ).join("; "),
-    volume.upToDate.join(", "),
+    upToDateNames(volume, status).join(", "),
   ]);
   const header = ["VOLUME", "ROLE", "DISK", "CONNECTION", "PEERS", "UP TO DATE"];
   return [

@@ -18,6 +18,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { printError } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
 import { withUsersStopped } from "./volume_users.ts";
+import { upToDateNames } from "../../status/health/survey.ts";
 
 /** How often the agent is asked, how long in silence, and how long at all; milliseconds. */
 const INTERVAL = 250;
@@ -55,7 +56,12 @@ export async function placeOf(config: Config, name: string): Promise<Place> {
         `"volume:${name}" to the resources of a group, then run "bascule config push"`,
     );
   }
-  return { node: status.node, group, device: volume.device, upToDate: volume.upToDate };
+  return {
+    node: status.node,
+    group,
+    device: volume.device,
+    upToDate: upToDateNames(volume, status),
+  };
 }
 
 /**

@@ -110,6 +110,12 @@ function followOutage(state: ClusterState, group: Group, trace: Trace, blind: bo
   const vanished = peer !== undefined &&
     (peer.liveness !== "alive" || peer.incarnation > trace.from.incarnation);
   trace.downSince ??= vanished ? trace.heardAt : state.now;
+  // A node that only this one cannot hear keeps serving while the other voters renew its lease.
+  for (const { grant, at } of vanished ? group.seenGrants.values() : []) {
+    const isRenewal = grant.node === trace.from.node && grant.epoch === trace.from.epoch &&
+      at > (peer!.lastHeard ?? 0) + state.timing.deadtime;
+    if (isRenewal) trace.downSince = Math.max(trace.downSince, at);
+  }
   trace.blind ||= blind;
   if (trace.cause?.weight === CERTAIN) return;
   const cause = causeNow(state, group, trace.from);
@@ -118,14 +124,16 @@ function followOutage(state: ClusterState, group: Group, trace: Trace, blind: bo
 
 /** Returns null on a bystander that was cut off, because every node seemed to have failed to it. */
 function moveOf(
-  { self, now }: ClusterState,
+  { self, now, config }: ClusterState,
   group: string,
   { from: { node: from }, downSince, cause, blind }: Trace,
   { node: to, epoch }: Tenure,
   wallTime: number,
 ): Move | null {
   if (blind && self.node !== from && self.node !== to) return null;
-  const downMs = blind && self.node !== to ? null : Math.round(now - downSince!);
+  // In a pair, the loss of quorum is the failure of the peer. Otherwise it hides when that happened.
+  const isSurvivor = self.node === to && config.cluster.quorum !== "majority";
+  const downMs = blind && !isSurvivor ? null : Math.round(now - downSince!);
   const { kind, text: because } = cause!;
   const text = `Group ${group} moved from ${from} to ${to} because ${because}` +
     (downMs === null ? "" : `; down for ${formatDowntime(downMs)}`);

@@ -3,6 +3,7 @@ import type { StatusDocument } from "../types.ts";
 import { copy, listed, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
+import { restartKind } from "../../config/changes/self_restart.ts";
 
 const DEFAULT_FILE = "/etc/bascule/bascule.toml";
 
@@ -104,15 +105,27 @@ function restartRequired(survey: Survey): Problem[] {
   const nodes = restartSequence(document, document.config?.pushed ?? "")
     .filter((name) => reports.some(({ node }) => node === name));
   if (nodes.length === 0) return [];
+  // The finding is named by the kind of restart. Older agents send only their first difference.
+  const kinds = reports.map(({ name, detail }) =>
+    name || restartKind(document.quorum.mode, [detail])
+  );
+  const planned = kinds.every((kind) => kind === "automatic");
+  const inPlace = (node: string) => run(node, "Restart the agent in place", "bascule restart");
+  const order = nodes.length === 1
+    ? "Restart the agent"
+    : "Restart the agents of passive nodes first. " +
+      "Before each restart, wait until the previous node is online and all replicas are UpToDate";
   return [problem("restart-required", "cluster", document.cluster, {
     summary: `The pushed configuration takes effect on ${listed(nodes)} only after the agent is ` +
       `restarted: ${reports[0]!.detail}`,
     consequence: "Until then, the previous configuration remains in effect",
     remedies: [remedy(
-      nodes.length === 1 ? "Restart the agent" : "Restart the agents of passive nodes first. " +
-        "Before each restart, wait until the previous node is online and all replicas are UpToDate",
-      ...nodes.map(restart),
+      planned
+        ? "The agents restart automatically. If that fails, restart them one at a time"
+        : order,
+      ...nodes.map(kinds.includes("switchover") ? restart : inPlace),
     )],
+    planned,
   })];
 }
 

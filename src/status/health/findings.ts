@@ -9,6 +9,7 @@ import { count, formatBytes } from "../amounts.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";
+import { restartKind } from "../../config/changes/self_restart.ts";
 
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MOST_SENT = 12;
@@ -204,7 +205,7 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
 }
 
 /** Heartbeats are not encrypted, and problems leave the node, so no configured value is quoted. */
-function configFindings({ config }: StatusDocument): Finding[] {
+function configFindings({ config, quorum }: StatusDocument): Finding[] {
   if (config === undefined) return [];
   const { problem, file, pushed, restart, refused } = config;
   const key = (line = "") => line.replace(/ was .*$/s, " changes");
@@ -214,5 +215,6 @@ function configFindings({ config }: StatusDocument): Finding[] {
   if (file === null) return [];
   if (file !== pushed) return [found("config-not-applied", "", key(refused[0]))];
   const [first] = [...refused, ...restart];
-  return first === undefined ? [] : [found("restart-required", "", key(first))];
+  const kind = refused.length > 0 ? "switchover" : restartKind(quorum.mode, restart);
+  return first === undefined ? [] : [found("restart-required", kind, key(first))];
 }

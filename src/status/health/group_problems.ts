@@ -135,13 +135,25 @@ function isEmptied({ document }: Survey, { candidates = [] }: GroupStatus): bool
     );
 }
 
-/** Other causes, such as a ban or standby mode, are problems with remedies of their own. */
+/** Other causes, such as a ban, are problems with remedies of their own. */
 function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
   const lost = survey.offline.filter(({ name }) =>
     group.candidates?.some(({ node }) => node === name)
   );
   const names = listed(lost.map(({ name }) => name));
-  const restore = names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : [];
+  const resting = survey.online.filter(({ name, state }) =>
+    state === "standby" && group.candidates?.some(({ node }) => node === name) &&
+    survey.volumesOf(group).every((volume) => survey.isInSync(volume, name))
+  );
+  const restore = [
+    ...resting.map(({ name }) =>
+      remedy(
+        `Let ${name} run the group`,
+        run(name, "End standby mode", `bascule unstandby ${name}`),
+      )
+    ),
+    ...(names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : []),
+  ];
   const [volume] = survey.volumesOf(group);
   // The decision offers a promotion only if a usable replica is left and nothing else would help.
   if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;

@@ -189,9 +189,16 @@ function linkDown(survey: Survey, index: number): Problem[] {
   const common = nodes.filter((node) => pairs.every((pair) => pair.includes(node)));
   const ends = common.length > 0 ? common : nodes.filter((node) => pairs.flat().includes(node));
   const named = listed(ends.map(({ name, links }) => `${name} (${links[index]!.address})`));
+  const severed = pairs.filter(([one, other]) =>
+    one!.links.slice(0, other!.links.length).every((_, at) =>
+      survey.isLinkDown(at, one!.name, other!.name)
+    )
+  ).map((pair) => `between ${pair[0]!.name} and ${pair[1]!.name}`);
   return [problem("link-down", "link", String(index), {
     summary: `Heartbeat link ${index} is down ${ends.length === 1 ? "at" : "between"} ${named}`,
-    consequence: "Heartbeats depend on the remaining links",
+    consequence: severed.length > 0
+      ? `No link carries heartbeats in both directions ${severed.join(", or ")}`
+      : "Heartbeats depend on the remaining links",
     remedies: [remedy(
       "Repair the network",
       ...ends.map(({ name, links }) =>

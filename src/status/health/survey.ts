@@ -176,6 +176,14 @@ export function replicaNodes({ role, peers }: VolumeStatus, node: string): strin
   return role === "Unknown" || others.includes(node) ? others : [node, ...others];
 }
 
+/** Returns `upToDate` for messages. The document lists a replica that no node has open by its id. */
+export function upToDateNames(volume: VolumeStatus, { node, nodes }: StatusDocument): string[] {
+  const { upToDate } = volume;
+  const others = replicaNodes(volume, node).filter((each) => !upToDate.includes(each));
+  const unknown = `an unavailable replica of ${others.join(" or ") || "a former node"}`;
+  return upToDate.map((each) => nodes.some(({ name }) => name === each) ? each : unknown);
+}
+
 /** Whether a node is the active node of a group. Instances do not count, because they never move. */
 export function isActiveNode(groups: readonly GroupStatus[], node: string): boolean {
   return groups.some(({ owner, instanceOf }) => owner === node && instanceOf === undefined);

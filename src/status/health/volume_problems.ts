@@ -5,7 +5,7 @@ import { backupProblems } from "./backup_problems.ts";
 import { DISCARDED } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import { snapshotProblems } from "./snapshot_problems.ts";
-import type { Report, Survey } from "./survey.ts";
+import { type Report, type Survey, upToDateNames } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import { replicaRepair } from "./causes.ts";
 
@@ -144,7 +144,9 @@ function fileLost(survey: Survey, volume: VolumeStatus, { node, detail }: Report
   });
 }
 
-function changedDisks(survey: Survey, { name, changed = {}, upToDate }: VolumeStatus): Problem[] {
+function changedDisks(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name, changed = {} } = volume;
+  const upToDate = upToDateNames(volume, survey.document);
   const good = upToDate.find((node) => changed[node] === undefined);
   return Object.entries(changed).map(([node, reason]) => {
     const summary = `The disk of volume ${name} on ${node} was used outside bascule: ${reason}`;
@@ -161,7 +163,6 @@ function changedDisks(survey: Survey, { name, changed = {}, upToDate }: VolumeSt
         )],
       });
     }
-    const volume = survey.document.volumes.find((each) => each.name === name)!;
     const other = survey.replicasOf(volume).find((each) => each !== node) ?? node;
     return problem("disk-changed", "volume", name, {
       at: node,
@@ -221,9 +222,10 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name, upToDate } = volume;
   const replicas = survey.replicasOf(volume);
   const behind = replicas.find((node) => upToDate.length > 0 && !upToDate.includes(node));
+  const holders = upToDateNames(volume, survey.document);
   const consequence = behind === undefined
     ? "The replica that misses the next write cannot take over"
-    : `Only ${upToDate.join(", ")} has all writes, so ${behind} cannot take over`;
+    : `Only ${holders.join(", ")} has all writes, so ${behind} cannot take over`;
   const stopped = survey.reports("replication-stopped", name).map(({ node, detail }) =>
     problem("replication-stopped", "volume", name, {
       at: node,
@@ -240,14 +242,19 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
   const isWhole = survey.document.quorum.have &&
     replicas.every((node) => copying ? survey.isOnline(node) : survey.isSteady(node));
   if (stopped.length > 0 || !isWhole) return stopped;
-  const [down] = survey.reports("replication-down", name);
+  const failures = survey.reports("replication-down", name);
+  // Only the node that connects knows the address and port that it tried.
+  const down = failures.find(({ detail }) => /:\d+ /.test(detail)) ?? failures[0];
   if (down !== undefined) {
     return [problem("replication-down", "volume", name, {
       summary: `Volume ${name} has no connection between ${replicas.join(" and ")}: ${down.detail}`,
       consequence,
       remedies: [remedy(
         "Repair the replication network. The resync then continues automatically",
-        manual(down.node, "Check the route and the firewall to the other replica's address"),
+        manual(
+          down.node,
+          "Check the route and the firewall to the other replica's address and port",
+        ),
       )],
     })];
   }
@@ -258,7 +265,7 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
       (copying ? "being resynchronized" : "out of sync"),
     consequence: copying
       ? consequence
-      : `${consequence}. A resync starts automatically while ${upToDate[0]} serves the volume`,
+      : `${consequence}. A resync starts automatically while ${holders[0]} serves the volume`,
   })];
 }
 

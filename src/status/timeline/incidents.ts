@@ -154,7 +154,12 @@ function beginsIncident(event: MergedEvent, { events, open }: Draft): boolean {
   const silence = since(events.at(-1)!);
   if (silence > QUIET || since(events[0]!) > LONGEST) return true;
   if (silence <= PAUSE) return false;
-  if (has(["command", "shutdown", "agent-started"], event)) return true;
+  // Nodes boot at different speeds, and the start of the cluster ends when a group runs.
+  const isBooting = events.some(({ rule }) => rule === "agent-started") &&
+    events.findLast((each) => has(["no-candidate", "running", "shutdown"], each))?.rule ===
+      "no-candidate";
+  if (event.rule === "agent-started") return !isBooting || open.size > 0;
+  if (has(["command", "shutdown"], event)) return true;
   // A late node is usually declared down next, and both events belong to the same incident.
   const isExpected = open.size > 0 || events.at(-1)!.level !== "info";
   return event.level !== "info" && !isExpected;
@@ -163,7 +168,9 @@ function beginsIncident(event: MergedEvent, { events, open }: Draft): boolean {
 function summarized({ events, open, resolvedAt }: Draft): Incident {
   // The loss of a node is also the loss of each of its links.
   const lostNode = events.some((event) => has(NODE_LOST, event));
-  const causes = events.filter(({ rule }) => !lostNode || rule !== "link-down");
+  const causes = events.filter((event) =>
+    (!lostNode || event.rule !== "link-down") && !isExpectedWait(event, events)
+  );
   const ranked = causes.toSorted((one, other) => rankOf(one) - rankOf(other));
   const headline = ranked[0]!;
   // Several nodes report the same fact, each in its own words.
@@ -182,6 +189,16 @@ function summarized({ events, open, resolvedAt }: Draft): Incident {
     events,
     resolvedAt: open.size === 0 ? resolvedAt : null,
   };
+}
+
+/** A group has no node while the cluster shuts down, and until enough nodes have started again. */
+function isExpectedWait(event: MergedEvent, events: readonly MergedEvent[]): boolean {
+  if (event.rule !== "no-candidate") return false;
+  if (events.some((each) => has(["shutdown", "peer-stopping"], each))) return true;
+  return events.some(({ rule }) => rule === "agent-started") &&
+    events.slice(events.indexOf(event)).some(({ rule, group }) =>
+      rule === "running" && group === event.group
+    );
 }
 
 const MINOR_RANK = CAUSES.length + 2 + NEWS.length;

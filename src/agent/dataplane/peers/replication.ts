@@ -162,8 +162,9 @@ export class Replication implements Completion, ReplicationHost {
     this.#now = now;
     for (const link of this.#links) {
       if (link === null || link.open || now < link.deadline) continue;
+      const address = link.initiator ? this.#peers[link.peer]!.paths.text : "the peer";
       link.close();
-      this.failed(link, "the peer did not complete authentication in time", false);
+      this.failed(link, `${address} did not answer in time`, false);
     }
     for (let peer = 0; peer < this.#peers.length; peer++) {
       const entry = this.#peers[peer]!;
