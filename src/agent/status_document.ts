@@ -14,13 +14,8 @@ import { hasJustStarted } from "../cluster/register/silent_voters.ts";
 import { knownGroup } from "../cluster/state/cluster_state.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
-import type {
-  GroupStatus,
-  LatencyStatus,
-  NodeStatus,
-  StatusDocument,
-  VolumeStatus,
-} from "../status/types.ts";
+import type { LatencyStatus } from "../status/io_status.ts";
+import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
 import type { ConnectionState, VolumeReport } from "../volume/types.ts";
 import { type FileState, UNCHANGED } from "./config_file.ts";
 import type { WorkerReady } from "./dataplane/control/messages.ts";
@@ -146,12 +141,14 @@ function isOpening(state: ClusterState, node: string, reported: object): boolean
 function announced(
   state: ClusterState,
   node: string,
-): Pick<NodeStatus, "stopping" | "findings" | "power"> {
+): Pick<NodeStatus, "stopping" | "findings" | "power" | "interfaceFaults"> {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const phase = node === state.self.node ? state.phase : heartbeat?.phase;
   const power = powerOf(state, node);
+  const interfaceFaults = state.network.faults.get(node) ?? [];
   return {
     ...(power && { power }),
+    ...(interfaceFaults.length > 0 && { interfaceFaults }),
     ...(phase === "stopping" && { stopping: true }),
     ...(heartbeat?.findings && { findings: heartbeat.findings }),
   };

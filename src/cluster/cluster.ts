@@ -85,6 +85,8 @@ import { noteEviction } from "./groups/eviction.ts";
 import { including, isNodeUnchanged, planReview, type Scope, scopeOf } from "./scope.ts";
 import { drive } from "./drive.ts";
 import { handleVoteTime } from "./vote_time.ts";
+import { createNetwork } from "./state/network_state.ts";
+import { handleNetwork } from "./network_events.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
@@ -158,6 +160,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     oldFile: [],
     unready: {},
     reach: {},
+    network: createNetwork(),
     unfit: null,
     power: createPower(),
     voters: createVoters(),
@@ -261,14 +264,11 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "command":
       return handleCommand(state, event.id, event.command);
     case "reach":
-      state.reach = event.targets;
-      state.urgent = true;
-      return;
+    case "interfaces":
+    case "carrier":
+      return handleNetwork(state, event);
     case "ups":
       return handleUps(state, event.id, event.report);
-    case "carrier":
-      state.fencing.hasCarrier = event.present;
-      return;
     case "failedBefore":
       return failedBefore(state, event);
     case "voted":

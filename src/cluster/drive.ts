@@ -18,6 +18,7 @@ import { driveRead, driveVoters } from "./voters/voters.ts";
 import { forgetHold } from "./register/windows.ts";
 import { driveSharedVolumes } from "./groups/shared_volumes.ts";
 import type { Scope } from "./scope.ts";
+import { driveInterfaces } from "./groups/interface_faults.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
 export function drive(state: ClusterState, scope: Scope): void {
@@ -45,6 +46,7 @@ function driveNode(state: ClusterState): void {
   followMaintenance(state);
   askNowAndThen(state);
   drivePower(state);
+  driveInterfaces(state);
   const have = hasQuorum(state);
   if (have !== (state.quorumSince !== null)) state.urgent = true;
   state.quorumSince = have ? state.quorumSince ?? state.now : null;

@@ -33,6 +33,7 @@ import {
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
+import { hearNetwork, statedNetwork } from "./groups/interface_faults.ts";
 
 /** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
 const HOLD_SPACING = 50;
@@ -84,6 +85,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...statedEnforcement(state),
     ...statedMigrations(state),
     reach: state.reach,
+    network: statedNetwork(state),
     ...(power && { power }),
     ...statedVotes(state),
     ...(state.voteTime < state.timing.keepalive / 4 ? {} : { voteTime: Math.ceil(state.voteTime) }),
@@ -135,6 +137,7 @@ export function handleHeartbeat(
   hearVotes(state, peer, heartbeat);
   seeMembers(state, heartbeat);
   hearShutdown(state, heartbeat);
+  hearNetwork(state, peer);
   if ((heartbeat.era ?? 0) !== ownEra(state)) return;
   noteParted(state, peer, heartbeat);
   noteUnfit(state, peer, heartbeat);

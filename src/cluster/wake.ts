@@ -71,6 +71,7 @@ function isAtRest(state: ClusterState): boolean {
   if (state.phase !== "running" || state.restart !== null || state.commands.length > 0) {
     return false;
   }
+  if (state.network.outages.size > 0) return false;
   for (const { liveness } of state.membership.peers.values()) {
     if (liveness !== "alive") return false;
   }

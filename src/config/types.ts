@@ -369,6 +369,8 @@ export interface GroupConfig {
    * group. Absent: the group may run here again after a cleanup only.
    */
   readonly onStopFailure?: "self-fence";
+  /** The reaction to the loss of a client network. Absent: the group moves. */
+  readonly onNetworkLoss?: "report" | "ignore";
   /** It fails over only after its last owner has been fenced. Absent, never false. */
   readonly requiresFence?: true;
   /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */

@@ -106,6 +106,14 @@ export const DECISION_RULES = {
     "Failback is postponed because the preferred node has a different configuration.",
     "Copy the configuration file to every node and run `bascule config push`.",
   ),
+  "network-lost": soon(
+    "The group is moving, because clients cannot reach its virtual IP address on the active node.",
+    "Repair the network of the node that the group is leaving.",
+  ),
+  "network-lost-soon": soon(
+    "Clients cannot reach the active node. If this persists, the group moves to another node.",
+    "Check the interface that the event names.",
+  ),
   "connectivity": soon(
     "The group is moving to a node that reaches more ping targets.",
     "Check the network of the node that the group is leaving.",

@@ -76,6 +76,11 @@ export const LINK_RULES = {
     "An operation delayed the agent. The usual cause is a slow disk under the state directory.",
     "Move the state directory (`state` in `[paths]`) to a less busy disk.",
   ),
+  "interface-down": soon(
+    "The interface of a virtual IP address has no carrier, or is cut off from its network.",
+    "Check the cable, the switch and the firewall. Groups avoid the node until it is reconnected.",
+  ),
+  "interface-up": news("The interface of a virtual IP address no longer shows a fault."),
   "check-down": soon(
     "A check from a `[checks.NAME]` table has begun to fail on the node.",
     "Fix the cause that the event names. The node is used again as soon as the check passes.",

@@ -56,6 +56,14 @@ const TABLE = {
   "foreign-key": info(
     "A machine that is not a missing node sends heartbeats for this cluster with a different key.",
   ),
+  "client-network-down": warning(
+    "The interface of a virtual IP address has no carrier, or is cut off from its network. The " +
+      "problem is critical while the address is active on that node.",
+  ),
+  "client-network-uncertain": critical(
+    "The active node exchanges no heartbeats on the network of a virtual IP address, and the " +
+      "cluster cannot tell which node is cut off.",
+  ),
   "maintenance": planned(
     LIMITS.work,
     "Maintenance mode is on, so no group is started, stopped or moved.",

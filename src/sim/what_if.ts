@@ -12,6 +12,8 @@ import { type Options, PLAIN } from "./ground/options.ts";
 import { Violation } from "./ground/violation.ts";
 import { buildClients, buildWorld } from "./simulation.ts";
 import type { World } from "./world.ts";
+import { clientInterfaces } from "./ground/client_networks.ts";
+import type { Machine } from "./machine/machine.ts";
 
 /** Volumes are simulated with so many blocks of 4 KiB at most. */
 export const MOST_BLOCKS = 2048;
@@ -173,7 +175,9 @@ class Watch {
   }
 
   #lookAt(group: string): void {
-    const where = this.#world.machines.filter((each) => each.runs(group))
+    const where = this.#world.machines.filter((each) =>
+      each.runs(group) && this.#isReached(each, group)
+    )
       .map(({ name }) => name).join(" and ");
     const before = this.#where.get(group)!;
     if (where === before) return;
@@ -192,6 +196,20 @@ class Watch {
     }
     const after = dark === undefined ? "" : ` after ${seconds(at - from)}`;
     this.#line("clients", "", `${group} is available on ${where}${after}`);
+  }
+
+  /** Clients are on the side of a cut that has the other machines, if that has at least two. */
+  #isReached(machine: Machine, group: string): boolean {
+    const { config, options, machines, network } = this.#world;
+    if (network.whole && !machine.sensors.readings.unplugged) return true;
+    const others = machines.filter((each) => each !== machine);
+    const reaches = (from: Machine, link: number) =>
+      others.some((to) => to !== from && network.isOpen(from, to, link));
+    return clientInterfaces(config, machine.name, options)
+      .filter(({ groups }) => groups.includes(group)).every(({ links }) =>
+        !machine.sensors.readings.unplugged &&
+        links.every((link) => reaches(machine, link) || !others.some((it) => reaches(it, link)))
+      );
   }
 
   #note(who: string, { rule, text, group, level, known }: Note): void {

@@ -28,6 +28,8 @@ import type { BackupStatus } from "./backup_status.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 import type { SharedStatus } from "../attachment/types.ts";
+import type { InterfaceFault } from "../cluster/protocol/client_network.ts";
+import type { IoKind, IoStatus } from "./io_status.ts";
 
 export type { ConfigStatus };
 
@@ -157,6 +159,8 @@ export interface NodeStatus {
   readonly config?: string | null;
   /** By ping target: whether it answers that node. */
   readonly reach?: Readonly<Record<string, boolean>>;
+  /** The interfaces of virtual IP addresses that do not work. Absent, never empty. */
+  readonly interfaceFaults?: readonly InterfaceFault[];
   /** By named check: whether it passes on that node. Absent: the node has no results. */
   readonly checks?: Readonly<Record<string, boolean>>;
   /** Versions of the cluster protocol that it speaks; null: not said yet. */
@@ -315,44 +319,6 @@ export interface VolumeStatus {
   readonly clients?: number;
   /** What clients asked for here since the data plane started, by kind of request. */
   readonly io?: Readonly<Record<IoKind, IoStatus>>;
-}
-
-/** Kinds of requests. */
-export type IoKind = "read" | "write" | "flush" | "trim" | "zero";
-
-/** One kind of request. */
-export interface IoStatus {
-  readonly requests: number;
-  /** Answered with an error. */
-  readonly errors: number;
-  /** Asked for by requests without an error. */
-  readonly bytes: number;
-  readonly latency: {
-    /** From the whole request in memory to its answer. */
-    readonly total: LatencyStatus;
-    /** The part of it before the disk was asked: frozen I/O, overlapping requests, activity log. */
-    readonly queue: LatencyStatus;
-    /** Operations of the local disk, a resync's included. */
-    readonly disk: LatencyStatus;
-    /** From a frame sent to the replica to its acknowledgement. */
-    readonly replica: LatencyStatus;
-  };
-}
-
-/** Times in microseconds. */
-export interface LatencyStatus {
-  readonly count: number;
-  /** Half took at most so long, to the next power of two; null without any. */
-  readonly p50: number | null;
-  /** 99 in 100 took at most so long, to the next power of two; null without any. */
-  readonly p99: number | null;
-  /** Of all together. */
-  readonly sum: number;
-  /**
-   * Counts: the first of what took less than a microsecond, number b of what took from 2^(b-1) up to
-   * 2^b. Empty ones at the end are left out.
-   */
-  readonly histogram: readonly number[];
 }
 
 /** A peer of a volume. */

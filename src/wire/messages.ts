@@ -44,6 +44,7 @@ import {
   text,
   TEXT_MAX,
 } from "./shape.ts";
+import { INTERFACE_FAULTS } from "../cluster/protocol/client_network.ts";
 
 /**
  * The shape of a T. It does not compile when T has a field, optional ones too, that the shape lacks:
@@ -172,6 +173,15 @@ const moveRequest = object(
   "drop",
 );
 
+const interfaceFault = object(
+  { name: phrase, links: list(count), groups: list(name), fault: oneOf(...INTERFACE_FAULTS) },
+  "drop",
+);
+const network = object(
+  { hears: map(name, list(orNull(flag))), faults: optional(list(interfaceFault)) },
+  "drop",
+);
+
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -235,6 +245,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   moveRequests: optional(list(moveRequest)),
   failed: map(name, groupFailure),
   reach: map(name, flag),
+  network: optional(network),
   unfit: optional(text(0, TEXT_MAX)),
   keys: optional(list(count)),
   notices: optional((value): unknown => value),

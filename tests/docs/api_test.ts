@@ -69,6 +69,7 @@ Deno.test("the API reference lists every key of the status document and of an ev
     "failovers/types.ts",
     "timeline/types.ts",
     "health_types.ts",
+    "io_status.ts",
   ];
   const source = codeOf(files.map((file) => textOf(`src/status/${file}`)).join(""));
   const interfaces = source.matchAll(/^export interface (\w+) [\w ]*\{(.*?)^\}/gms);

@@ -66,6 +66,7 @@ Deno.test("import: the interface of an instance is tracked, and names can differ
   const vmac = "virtual_router_id 5; use_vmac; virtual_ipaddress {; 10.0.0.6/24 dev vrrp.5; }";
   assert.deepEqual(keepalived(101, vmac).groups[0]!.checks, [{ name: "eth0" }]);
   assert.equal(keepalived(101, "dont_track_primary").checks, undefined);
+  assert.equal(keepalived(101, "dont_track_primary").groups[0]!.onNetworkLoss, "ignore");
 });
 
 const crm = (lines: string, ...more: string[]) =>

@@ -18,6 +18,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   log: ["resync-done"],
   volumes: ["shrink"],
   checks: ["check-required", "check-score"],
+  cables: ["interface-down", "network-lost"],
   instances: ["instance-waits"],
   shared: ["attached", "evicted", "attachment-awaited"],
   snapshots: ["snapshot-created", "snapshot-deleted", "snapshot-dropped", "store-available"],

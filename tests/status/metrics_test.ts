@@ -2,12 +2,8 @@ import assert from "node:assert/strict";
 import { CODES } from "../../src/journal/problem_codes.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import { METRICS, metricsText } from "../../src/status/metrics/text.ts";
-import type {
-  IoStatus,
-  LatencyStatus,
-  StatusDocument,
-  VolumeStatus,
-} from "../../src/status/types.ts";
+import type { IoStatus, LatencyStatus } from "../../src/status/io_status.ts";
+import type { StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
 import { DOCUMENT } from "./fixtures.ts";

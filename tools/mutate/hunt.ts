@@ -7,7 +7,8 @@
  */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import { type FaultName, FAULTS, type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { type FaultName, FAULTS } from "../../src/sim/ground/fault_kinds.ts";
+import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
 import { drawWorld, type Theme } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { DirectedWorld } from "./mutation.ts";

@@ -5,7 +5,8 @@
 
 import type { QuorumMode } from "../../src/config/types.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import type { FaultName, Options } from "../../src/sim/ground/options.ts";
+import type { FaultName } from "../../src/sim/ground/fault_kinds.ts";
+import type { Options } from "../../src/sim/ground/options.ts";
 import type { Theme } from "../../src/sim/ground/themes.ts";
 
 /** Replaces `before`, which the file must hold exactly once. */

@@ -1,4 +1,4 @@
-/** Mutations of the rules for named checks and for the instances of a group. */
+/** Mutations of the rules for named checks, for client networks and for the instances of a group. */
 
 import type { Mutation } from "./mutation.ts";
 
@@ -7,12 +7,14 @@ type Finder = Pick<Mutation, "seeds" | "theme" | "test">;
 
 const CHECK_WORLDS: Finder = { seeds: 300, theme: "checks" };
 const INSTANCE_WORLDS: Finder = { seeds: 600, theme: "instances" };
+const CABLE_WORLDS: Finder = { seeds: 100, theme: "cables" };
 const CHECKS: Finder = { seeds: 1, test: "tests/cluster/checks_test.ts" };
 const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
 
 const DECIDE = "ownership/decide.ts";
 const CANDIDATES = "ownership/candidates.ts";
 const RESERVATIONS = "register/reservations.ts";
+const INTERFACES = "groups/interface_faults.ts";
 const BOTH = "isInstance(group) && isInstance(reservation.group)";
 
 /** The files are in `src/cluster`. */
@@ -46,6 +48,14 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "true",
   ],
   ["a-move-outranks-the-score", CHECKS, "groups/places.ts", "isBest ? claim", "true ? claim"],
+  [
+    "a-lost-carrier-moves-nothing",
+    CABLE_WORLDS,
+    INTERFACES,
+    'fault = "no-carrier"',
+    'fault = "silent"',
+  ],
+  ["an-isolated-owner-stays", CABLE_WORLDS, INTERFACES, "= isIsolated ?", "= false ?"],
 ];
 
 /** In order of their numbers. */

@@ -1,7 +1,8 @@
 /** Worlds that are designed to exercise rules which random worlds rarely need. */
 
 import type { RoutePattern, TimedFault } from "../../src/sim/faults/faults.ts";
-import { type FaultName, FAULTS, type Options } from "../../src/sim/ground/options.ts";
+import { type FaultName, FAULTS } from "../../src/sim/ground/fault_kinds.ts";
+import type { Options } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld } from "./mutation.ts";
 
 /** Faults of these kinds alone, all the time, and at moments at which something is decided. */

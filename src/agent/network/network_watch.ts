@@ -1,6 +1,6 @@
 /**
- * Tells the core whether clients can reach this node: by the ping targets and, in a pair that
- * fences, by the carrier of the interfaces that the virtual IP addresses use.
+ * Tells the core whether clients can reach this node: by the ping targets, and by the carrier of
+ * the interfaces that the virtual IP addresses use.
  *
  * A node that has lost its network must let its peer fence first. The ordinary ping interval is
  * too long to detect the loss before deadtime, so the checks are faster while the peer is late.
@@ -18,12 +18,15 @@ import { Checker } from "./checker.ts";
 import { checksOn, ratingOf, type Results } from "../../config/ties/check_results.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAdoptable, isServing, isStarting } from "../../cluster/state/group_state.ts";
+import { InterfaceWatch } from "./interface_watch.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { every } from "../../os/process/periodic.ts";
 
 /** What the watch needs of the agent. */
 export interface NetworkPorts {
   /** The name of this node. */
   readonly node: string;
-  /** A `reach`, `carrier` or `ups` event for the core. */
+  /** A `reach`, `interfaces`, `carrier` or `ups` event for the core. */
   event(event: ClusterEvent): void;
   /** For the log and the event journal. */
   note(level: Note["level"], rule: Note["rule"], text: string): void;
@@ -35,12 +38,16 @@ export class NetworkWatch {
   readonly #pinger: Pinger;
   readonly #checker: Checker;
   readonly #upses: UpsWatch;
+  readonly #interfaces: InterfaceWatch;
+  /** With a long `keepalive`, the steps of the core are too rare for the polls. */
+  readonly #endPolls = every(1000, () => this.#pollInterfaces());
   #state: ClusterState | null = null;
   #carrierCheckedAt = -Infinity;
 
   /** Checks nothing before `follow`. */
   constructor(ports: NetworkPorts) {
     this.#ports = ports;
+    this.#interfaces = new InterfaceWatch(ports.node);
     this.#upses = new UpsWatch(
       ports.node,
       (id, report) => ports.event({ type: "ups", id, report }),
@@ -82,6 +89,7 @@ export class NetworkWatch {
   /** Uses the ping targets, the checks and the UPSes of this configuration from now on. */
   follow(config: Config): void {
     this.#pinger.follow(config);
+    this.#interfaces.follow(config);
     this.#checker.follow(checksOn(config, this.#ports.node));
     this.#upses.follow(config.power);
   }
@@ -90,21 +98,30 @@ export class NetworkWatch {
   look(state: ClusterState): void {
     const { config, membership, timing, now, self, fencing, quorumSince } = state;
     this.#state = state;
+    this.#pollInterfaces();
     if (config.cluster.quorum !== "fencing") return;
     const isLate = [...membership.peers.values()].some(({ liveness }) => liveness === "late");
     this.#pinger.hurry(isLate ? timing.deadtime - timing.warntime : Infinity);
     const mayFence = isLate || quorumSince === null;
     if (!mayFence || now - this.#carrierCheckedAt < timing.keepalive) return;
     this.#carrierCheckedAt = now;
-    const present = hasCarrier(config, self.node);
+    const present = hasCarrier(config, self.node) &&
+      state.network.interfaces.every((each) => each.hasCarrier);
     if (present !== fencing.hasCarrier) this.#ports.event({ type: "carrier", present });
   }
 
   /** Ends all checks. */
   close(): void {
     this.#pinger.close();
+    this.#interfaces.close();
     this.#checker.close();
     this.#upses.close();
+    this.#endPolls();
+  }
+
+  #pollInterfaces(): void {
+    const interfaces = this.#state && this.#interfaces.poll(boottimeMs());
+    if (interfaces !== null) this.#ports.event({ type: "interfaces", interfaces });
   }
 }
 

@@ -28,6 +28,7 @@ export interface Answers {
   readonly mount?: string | undefined;
   readonly services: readonly string[];
   readonly addresses: readonly string[];
+  readonly ping?: readonly string[];
 }
 
 /** A text, and the option that it comes from. */
@@ -78,6 +79,8 @@ export function gapsIn(answers: Answers): string[] {
     "--size: the size can be detected only from an empty local device. Specify it, for example --size 20GiB",
     disks.length === 0 && (size ?? mount) !== undefined &&
     "--size and --mount describe a volume, so they require --disk",
+    (answers.ping ?? []).length > 0 && groupLines(answers).length === 0 &&
+    "--ping applies to a group, so it requires --address, --service or --disk",
   ].filter((gap) => gap !== false);
 }
 
@@ -201,7 +204,7 @@ function volumeLines(
 }
 
 function groupLines(answers: Answers): OfOption[] {
-  const { cluster = DEFAULT_NAME, servers, disks, mount, services, addresses } = answers;
+  const { cluster = DEFAULT_NAME, servers, disks, mount, services, addresses, ping = [] } = answers;
   const entry = (resource: string) => `  ${tomlString(resource)},`;
   const resources = [
     ...(disks.length === 0 ? [] : from("--disk", entry("volume:data"))),
@@ -219,6 +222,7 @@ function groupLines(answers: Answers): OfOption[] {
   return [
     ...from("--cluster", "", `[groups.${tomlKey(cluster)}]`),
     [`prefer = ${tomlArray(prefer)}`, "--server"],
+    ...(ping.length === 0 ? [] : from("--ping", `ping = ${tomlArray(ping)}`)),
     ["# Resources start in this order and stop in reverse order."],
     ["resources = ["],
     ...resources,

@@ -32,6 +32,7 @@ import { nextSteps } from "./next_steps.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { checkRoom, nodeHere, reportLacks, writeFiles } from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
+import { gatewayOf } from "./gateway.ts";
 
 const text = (name: `--${NonEmptyString}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });
@@ -104,6 +105,13 @@ const answerOptions = object({
       message`A virtual IP address (VIP) for clients. May be repeated.`,
     ),
   ),
+  ping: multiple(
+    text(
+      "--ping",
+      "IP",
+      message`A ping target, such as the gateway. The group runs on a server that reaches it. May be repeated.`,
+    ),
+  ),
 });
 
 /** The command `init`. */
@@ -171,6 +179,12 @@ async function runInit(options: InitOptions): Promise<number> {
   writeFiles(config, written);
   for (const remark of remarks) printError(remark);
   await reportLacks(config, here);
+  const gateway = asks || given.ping?.length ? undefined : gatewayOf(answers.addresses);
+  if (gateway !== undefined) {
+    printLine(
+      `To fail over when a server loses its gateway, add ping = ["${gateway}"] to the group`,
+    );
+  }
   for (const line of nextSteps(config, here)) printLine(line);
   return EXIT.done;
 }

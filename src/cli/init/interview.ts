@@ -4,6 +4,7 @@ import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
 import { type Answers, DEFAULT_NAME, mistakesIn } from "./answers.ts";
 import { sizeThatFits } from "./own_disk.ts";
+import { gatewayOf } from "./gateway.ts";
 
 /** The longest line that a terminal hands over: termios(3). */
 const LINE_BYTES = 4096;
@@ -14,7 +15,7 @@ interface Question {
   readonly isOpen?: (answers: Answers) => boolean;
   /** What Enter stands for. */
   readonly proposal?: (answers: Answers) => string | undefined;
-  /** Enter passes over it. */
+  /** "none" skips the question, and so does Enter if there is no proposal. */
   readonly optional?: true;
   readonly meaning: (typed: string, answers: Answers) => Partial<Answers>;
 }
@@ -93,6 +94,13 @@ const QUESTIONS: readonly Question[] = [{
   text: "Virtual IP address for clients, for example 192.0.2.3/24",
   optional: true,
   meaning: (typed) => ({ addresses: wordsOf(typed) }),
+}, {
+  text: "\nThe services can move to the server that still reaches the gateway.\n" +
+    'Address to ping, or "none"',
+  isOpen: ({ addresses }) => gatewayOf(addresses) !== undefined,
+  proposal: ({ addresses }) => gatewayOf(addresses),
+  optional: true,
+  meaning: (typed) => ({ ping: wordsOf(typed) }),
 }];
 
 /** Asks on the terminal for all but the paths. */
@@ -107,7 +115,7 @@ export function interview(given: Answers): Answers {
 
 function ask(question: Question, answers: Answers): Answers {
   const proposal = question.proposal?.(answers);
-  const hint = question.optional ? " [none]" : proposal === undefined ? "" : ` [${proposal}]`;
+  const hint = proposal !== undefined ? ` [${proposal}]` : question.optional ? " [none]" : "";
   for (let text = question.text;; text = text.split("\n").at(-1)!) {
     const typed = readAnswer(`${text}${hint}: `) || proposal;
     if (question.optional && (typed ?? "none") === "none") return answers;

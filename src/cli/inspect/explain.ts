@@ -21,6 +21,7 @@ import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 import { groupsMeant } from "../../config/ties/instances.ts";
+import { whyDisconnected } from "../../status/health/survey.ts";
 
 /** Most decisions that are shown. */
 const LOOKED_THROUGH = PAGE;
@@ -115,7 +116,8 @@ export function explainGroup(
   const rows = candidates.map(({ node: candidate, against, reaches, of }, index) => [
     index === 0 ? "  candidates" : "",
     candidate,
-    against ?? (candidate === owner ? "is the active node" : able),
+    against ?? whyDisconnected(nodes, candidate, group.name) ??
+      (candidate === owner ? "is the active node" : able),
     of === 0
       ? ""
       : reaches === null

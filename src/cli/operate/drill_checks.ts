@@ -6,7 +6,11 @@
  */
 
 import { isConstraint } from "../../status/health/forecast.ts";
-import { attachingGroups, isStoppedByOperator } from "../../status/health/survey.ts";
+import {
+  attachingGroups,
+  isStoppedByOperator,
+  whyDisconnected,
+} from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
 
 /** Where a drill takes a group, in order; the last one is where it was. */
@@ -50,6 +54,10 @@ export function objections(document: StatusDocument, group: GroupStatus): string
   }
   for (const each of [group, ...companionsOf(document, group)]) {
     found.push(...groupObjections(each));
+    for (const { name } of nodes) {
+      const why = whyDisconnected(nodes, name, each.name);
+      if (why !== null) found.push(`${name} ${why}, which ${each.name} needs. Repair that network`);
+    }
     for (const volume of volumesOf(document, each)) {
       found.push(...volumeObjections(volume, document.node));
     }

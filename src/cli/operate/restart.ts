@@ -32,6 +32,7 @@ const TROUBLE = [
   "guard-ended",
   "check-required",
   "check-score",
+  "network-lost",
 ];
 
 /** The command `restart`. */

@@ -1,6 +1,6 @@
 /** Simulates many worlds in parallel, in subprocesses of this program. */
 import { selfCommand } from "../../agent/self.ts";
-import type { FaultName } from "../../sim/ground/options.ts";
+import type { FaultName } from "../../sim/ground/fault_kinds.ts";
 import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
 import { type Outcome, simulate } from "../../sim/simulation.ts";
 import { CommandError, EXIT } from "../base/exit.ts";

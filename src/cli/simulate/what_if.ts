@@ -33,6 +33,7 @@ const BRIEF: Readonly<Record<Happening, string>> = {
   cut: "Block the traffic between two nodes. NODE>NODE blocks one direction, /0 only link 0, " +
     "and /r only replication. * matches any node.",
   heal: "Restore the traffic between two nodes. all@TIME restores all traffic.",
+  unplug: "Pull the cables through which clients reach a node.",
   pause: "Suspend the agent process for the second TIME.",
   freeze:
     "Suspend the whole node and its clock for the second TIME, like a paused virtual machine.",
@@ -59,6 +60,7 @@ export const happeningOptions = object(
     restart: happening("restart"),
     cut: happening("cut"),
     heal: happening("heal"),
+    unplug: happening("unplug"),
     pause: happening("pause"),
     freeze: happening("freeze"),
     "fail-disk": happening("fail-disk"),

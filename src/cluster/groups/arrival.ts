@@ -9,6 +9,7 @@ import { factsOf } from "../ownership/candidates.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
+import { whyLessConnected } from "../ownership/lost_network.ts";
 
 /** Takes the record after `followed`, and composes the message if this node has become the owner. */
 export function watchArrival(state: ClusterState, group: Group, record: GroupRecord): void {
@@ -58,6 +59,8 @@ function describe(state: ClusterState, group: Group): string | null {
     return `Switchover: ${moved} because the agent on ${from} was stopped`;
   }
   if (record.wanted === node) return `Switchover: ${moved} at an administrator's request`;
+  const lost = whyLessConnected(facts, from, node);
+  if (lost !== null) return failover(lost);
   if (before?.rating.failed) return failover(`check ${before.rating.failed} failed on ${from}`);
   if (own && before && own.rating.penalty < before.rating.penalty) {
     return failover(`a check failed on ${from}`);

@@ -45,6 +45,7 @@ export function watchNodes(state: ClusterState, group: Group): void {
 function isCalm(state: ClusterState, group: Group, peer: Peer): boolean {
   const { node, heartbeat, liveness, links } = peer;
   return liveness === "alive" && heartbeat?.phase === "running" && links.every(({ up }) => up) &&
+    !heartbeat.network?.faults?.some(({ groups }) => groups.includes(group.config.name)) &&
     heartbeat.failed[group.config.name] === undefined &&
     !(knownCluster(state)?.standby.includes(node) ?? false);
 }

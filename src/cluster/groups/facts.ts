@@ -24,6 +24,7 @@ import { isSole, ownerLostSince } from "./lease.ts";
 import { powerRisk } from "./power_risk.ts";
 import { usesElsewhere } from "./volume_uses.ts";
 import { ratingOf } from "../../config/ties/check_results.ts";
+import { networkFacts } from "./network_facts.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
 export function isComingUp(
@@ -250,6 +251,7 @@ function nodeFacts(
       rating: ratingOf(group.config, state.reach),
       betterFor: 0,
       powerRisk: powerRisk(state, node),
+      network: networkFacts(state, group, node),
       sameConfig: true,
       oldFile: state.oldFile.includes(group.config.name),
       replicas: ownReplicas(state, group.volumes.map(({ name }) => name)),
@@ -271,6 +273,7 @@ function nodeFacts(
     rating: peerRating(state, group, peer),
     betterFor: heldFor(group.betterSince, node, state.now),
     powerRisk: powerRisk(state, node),
+    network: networkFacts(state, group, node),
     unready: Object.hasOwn(peer.heartbeat?.unready ?? {}, group.config.name),
     sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
     oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,

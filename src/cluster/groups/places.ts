@@ -2,7 +2,7 @@
  * Colocation constraints (`together_with`, `never_with`). Passes the known state to
  * `config/ties/placement.ts` and provides the result for decisions.
  */
-import { factsOf, nodeObjection } from "../ownership/candidates.ts";
+import { factsOf, lostNetworks, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import { type Claim, place, type Places } from "../../config/ties/placement.ts";
 import { sameRun } from "../protocol/ballot.ts";
@@ -49,13 +49,22 @@ export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[]
   );
 }
 
+/** The nodes that a group asks for. It displaces a lesser rival rather than become unreachable. */
+export function claimedNodes({ config, ties }: Group, input: OwnershipInput): string[] {
+  const able = ableNodes(input);
+  const lesser = ties.placed.slice(ties.placed.indexOf(config.name) + 1);
+  return lesser.some((name) => ties.rivals.includes(name))
+    ? able.filter((node) => lostNetworks(input, node) === lostNetworks(input, able[0]!))
+    : able;
+}
+
 function claimOf(state: ClusterState, group: Group): GroupClaim {
   const { config: { name }, ties: { partners, rivals } } = group;
   const input = gatherFacts(state, group);
   const { record } = input;
   const claim = { name, partners, rivals, isFixed: false, wanted: record?.wanted };
   if (record?.stopped || isUnread(state, group)) return { ...claim, nodes: [] };
-  const able = ableNodes(input);
+  const able = claimedNodes(group, input);
   const at = occupiedBy(state, group);
   if (at === undefined) {
     // A move must not bring groups back to the node that they have just left for a better one.

@@ -6,8 +6,9 @@ import type { OwnershipInput } from "../ownership/input.ts";
 import type { Decision } from "../protocol/decision.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { gatherStanding, withNodes } from "./facts.ts";
+import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";
 import {
+  claimedNodes,
   claimsAround,
   isPlaced,
   isUnread,
@@ -94,9 +95,17 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
   return release("makes-room", `${node} ${against}, so the group ${result}`, to);
 }
 
-/** For failback and scores only the first of partners moves, with all of them, and drives no rival away. */
+/**
+ * Only the first of several partners begins a move, and the others follow it. A failback or a better
+ * score displaces no rival, but the loss of a client network does.
+ */
 function mayLead(state: ClusterState, group: Group, { to, why }: Decision): boolean {
   const { config: { name }, ties } = group;
+  if (why.rule === "network-lost") {
+    const nodes = claimedNodes(group, gatherFacts(state, group));
+    const place = placesAround(state, group, { leaves: true, nodes }).get(name);
+    return place !== undefined && place !== state.self.node;
+  }
   const isPinned = why.rule !== "check-score" &&
     groupsNamed(state, ties.partners).some((each) =>
       each !== group && knownGroup(state, each)?.wanted === state.self.node

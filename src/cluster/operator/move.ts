@@ -13,6 +13,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
 import { isCurrent } from "./progress.ts";
+import { whyLessConnected } from "../ownership/lost_network.ts";
 
 /** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */
 function refuse(state: ClusterState, pending: PendingCommand, error: string): Progress {
@@ -127,6 +128,12 @@ export function unmove(state: ClusterState, pending: PendingCommand, group: Grou
 /** Why the ranking would not leave a group on `to`, or null if it would. */
 function whyWorse(state: ClusterState, moved: Group, to: Ranked, from: Ranked): string | null {
   const group = moved.config.name;
+  const facts = gatherFacts(state, moved);
+  const lost = whyLessConnected(facts, to.node, from.node);
+  if (lost !== null) {
+    return `${lost}, so clients could not reach group ${group}. Fix the network of ${to.node} first`;
+  }
+  if (whyLessConnected(facts, from.node, to.node) !== null) return null;
   const leader = to !== from && isPlaced(state, moved)
     ? failingLeader(state, moved, to.node)
     : null;

@@ -53,12 +53,18 @@ export function rankReceivers(input: OwnershipInput): Ranked[] {
   );
 }
 
-/** Sorts by a node's score from pings and checks, then by its power supply; otherwise the order stays. */
+/** Sorts by client networks, then by the score from pings and checks, then by the power supply. */
 export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranked[] {
   const score = (each: Ranked) => scoreOf(input.group, each);
   return ranked.toSorted((a, b) =>
+    lostNetworks(input, a.node) - lostNetworks(input, b.node) ||
     score(b) - score(a) || riskOf(input, a.node) - riskOf(input, b.node)
   );
+}
+
+/** The number of the group's client networks from which a node is disconnected. */
+export function lostNetworks(input: OwnershipInput, node: string): number {
+  return factsOf(input, node)?.network?.lost.length ?? 0;
 }
 
 /** How much a node is avoided because of its power supply. */

@@ -28,6 +28,7 @@ import { followStop, staysStopped } from "./stopped.ts";
 import { seconds } from "../protocol/wording.ts";
 import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
+import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
 
 const IN_MAINTENANCE = none(
   "maintenance",
@@ -86,15 +87,19 @@ function decideAsOwner(input: OwnershipInput): Decision {
     return release("standby", text, best);
   }
   const wanted = record?.wanted;
-  if (wanted !== undefined && wanted !== self.node && best === wanted) {
+  const targets = others.filter(({ node }) => !whyLessConnected(input, node, self.node));
+  if (wanted !== undefined && targets[0]?.node === wanted) {
     return release("moved", `An administrator requested a switchover to ${wanted}`, wanted);
   }
   // Somebody may be working on its volumes.
   if (input.bare) return staysStopped(input);
   if (own.rating.failed !== undefined) return leaveFailing(own, best);
-  const better = connectivity(input, ranked[ownRank], others) ??
-    leaveBattery(input, own, others[0]);
-  if (better !== null) return better;
+  const reasons = [
+    leaveLostNetwork(input, targets),
+    connectivity(input, ranked[ownRank], targets) ?? leaveBattery(input, own, targets[0]),
+  ].filter((each) => each !== null);
+  const better = reasons.find(({ action }) => action === "release") ?? reasons[0];
+  if (better !== undefined) return better;
   const bestRank = ranked.findIndex(({ node }) => node === best);
   if (wanted !== self.node && best !== undefined && bestRank < ownRank) {
     const back = failback(input, best);
@@ -159,7 +164,11 @@ function failback(input: OwnershipInput, best: string): Decision | null {
   if (group.failback === "never" || !group.prefer.includes(best)) return null;
   // A short outage changes the ranks, but must not move the group.
   if (riskOf(input, best) > 0 || riskOf(input, input.self.node) > 0) return null;
-  const { aliveFor, calmFor, sameConfig } = nodes.find(({ node }) => node === best)!;
+  const { aliveFor, calmFor, sameConfig, network } = nodes.find(({ node }) => node === best)!;
+  if (network?.isSteady === false) {
+    const text = `Failback to ${best} is postponed until its client network is stable`;
+    return none("failback-soon", text, { to: best });
+  }
   if (!sameConfig) {
     // It may prefer this node, and give the group back at once, for ever.
     return none(

@@ -9,6 +9,17 @@ import type {
 } from "../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { Rating } from "../../config/ties/check_results.ts";
+import type { InterfaceFault } from "../protocol/client_network.ts";
+
+/** How well clients would reach a group on one node. */
+export interface NetworkFacts {
+  /** The interfaces of the group's addresses that are disconnected. */
+  readonly lost: readonly InterfaceFault[];
+  /** No interface has only just recovered or is in doubt, so the group may fail back to it. */
+  readonly isSteady: boolean;
+  /** The deciding node's outage is neither a flap nor the end of an outage of both nodes. */
+  readonly outlasts: boolean;
+}
 
 /** What is known about one configured node, this one included. */
 export interface NodeFacts {
@@ -28,6 +39,8 @@ export interface NodeFacts {
   readonly unfit?: string | undefined;
   /** How many of the group's ping targets it reaches; null: not measured yet. */
   readonly reaches: number | null;
+  /** Undefined if no client network has had a fault that affects the placement. */
+  readonly network?: NetworkFacts | undefined;
   /** What the group's checks show about it. */
   readonly rating: Rating;
   /** Milliseconds since when it has had a higher score than this node. */

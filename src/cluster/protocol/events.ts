@@ -20,6 +20,7 @@ import type { MigrationEffect, MigrationEvent } from "./migration.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 import type { UpsReport } from "./power.ts";
 import type { AttachmentEvent, SharingEffect } from "./shared.ts";
+import type { ClientInterface } from "./client_network.ts";
 
 /** Everything that can happen to the core. */
 export type ClusterEvent =
@@ -95,6 +96,8 @@ export type ClusterEvent =
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
   /** The result of a poll of one of this node's UPSes. */
   | { readonly type: "ups"; readonly id: string; readonly report: UpsReport }
+  /** The interfaces of this node's virtual IP addresses, whenever they change. */
+  | { readonly type: "interfaces"; readonly interfaces: readonly ClientInterface[] }
   /** Whether every network interface that a virtual IP address would use has a carrier. */
   | { readonly type: "carrier"; readonly present: boolean }
   /**

@@ -11,6 +11,7 @@ import type { StatedPower } from "./power.ts";
 import type { MigrationHints } from "./migration.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { Rule } from "../../journal/rules.ts";
+import type { StatedNetwork } from "./client_network.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
 export interface NodeRun {
@@ -213,6 +214,7 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly failed: Readonly<Record<string, GroupFailure>>;
   /** By ping target: whether it answers this node; those that were not measured yet are left out. */
   readonly reach: Readonly<Record<string, boolean>>;
+  readonly network?: StatedNetwork;
   /** Milliseconds that its votes take to be durable, where that is long. */
   readonly voteTime?: number;
   /** Why this node may run no group; absent: it may. */

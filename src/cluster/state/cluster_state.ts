@@ -31,6 +31,7 @@ import type { Membership } from "./peer_state.ts";
 import type { PowerState } from "./power_state.ts";
 import { createRegister, type Outcome, type Register } from "./register_state.ts";
 import type { Rule } from "../../journal/rules.ts";
+import type { NetworkState } from "./network_state.ts";
 
 /** What the core needs to know at the start of an agent. */
 export interface ClusterInit {
@@ -162,6 +163,7 @@ export interface ClusterState {
   unready: Readonly<Record<string, string>>;
   /** Which ping targets answer this node. */
   reach: Readonly<Record<string, boolean>>;
+  readonly network: NetworkState;
   /** Why this node may run no group; null: it may. */
   unfit: string | null;
   power: PowerState;

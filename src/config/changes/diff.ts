@@ -57,6 +57,8 @@ const GROUP_LIVE = [
   "failback",
   "failureTimeout",
   "requiresFence",
+  "onNetworkLoss",
+  "endpoint",
   "ping",
   "checks",
   "after",

@@ -20,6 +20,7 @@ import {
   placed,
   readTable,
   table,
+  type TableReader,
   text,
 } from "../syntax/schema.ts";
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
@@ -88,11 +89,7 @@ function readGroup(
     const forget = reader.optional("failure_timeout", failureTimeout);
     const ping = reader.optional("ping", pingTargets);
     ties.push(...readTies(name, reader));
-    const stopFailure = reader.optional("on_stop_failure", choice(["block", "self-fence"]));
-    if (stopFailure?.value === "self-fence" && !context.hasWatchdog) {
-      const fix = 'add watchdog = "/dev/watchdog0" to [cluster]';
-      problems.error(stopFailure.at, `self-fencing requires a watchdog to reset the node; ${fix}`);
-    }
+    const reactions = readReactions(reader, context);
     const one = resource({
       volumes: context.volumes.declared,
       nodes: context.nodes,
@@ -126,7 +123,7 @@ function readGroup(
       prefer: prefer.map((field) => field.value),
       failback: back?.value ?? "never",
       failureTimeout: forget?.value ?? DEFAULT_FAILURE_TIMEOUT,
-      ...(stopFailure?.value === "self-fence" && { onStopFailure: stopFailure.value }),
+      ...reactions,
       ...(fence?.value && { requiresFence: true as const }),
       ping: ping?.value ?? context.ping,
       resources: resources.value,
@@ -136,6 +133,23 @@ function readGroup(
     if (everywhere.has(name)) checkEverywhere(group, resources, reader, problems);
     return group;
   });
+}
+
+/** Defaults are left out, because they would change the hash of existing files. */
+function readReactions(
+  reader: TableReader,
+  { hasWatchdog, problems }: GroupContext,
+): Pick<GroupConfig, "onStopFailure" | "onNetworkLoss"> {
+  const stopFailure = reader.optional("on_stop_failure", choice(["block", "self-fence"]));
+  if (stopFailure?.value === "self-fence" && !hasWatchdog) {
+    const fix = 'add watchdog = "/dev/watchdog0" to [cluster]';
+    problems.error(stopFailure.at, `self-fencing requires a watchdog to reset the node; ${fix}`);
+  }
+  const loss = reader.optional("on_network_loss", choice(["move", "report", "ignore"]))?.value;
+  return {
+    ...(stopFailure?.value === "self-fence" && { onStopFailure: stopFailure.value }),
+    ...(loss !== undefined && loss !== "move" && { onNetworkLoss: loss }),
+  };
 }
 
 function checkFences(

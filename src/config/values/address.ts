@@ -106,7 +106,7 @@ export function formatNetwork({ bytes, prefix }: IpNetwork): string {
 export function inNetwork(bytes: readonly number[], network: IpNetwork): boolean {
   if (bytes.length !== network.bytes.length) return false;
   const masked = networkBytes(bytes, network.prefix);
-  return masked.every((byte, index) => byte === network.bytes[index]);
+  return networkBytes(network.bytes, network.prefix).every((byte, at) => byte === masked[at]);
 }
 
 /** Is it an address that only this machine itself can reach: 127.0.0.0/8 or ::1? */

@@ -41,7 +41,7 @@ export function addChecks(
 ): void {
   const allowances = sync?.[0]?.section.all("sync_group_tracking_weight", "global_tracking");
   for (const item of allowances ?? []) item.take();
-  const all = instances.flatMap((versions) => ownInterfaces(versions, draft));
+  const all = instances.flatMap((versions) => ownInterfaces(versions, group, draft));
   for (const versions of sync ? [...instances, sync] : instances) {
     const ignoresWeights = versions !== sync && allowances?.length === 0;
     for (const tracked of trackedInterfaces(versions, draft)) {
@@ -80,18 +80,23 @@ function strictest(uses: readonly Tracked[]): Tracked {
 }
 
 /** keepalived tracks the interface of an instance, and those of its addresses, without being told to. */
-function ownInterfaces(versions: Versions, draft: Draft): Tracked[] {
+function ownInterfaces(versions: Versions, group: GroupDraft, draft: Draft): Tracked[] {
   const { section: source } = versions[0]!;
   const primary = versions.flatMap(({ section }) =>
     effective(section.children, "interface")?.value ?? []
   );
   const isUntracked = source.all("dont_track_primary").map((item) => item.take()).length > 0;
+  const ignoreCarrier = () => group.settings.set("on_network_loss", tomlText("ignore"));
+  if (isUntracked) ignoreCarrier();
   // keepalived created this interface, so it no longer exists.
   const vmac = virtualMacOf(source)?.name;
   const others = contentsOf(source, "virtual_ipaddress", "virtual_ipaddress_excluded").flatMap(
     (line) => {
       const [device, exempt] = [line.args.indexOf("dev"), line.args.indexOf("no_track")];
-      if (exempt >= 0) line.takeAt(exempt);
+      if (exempt >= 0) {
+        line.takeAt(exempt);
+        ignoreCarrier();
+      }
       return device < 0 || exempt >= 0 ? [] : line.args[device + 1] ?? [];
     },
   ).filter((name) => name !== primary[0] && name !== vmac).map((name) => [name]);

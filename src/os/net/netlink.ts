@@ -21,7 +21,19 @@ import { dump, failure, NETLINK, request } from "./netlink_socket.ts";
 const AF_INET = 2;
 const AF_INET6 = 10;
 const RTM = { NEWADDR: 20, DELADDR: 21, GETADDR: 22, GETLINK: 18, SETLINK: 19 } as const;
-const IFLA = { ADDRESS: 1, IFNAME: 3, MTU: 4, AF_SPEC: 26 } as const;
+const IFLA = {
+  ADDRESS: 1,
+  IFNAME: 3,
+  MTU: 4,
+  LINK: 5,
+  MASTER: 10,
+  LINKINFO: 18,
+  AF_SPEC: 26,
+  LINK_NETNSID: 37,
+} as const;
+/** The attributes of an interface that {@link listInterfaces} decodes. */
+const LISTED = Object.values(IFLA).filter((type) => type !== IFLA.AF_SPEC);
+const IFLA_INFO_KIND = 1;
 /** Within AF_SPEC, of IPv4: settings by their number, those of `net.ipv4.conf.INTERFACE`. */
 const IFLA_INET_CONF = 1;
 const PROMOTE_SECONDARIES = 20;
@@ -53,6 +65,12 @@ export interface NetworkInterface {
   /** Switched on and has a carrier. */
   readonly running: boolean;
   readonly loopback: boolean;
+  /** The type of a virtual interface, such as `bridge` or `vlan`. */
+  readonly kind?: string | undefined;
+  /** The index of the bridge or bond of which it is a port. */
+  readonly master?: number | undefined;
+  /** The index of the interface on which it is built, if that is in the same namespace. */
+  readonly parent?: number | undefined;
 }
 
 /** An address on an interface. */
@@ -93,10 +111,14 @@ export function listInterfaces(): NetworkInterface[] {
   return dump(RTM.GETLINK, 16, "list interfaces").map((body) => {
     // struct ifinfomsg: family, pad, type (16 bit), index, flags, change.
     const view = new DataView(body.buffer, body.byteOffset);
-    const attributes = decodeAttributes(body, 16, [IFLA.ADDRESS, IFLA.IFNAME, IFLA.MTU]);
+    const attributes = decodeAttributes(body, 16, LISTED);
     const flags = view.getUint32(8, true);
     const mac = attributes.get(IFLA.ADDRESS);
     const mtu = attributes.get(IFLA.MTU);
+    const info = attributes.get(IFLA.LINKINFO);
+    const kind = info && decodeAttributes(info, 0, [IFLA_INFO_KIND]).get(IFLA_INFO_KIND);
+    const master = attributes.get(IFLA.MASTER);
+    const parent = attributes.has(IFLA.LINK_NETNSID) ? undefined : attributes.get(IFLA.LINK);
     return {
       index: view.getInt32(4, true),
       name: decodeString(attributes.get(IFLA.IFNAME) ?? new Uint8Array()),
@@ -106,6 +128,9 @@ export function listInterfaces(): NetworkInterface[] {
       up: (flags & IFF.UP) !== 0,
       running: (flags & IFF.RUNNING) !== 0,
       loopback: (flags & IFF.LOOPBACK) !== 0,
+      kind: kind && decodeString(kind),
+      master: master && readU32(master),
+      parent: parent && readU32(parent),
     };
   });
 }
@@ -285,11 +310,12 @@ export function findInterfaceFor(
   address: string,
   prefix: number,
   among: readonly NetworkInterface[] = listInterfaces(),
+  addresses: readonly InterfaceAddress[] = listAddresses(),
 ): NetworkInterface | undefined {
   const ip = parseIp(address);
   const interfaces = new Map(among.map((entry) => [entry.index, entry]));
   let best: { readonly rank: number; readonly entry: NetworkInterface } | undefined;
-  for (const other of listAddresses()) {
+  for (const other of addresses) {
     const entry = interfaces.get(other.interfaceIndex);
     const rank = entry === undefined ? Infinity : rankOf(entry, other, ip, prefix);
     if (entry === undefined || rank === Infinity) continue;

@@ -27,6 +27,8 @@ const SO_RCVTIMEO = 20;
 const SOL_NETLINK = 270;
 const NETLINK_EXT_ACK = 11;
 const RECEIVE_TIMEOUT_S = 5;
+const RTMGRP_LINK = 1;
+const MSG_DONTWAIT = 0x40;
 
 const aside = Deno.dlopen("libc.so.6", {
   sendto: {
@@ -218,4 +220,36 @@ export function askAside(
     const { errno, text } = decodeAcknowledgement(answer);
     throw failure(what, errno, text);
   });
+}
+
+/** A subscription to the changes of network interfaces. It is far cheaper than listing them. */
+export class LinkChanges {
+  readonly #fd = open(NETLINK.ROUTE, "watch interfaces");
+
+  /** Throws an OsError. */
+  constructor() {
+    // struct sockaddr_nl: family and padding, port, multicast groups.
+    const address = new Uint32Array([AF_NETLINK, 0, RTMGRP_LINK]);
+    try {
+      check(libc.bind(this.#fd, address, address.byteLength), "bind", "netlink");
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** Whether any interface has changed since the last call. */
+  take(): boolean {
+    for (let count = 0; count < 1000; count++) {
+      const got = libc.recvfrom(this.#fd, datagram, datagram.length, MSG_DONTWAIT, null, null);
+      // Any other error means that notifications were lost.
+      if (got < 0) return count > 0 || lastErrno() !== ERRNO.EAGAIN;
+    }
+    return true;
+  }
+
+  /** Ends the subscription. */
+  close(): void {
+    closeQuietly(this.#fd);
+  }
 }

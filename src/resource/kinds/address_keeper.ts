@@ -19,6 +19,7 @@ import {
   takeAddress,
 } from "../service_address.ts";
 import type { VirtualMac } from "../virtual_mac.ts";
+import { hasCarrier } from "../../os/net/carrier.ts";
 
 /** Renewals within one lifetime: three may be missed. */
 const RENEWALS = 4;
@@ -162,7 +163,10 @@ export class AddressKeeper {
           `${address}/${prefix} had disappeared from ${on.name} and was added again`,
         );
       }
-      if (!present || macOf(this.#interfaceNow()) !== this.#toldMac) {
+      const now = this.#interfaceNow();
+      // Announcements without a carrier are lost, so they are repeated when it returns.
+      if (!now.running) this.#toldMac = "";
+      else if (!present || macOf(now) !== this.#toldMac) {
         clearTimeout(this.#announcement);
         this.#announce(0);
       }
@@ -196,7 +200,9 @@ export class AddressKeeper {
   /** The interface as it is: a bond may take the link-layer address of each card that it switches to. */
   #interfaceNow(): NetworkInterface {
     const { on } = this.#kept;
-    return listInterfaces().find(({ index }) => index === on.index) ?? on;
+    const all = listInterfaces();
+    const now = all.find(({ index }) => index === on.index) ?? on;
+    return { ...now, running: hasCarrier(now, all) };
   }
 
   #clearTimers(): void {

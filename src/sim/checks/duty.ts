@@ -9,7 +9,7 @@ import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { names, volumesOf } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
-import { clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
+import { areInContact, clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
 import type { Judged } from "./survivors.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
@@ -43,17 +43,42 @@ export function costOfChecks({ sensors }: Machine, { checks = [] }: GroupConfig)
     .reduce((sum, { weight = Infinity }) => sum + weight, 0);
 }
 
-/** Why the checks require a group to leave the machine that runs it; null: it may stay. */
+/** Why a group must leave the machine that runs it; null: it may stay. */
 export function mustLeave(world: Watched, group: GroupConfig, owner: Machine): string | null {
+  if (world.options.theme === "cables") return whyUnreachable(world, group, owner);
   const cost = costOfChecks(owner, group);
   if (cost === 0 || clusterOf(world)?.maintenance || !hasMajority(world, owner)) return null;
   if (cost === Infinity) return "a required check fails";
   const better = world.network.whole &&
     world.machines.find((machine) =>
-      costOfChecks(machine, group) < cost && canDecide(world, machine) &&
+      costOfChecks(machine, group) < cost && !isUnplugged(machine) && canDecide(world, machine) &&
       world.file.groups.every((each) => canServe(world, machine, each))
     );
   return better ? `${better.name} has better check results` : null;
+}
+
+/** Judges by the simulated cables whether clients would reach the group on another machine only. */
+function whyUnreachable(world: Watched, group: GroupConfig, owner: Machine): string | null {
+  const { network, options: { clientLink } } = world;
+  if (group.neverWith || clusterOf(world)?.maintenance || !hasMajority(world, owner)) return null;
+  const running = world.machines.filter(({ agent }) => agent !== null);
+  const isOnNetwork = (one: Machine) =>
+    running.some((other) =>
+      other !== one && network.isOpen(one, other, 0) && network.isOpen(other, one, 0)
+    );
+  const better = running.find((machine) =>
+    machine !== owner && !isUnplugged(machine) &&
+    (clientLink
+      ? isOnNetwork(machine) ? !isOnNetwork(owner) : running.length === 2 && isUnplugged(owner)
+      : isUnplugged(owner)) &&
+    areInContact(world, owner, machine) && canDecide(world, machine) &&
+    world.file.groups.every((each) => canServe(world, machine, each))
+  );
+  return better ? `clients can reach only ${better.name}` : null;
+}
+
+function isUnplugged({ sensors }: Machine): boolean {
+  return sensors.readings.unplugged;
 }
 
 /** Whether every node has the same resources and nodes for the group, in its file and in its agent. */

@@ -64,7 +64,7 @@ class GroupWatch {
   #downSince: number | null = null;
   /** Since when it has had its place, under the present faults. */
   #placedAt = 0;
-  /** Since when it has run on a node that its checks rule out. */
+  /** Since when it has run on a node that its checks or its network rule out. */
   #misplacedSince: number | null = null;
   #place = "";
   #starts = 0;
@@ -106,8 +106,8 @@ class GroupWatch {
 
   #isMisplaced(isNew: boolean): boolean {
     const { now, options: { deadtime } } = this.#world;
-    const { name, checks } = this.#group;
-    const owner = checks && ownerOf(this.#world, name);
+    const { name } = this.#group;
+    const owner = ownerOf(this.#world, name);
     const why = owner && mustLeave(this.#world, this.#group, owner);
     if (!why || isNew) this.#misplacedSince = null;
     if (!why) return false;

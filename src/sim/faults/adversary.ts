@@ -4,7 +4,7 @@
  */
 
 import { Chance } from "../ground/chance.ts";
-import { type FaultName, FAULTS, LATER_FAULTS } from "../ground/options.ts";
+import { type FaultName, FAULTS, LATER_FAULTS } from "../ground/fault_kinds.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import { drawFaults, type Later } from "./drawn_faults.ts";

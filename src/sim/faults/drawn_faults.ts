@@ -9,7 +9,7 @@
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { Chance } from "../ground/chance.ts";
 import { CHECKS, names, volumesOf } from "../ground/configuration.ts";
-import type { FaultName } from "../ground/options.ts";
+import type { FaultName } from "../ground/fault_kinds.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -231,6 +231,16 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   check: ({ node, chance, during }) => [
     { fault: "readings", node, failing: [chance.pick(CHECKS).name], for: during(0.1, 8) },
   ],
+  // One cable or a whole switch fails, with or without a loss of carrier.
+  cable: ({ node, world, chance, during }) => {
+    const nodes = chance.is(0.3) ? world.machines.map(({ name }) => name) : [node];
+    const keepsCarrier = chance.is(0.4);
+    return nodes.map((node) =>
+      keepsCarrier
+        ? { fault: "cut", routes: [`${node}-*/0`], for: during(0.1, 8) }
+        : { fault: "readings", node, unplugged: true, for: during(0.1, 8) }
+    );
+  },
   unfit: ({ node, during }) => [{ fault: "readings", node, unfit: true, for: during() }],
   unready: ({ node, during }) => [{ fault: "readings", node, unready: true, for: during() }],
   groupFails: ofOwner(({ node, group, during }) => [

@@ -23,6 +23,7 @@ export const HAPPENINGS = {
   restart: "NODE@TIME",
   cut: "NODE-NODE[/LINK]@TIME",
   heal: "NODE-NODE[/LINK]@TIME",
+  unplug: "NODE@TIME",
   pause: "NODE@TIME+TIME",
   freeze: "NODE@TIME+TIME",
   "fail-disk": "NODE/VOLUME@TIME",
@@ -68,6 +69,8 @@ export function parseHappening(kind: Happening, text: string, config: Config): T
     case "heal":
       if (what === "all") return { at, fault: "heal", routes: [] };
       return { at, fault: "heal", routes: [checkRoutes(where, what, config)] };
+    case "unplug":
+      return { at, fault: "readings", node: node(), unplugged: true, for: during };
     case "pause":
       return { at, fault: "pause", node: node(), threads: "both", for: during };
     case "freeze":

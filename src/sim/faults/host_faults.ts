@@ -6,6 +6,8 @@ import type { Machine } from "../machine/machine.ts";
 import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";
 import type { Fault, Undo } from "./faults.ts";
+import { clientInterfaces } from "../ground/client_networks.ts";
+import { disturb } from "./network_faults.ts";
 
 type HostFault = Extract<
   Fault,
@@ -27,6 +29,11 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
     case "readings": {
       const { fault: _fault, node: _node, for: duration, ...readings } = fault;
       machine.sensors.set(readings);
+      const routes = clientInterfaces(agent.state.config, machine.name, world.options)
+        .flatMap(({ links }) => links.map((link) => `${machine.name}-*/${link}`));
+      if (readings.unplugged && routes.length > 0) {
+        disturb(world.network, { fault: "cut", routes, for: duration }, undo);
+      }
       return undo(duration, () => machine.sensors.set(GOOD_READINGS));
     }
     case "groupFails": {

@@ -134,6 +134,10 @@ const failStore: Step = ({ chance, node }) => {
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
   checks: [failChecks],
+  cables: [
+    ({ owner }) => ({ fault: "readings", node: owner, unplugged: true, for: null }),
+    ({ owner }) => cut(`${owner}-*/0`),
+  ],
   shared: [
     ({ node }) => cut(`${node}-*/r`),
     ({ node }) => cut(`*>${node}/r`),

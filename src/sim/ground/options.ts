@@ -6,91 +6,7 @@
 
 import type { QuorumMode, ReplicationProtocol, SplitBrainPolicy } from "../../config/types.ts";
 import { Chance } from "./chance.ts";
-
-/** Faults that only the worlds of a theme have (`themes.ts`). */
-const THEMED_FAULTS = [
-  "reach",
-  "unfit",
-  "unready",
-  "selfFence",
-  "groupFails",
-  "reinstallWitness",
-  "forcePromotion",
-  "check",
-  "store",
-] as const;
-
-/** Everything that may go wrong. */
-export const FAULTS = [
-  "kill",
-  "fuse",
-  "power",
-  "blackout",
-  "stopAll",
-  "shutdown",
-  "isolate",
-  "pairCut",
-  "split",
-  "oneWay",
-  "linkCut",
-  "replicationCut",
-  "sessionReset",
-  "weather",
-  "linkWeather",
-  "pause",
-  "pauseMain",
-  "pauseWorker",
-  "freeze",
-  "slowDisk",
-  "diskError",
-  "diskFull",
-  "diskUnreadable",
-  "diskHang",
-  "move",
-  "standby",
-  "maintenance",
-  "configure",
-  "upgrade",
-  "wallJump",
-  "serviceDies",
-  "serviceFails",
-  "serviceHangs",
-  "serviceLies",
-  "voterLoss",
-  "diskLoss",
-  "heal",
-  "grow",
-  "diskCopy",
-  "voterRestore",
-  "slowVotes",
-  "narrow",
-  "diskRestore",
-  "restart",
-  "crashLoop",
-  "stopGroup",
-  ...THEMED_FAULTS,
-] as const;
-
-/** One of {@linkcode FAULTS}. */
-export type FaultName = typeof FAULTS[number];
-
-/**
- * Those that the simulator learned later, and whatever it learns from now on: each is drawn from a stream of
- * its own, so that seeds from before there was such a thing still make the worlds that they made.
- */
-export const LATER_FAULTS: readonly FaultName[] = [
-  "diskHang",
-  "grow",
-  "diskCopy",
-  "voterRestore",
-  "slowVotes",
-  "narrow",
-  "diskRestore",
-  "restart",
-  "crashLoop",
-  "stopGroup",
-  ...THEMED_FAULTS,
-];
+import { type FaultName, FAULTS, LATER_FAULTS, THEMED_FAULTS } from "./fault_kinds.ts";
 
 /** A world, as its seed draws it. Durations in milliseconds. */
 export interface Options {
@@ -180,6 +96,8 @@ export interface Options {
   readonly ping: number;
   /** Whether group web has a required check and two weighted ones. */
   readonly checks: boolean;
+  /** Link 0 uses the interface of the virtual IP addresses. */
+  readonly clientLink: boolean;
   /** Whether the volumes of the layout are shared. */
   readonly shared: boolean;
   /** The chunks that fit into each snapshot store. 0: replicas have no stores. */
@@ -241,6 +159,7 @@ export const PLAIN: Options = {
   failureTimeout: 60,
   ping: 0,
   checks: false,
+  clientLink: false,
   shared: false,
   storeSlots: 0,
   bootAlone: false,

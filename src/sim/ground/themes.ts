@@ -4,7 +4,8 @@
  * and the seed determines the rest. Every themed world ends with lasting faults.
  */
 import { Chance } from "./chance.ts";
-import { drawOptions, type FaultName, type Options, PLAIN } from "./options.ts";
+import type { FaultName } from "./fault_kinds.ts";
+import { drawOptions, type Options, PLAIN } from "./options.ts";
 
 /** Every {@linkcode Theme}. */
 export const THEMES = [
@@ -19,6 +20,7 @@ export const THEMES = [
   "instances",
   "shared",
   "snapshots",
+  "cables",
 ] as const;
 
 /** The subject of a world. */
@@ -113,6 +115,16 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
     ping: chance.pick([0, 2]),
     always: ["check"],
     sometimes: [...OUTAGES, "move", "reach", "standby", "restart", "replicationCut"],
+  }),
+  cables: (chance) => ({
+    layout: chance.pick([WEB, WEB, NO_VOLUME]),
+    links: 2,
+    clientLink: chance.is(0.75),
+    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 2, 3]), guards: chance.is(0.3) }),
+    ties: chance.pick(["", "", "app:togetherWith:web", "batch:neverWith:web"]),
+    failback: chance.pick(["never", "now"] as const),
+    always: ["cable"],
+    sometimes: [...OUTAGES, "move", "standby", "restart", "pause", "maintenance"],
   }),
   instances: (chance) => ({
     layout: `${chance.pick([WEB, NO_VOLUME])};proxy@${chance.pick(["*", "*", "n2"])}=job2`,

@@ -7,6 +7,7 @@ import type { PastFailure } from "../../cluster/protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
 import { resultKey } from "../../config/ties/check_results.ts";
+import { clientInterfaces } from "../ground/client_networks.ts";
 
 /** What is wrong with a machine, beside its disks and services. */
 export interface Readings {
@@ -14,7 +15,7 @@ export interface Readings {
   readonly unreachable: number;
   /** The named checks that fail. */
   readonly failing: readonly string[];
-  /** An interface with a virtual IP address has lost its carrier. */
+  /** The interfaces with virtual IP addresses have lost their carrier. */
   readonly unplugged: boolean;
   /** It may run no group, as with a required watchdog that cannot be armed. */
   readonly unfit: boolean;
@@ -90,6 +91,16 @@ export class Sensors {
       this.#tellResults();
     }
     if (unplugged !== before.unplugged) agent.dispatch({ type: "carrier", present: !unplugged });
+    const { config, self } = agent.state;
+    const groups = config.groups.filter(({ onNetworkLoss }) => onNetworkLoss !== "ignore");
+    const interfaces = clientInterfaces({ ...config, groups }, self.node, options)
+      .filter(({ groups }) => groups.length > 0).map((each) => ({
+        ...each,
+        hasCarrier: !unplugged,
+      }));
+    if (unplugged !== before.unplugged || interfaces.some(({ links }) => links.length > 0)) {
+      agent.dispatch({ type: "interfaces", interfaces });
+    }
     if (unfit !== before.unfit) {
       agent.dispatch({ type: "unfit", reason: unfit ? "the watchdog cannot be armed" : null });
     }

@@ -7,6 +7,7 @@ import { failureText } from "../../cluster/protocol/wording.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
 import type { MoveKind } from "./types.ts";
+import { whyLessConnected } from "../../cluster/ownership/lost_network.ts";
 
 /** The agent that last served a group, and the epoch in which it did. */
 export interface Tenure extends NodeRun {
@@ -56,6 +57,8 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
   const to = record?.owner?.node ?? node;
   if (to !== node && record?.wanted === to) return planned(3, "an administrator requested it");
   if (diskText) return failover(2, diskText);
+  const lost = whyLessConnected(facts, node, to);
+  if (lost !== null) return failover(3, lost);
   if (before?.rating.failed) return failover(2, `check ${before.rating.failed} failed on ${node}`);
   if ((factsOf(facts, to)?.rating.penalty ?? 0) < (before?.rating.penalty ?? 0)) {
     return failover(2, `a check failed on ${node}`);

@@ -19,6 +19,7 @@ import { recurringProblems } from "./recurring_problems.ts";
 import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
+import { networkProblems } from "./network_problems.ts";
 
 export { isAlarm } from "./problem.ts";
 
@@ -35,6 +36,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
   const found = [
     ...membership,
     ...nodeProblems(survey),
+    ...networkProblems(survey),
     ...fenceProblems(survey),
     ...powerProblems(survey),
     ...recurringProblems(survey),

@@ -3,6 +3,7 @@ import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../t
 import type { Code } from "../../journal/problem_codes.ts";
 import { isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
 import { findingsOf, MOST_SENT } from "./findings.ts";
+import { describeFaults, disconnections } from "../../cluster/protocol/client_network.ts";
 
 /** A finding together with the node that reports it. */
 export interface Report {
@@ -206,4 +207,14 @@ function primaryNames({ resources }: GroupStatus): string[] {
   const prefix = "attachment:";
   return resources.filter(({ id }) => id.startsWith(prefix))
     .map(({ id }) => primaryGroupName(id.slice(prefix.length)));
+}
+
+/** Why clients cannot reach a group on a node, as the end of a sentence about the node, or null. */
+export function whyDisconnected(
+  nodes: readonly NodeStatus[],
+  node: string,
+  group: string,
+): string | null {
+  const faults = nodes.find(({ name }) => name === node)?.interfaceFaults;
+  return faults && describeFaults(disconnections(faults, [group])) || null;
 }

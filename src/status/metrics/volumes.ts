@@ -1,5 +1,6 @@
 /** The metrics of volumes, of their replication and of their I/O. */
-import type { IoStatus, LatencyStatus, PeerStatus, VolumeStatus } from "../types.ts";
+import type { IoStatus, LatencyStatus } from "../io_status.ts";
+import type { PeerStatus, VolumeStatus } from "../types.ts";
 import { counter, gauge, type Metrics, type Sample, type Scope, stateSet } from "./metric.ts";
 
 /** Empty buckets are reported too, so that the series do not change between scrapes. */

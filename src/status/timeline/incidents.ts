@@ -80,6 +80,12 @@ const CONDITIONS: readonly Condition[] = [
     ends: ["link-up"],
     subject: (event) => `${[loggerOf(event), event.node].sort()} ${event.known.link}`,
   },
+  {
+    name: "interface",
+    begins: ["interface-down"],
+    ends: ["interface-up"],
+    subject: ({ node, known }) => `${node} ${known.interface}`,
+  },
   { name: "replica", begins: ["shrink"], ends: ["grow"], subject: ({ group = "" }) => group },
   {
     name: "group",

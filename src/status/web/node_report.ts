@@ -5,7 +5,8 @@
  */
 import { count, flag, list, name, object, optional } from "../../wire/shape.ts";
 import { protectionOf, protectionShape } from "../protection.ts";
-import type { IoStatus, StatusDocument, VolumeStatus } from "../types.ts";
+import type { IoStatus } from "../io_status.ts";
+import type { StatusDocument, VolumeStatus } from "../types.ts";
 
 const counters = object({ requests: count, bytes: count, microseconds: count }, "drop");
 

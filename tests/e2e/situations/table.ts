@@ -154,8 +154,8 @@ export const SITUATIONS: readonly Situation[] = [{
 }, {
   name: "one link is down",
   cause: ({ network }) => network.plug("beta", false, [0]),
-  reports: { [ALL]: ["DEGRADED", "link-down:0"] },
-  notifies: ["problem link-down:0"],
+  reports: { [ALL]: ["DEGRADED", "client-network-down:beta:eth0", "link-down:0"] },
+  notifies: ["problem client-network-down:beta:eth0", "problem link-down:0"],
   work: when("beta", /cable/, ({ network }) => network.plug("beta", true)),
 }, {
   name: "the active node is isolated",

@@ -1,0 +1,113 @@
+/** Finds the interfaces of this node's virtual IP addresses, and follows their carriers. */
+import type { ClientInterface } from "../../cluster/protocol/client_network.ts";
+import type { Config, IpResource, ResourceConfig } from "../../config/types.ts";
+import { hasCarrier } from "../../os/net/carrier.ts";
+import { findInterfaceFor, listAddresses, listInterfaces } from "../../os/net/netlink.ts";
+import { LinkChanges } from "../../os/net/netlink_socket.ts";
+import { addressOfAgent, addressOfScript } from "../../resource/guard/script_address.ts";
+import { isVirtualMac } from "../../resource/virtual_mac.ts";
+
+/**
+ * The milliseconds between two polls for notifications, and between two scans without one. The scans
+ * notice changed addresses, whose notifications would include every renewal of a virtual IP address.
+ */
+const PAUSE = { poll: 100, scan: 5000 } as const;
+
+type Address = Pick<IpResource, "address" | "prefix" | "interface">;
+
+/** The client interfaces of one node. */
+export class InterfaceWatch {
+  readonly #node: string;
+  #addresses: (Address & { readonly group: string })[] = [];
+  /** The local address of each heartbeat link, or null for a serial link. */
+  #linkHosts: (string | null)[] = [];
+  /** By address: its last interface, because network managers remove addresses with the carrier. */
+  readonly #lastSeen = new Map<string, string>();
+  #changes: LinkChanges | undefined;
+  #polledAt = -Infinity;
+  #scannedAt = -Infinity;
+  #reported = "[]";
+
+  constructor(node: string) {
+    this.#node = node;
+  }
+
+  /** Watches the addresses of this configuration from now on. */
+  follow({ groups, nodes }: Config): void {
+    this.#addresses = groups
+      .filter((group) => group.candidates.includes(this.#node) && group.onNetworkLoss !== "ignore")
+      .flatMap(({ name, resources }) =>
+        resources.flatMap(addressesOf).map((each) => ({ ...each, group: name }))
+      );
+    const { links = [] } = nodes.find(({ name }) => name === this.#node) ?? {};
+    this.#linkHosts = links.map((link) => "host" in link ? link.host : null);
+    this.#polledAt = this.#scannedAt = -Infinity;
+  }
+
+  /** Returns the interfaces if they have changed since the last call, and otherwise null. */
+  poll(now: number): ClientInterface[] | null {
+    if (now - this.#polledAt < PAUSE.poll) return null;
+    this.#polledAt = now;
+    if (!this.#changes?.take() && now - this.#scannedAt < PAUSE.scan) return null;
+    this.#scannedAt = now;
+    try {
+      const found = this.#addresses.length === 0 ? [] : this.#scan();
+      const before = this.#reported;
+      this.#reported = JSON.stringify(found);
+      return this.#reported === before ? null : found;
+    } catch {
+      // The list cannot be read while many interfaces come and go. The next poll tries again.
+      this.#scannedAt = -Infinity;
+      return null;
+    }
+  }
+
+  /** Ends the watch. */
+  close(): void {
+    this.#changes?.close();
+    this.#changes = undefined;
+    this.#polledAt = Infinity;
+  }
+
+  #scan(): ClientInterface[] {
+    this.#changes ??= new LinkChanges();
+    const all = listInterfaces();
+    const fixed = all.filter((each) => !isVirtualMac(each));
+    const virtual = new Set(this.#addresses.map(({ address }) => address));
+    const own = listAddresses().filter(({ address }) => !virtual.has(address));
+    const locate = (address: string, prefix = hostPrefix(address)) => {
+      const found = findInterfaceFor(address, prefix, fixed, own);
+      if (found !== undefined) this.#lastSeen.set(address, found.name);
+      return this.#lastSeen.get(address);
+    };
+    const users = Map.groupBy(
+      this.#addresses,
+      ({ address, prefix, interface: named }) =>
+        (typeof named === "object" ? named[this.#node] : named) ?? locate(address, prefix),
+    );
+    const ofLinks = this.#linkHosts.map((host) => host && locate(host));
+    // An earlier resource of the group may create an interface or bring it up. If none does, the
+    // address fails with an error of its own.
+    return fixed.filter((on) => users.has(on.name) && on.up && !on.loopback).map((on) => ({
+      name: on.name,
+      hasCarrier: hasCarrier(on, all),
+      links: ofLinks.flatMap((name, link) => name === on.name ? [link] : []),
+      groups: [...new Set(users.get(on.name)!.map(({ group }) => group))],
+    }));
+  }
+}
+
+/** Returns the address of an `ip` resource, or of a script such as IPaddr2. */
+export function addressesOf(resource: ResourceConfig): Address[] {
+  if (resource.kind === "ip") return [resource];
+  const [address, nic] = resource.kind === "ocf"
+    ? [addressOfAgent(resource.agent, resource.parameters), resource.parameters.nic?.split(":")[0]]
+    : resource.kind === "heartbeat"
+    ? [addressOfScript(resource.script, resource.args)]
+    : [];
+  return address ? [{ address, prefix: hostPrefix(address), ...(nic && { interface: nic }) }] : [];
+}
+
+function hostPrefix(address: string): number {
+  return address.includes(":") ? 128 : 32;
+}

@@ -1,0 +1,30 @@
+/** Moves a group away from a node on which clients cannot reach its virtual IP addresses. */
+import { describeFaults } from "../protocol/client_network.ts";
+import type { Decision } from "../protocol/decision.ts";
+import { factsOf, lostNetworks, type Ranked } from "./candidates.ts";
+import { none, release } from "./decision.ts";
+import type { OwnershipInput } from "./input.ts";
+
+/** Why clients would be worse off on `node` than on `other`, as a clause; null: they would not. */
+export function whyLessConnected(
+  input: OwnershipInput,
+  node: string,
+  other: string,
+): string | null {
+  return lostNetworks(input, node) > lostNetworks(input, other)
+    ? `${node} ${describeFaults(factsOf(input, node)!.network!.lost)}`
+    : null;
+}
+
+/** Returns null unless one of `others`, which can all run the group, is better connected. */
+export function leaveLostNetwork(
+  input: OwnershipInput,
+  others: readonly Ranked[],
+): Decision | null {
+  const [best] = others;
+  const cause = best && whyLessConnected(input, input.self.node, best.node);
+  if (!cause) return null;
+  return factsOf(input, best.node)!.network?.outlasts && !input.rests
+    ? release("network-lost", `${cause}, so the group moves to ${best.node}`, best.node)
+    : none("network-lost-soon", `${cause}. If this persists, the group moves to ${best.node}`);
+}

@@ -1,0 +1,48 @@
+/** The problems of the networks through which clients reach the virtual IP addresses. */
+import { describeFaults, type InterfaceFault } from "../../cluster/protocol/client_network.ts";
+import type { Problem } from "../health_types.ts";
+import { listed, manual, problem, remedy } from "./problem.ts";
+import type { Survey } from "./survey.ts";
+
+/** Returns one problem for each faulty client interface of a reachable node. */
+export function networkProblems(survey: Survey): Problem[] {
+  return survey.online.flatMap(({ name: node, interfaceFaults = [] }) =>
+    interfaceFaults.flatMap((fault) => {
+      const active = survey.document.groups.filter(({ name, owner, state }) =>
+        owner === node && state === "running" && fault.groups.includes(name)
+      ).map(({ name }) => name);
+      if (fault.fault !== "silent") return [disconnected(node, fault, active)];
+      return active.length === 0 ? [] : [uncertain(node, fault, active)];
+    })
+  );
+}
+
+function disconnected(node: string, fault: InterfaceFault, active: readonly string[]): Problem {
+  const parts = fault.fault === "no-carrier"
+    ? "the cable and the switch port"
+    : "the switch, the VLAN and the firewall";
+  return problem("client-network-down", "node", node, {
+    at: fault.name,
+    summary: `${node} ${describeFaults([fault])}`,
+    consequence: active.length > 0
+      ? `Clients cannot reach ${listed(active)}`
+      : `Clients could not reach ${listed(fault.groups)} after a failover to ${node}`,
+    ...(active.length > 0 && { severity: "critical", stops: active }),
+    remedies: [remedy(`Reconnect ${node}`, manual(node, `Check ${parts} of ${fault.name}`))],
+  });
+}
+
+function uncertain(node: string, fault: InterfaceFault, active: readonly string[]): Problem {
+  return problem("client-network-uncertain", "node", node, {
+    at: fault.name,
+    summary: `${node} ${describeFaults([fault])}, so clients may not reach ${listed(active)}`,
+    consequence: "The heartbeats do not show that another node is better connected",
+    remedies: [remedy(
+      "Repair the network",
+      manual(
+        node,
+        `Check the switch, the VLAN and the firewalls between ${fault.name} and the other nodes`,
+      ),
+    )],
+  });
+}

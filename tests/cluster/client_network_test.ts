@@ -1,0 +1,203 @@
+/** The placement of groups when the network of their virtual IP addresses fails. */
+import assert from "node:assert/strict";
+import { DEADTIME, type Shape } from "./configs.ts";
+import { execute, logged, MODES, started } from "./operator.ts";
+import { places, settled, tied } from "./tied_world.ts";
+import type { World } from "./world.ts";
+
+/** The link on the client network. Replication uses link 0. */
+const LINK = 1;
+const LONG = 20 * DEADTIME;
+const GATEWAY = "192.0.2.254";
+
+/** A switch, to which each node is connected, connected without effect, or not connected. */
+class Switch {
+  readonly #lost = new Set<string>();
+
+  constructor(readonly world: World, readonly groups = world.config.groups.map((it) => it.name)) {
+    for (const node of world.nodes.keys()) this.set(node, "up");
+  }
+
+  set(node: string, port: "up" | "blocked" | "unplugged"): void {
+    const { world, groups } = this;
+    if (port === "up") this.#lost.delete(node);
+    else this.#lost.add(node);
+    world.heal();
+    for (const lost of this.#lost) {
+      for (const other of world.nodes.keys()) {
+        world.cuts.add(`${lost}>${other}#${LINK}`).add(`${other}>${lost}#${LINK}`);
+      }
+    }
+    const eth0 = { name: "eth0", hasCarrier: port !== "unplugged", links: [LINK], groups };
+    if (node !== "w") world.event(node, { type: "interfaces", interfaces: [eth0] });
+  }
+}
+
+function cluster(shape: Shape = {}, ties: Parameters<typeof tied>[0] = {}, groups?: string[]) {
+  const world = settled(tied(ties, shape));
+  return { world, ports: new Switch(world, groups) };
+}
+
+function movesTo(world: World, node: string, limit = DEADTIME + 2000): void {
+  world.until(`${node} serves`, () => world.owner() === node, limit);
+}
+
+Deno.test("a pulled cable moves the group in every quorum mode, and again at once", () => {
+  for (const shape of Object.values(MODES)) {
+    const { world, ports } = cluster(shape);
+    ports.set("a", "unplugged");
+    movesTo(world, "b");
+    const { text } = world.node("b").notes.findLast(({ rule }) => rule === "running")!;
+    assert.match(text, /^Failover: .* because a has no carrier on eth0$/);
+    assert.match(execute(world, "b", { type: "move", group: "web", to: "a" })!, /no carrier/);
+    ports.set("a", "up");
+    world.run(DEADTIME);
+    ports.set("b", "unplugged");
+    movesTo(world, "a");
+  }
+});
+
+Deno.test("a node that alone is cut off stays without the group when the witness fails", () => {
+  const { world, ports } = cluster({ failback: "now" });
+  ports.set("a", "blocked");
+  movesTo(world, "b");
+  world.crash("w");
+  world.run(LONG);
+  assert.equal(logged(world, "start"), 2);
+  ports.set("a", "up");
+  assert.equal(places(world), "b", "the failback waits for a stable network");
+  movesTo(world, "a", LONG);
+});
+
+Deno.test("a cut in one direction moves the group", () => {
+  for (const cuts of [["a>b", "a>w"], ["b>a", "w>a"]]) {
+    const { world } = cluster();
+    for (const cut of cuts) world.cuts.add(`${cut}#${LINK}`);
+    movesTo(world, "b");
+  }
+});
+
+Deno.test("short flaps, and faults of the other nodes, move nothing", () => {
+  for (const port of ["unplugged", "blocked"] as const) {
+    const { world, ports } = cluster({ failback: "now" });
+    for (const [node, length] of [["a", 1400], ["a", 1400], ["b", LONG], ["w", LONG]] as const) {
+      ports.set(node, port);
+      world.run(length);
+      ports.set(node, "up");
+      world.run(500);
+    }
+    assert.equal(logged(world, "stop"), 0);
+  }
+});
+
+Deno.test("a reboot of the switch moves nothing, even if the active node's port returns last", () => {
+  for (const shape of Object.values(MODES)) {
+    for (
+      const phases of [["unplugged", "up"], ["unplugged", "blocked", "up"], [
+        "blocked",
+        "up",
+      ]] as const
+    ) {
+      const { world, ports } = cluster(shape);
+      const nodes = [...world.nodes.keys()];
+      for (const [index, port] of phases.entries()) {
+        for (const node of index === 0 ? nodes : nodes.toReversed()) {
+          ports.set(node, port);
+          world.run(index === 0 ? 200 : 4000);
+        }
+        world.run(12_000);
+      }
+      assert.equal(logged(world, "stop"), 0, `${shape.quorum} ${phases}`);
+    }
+  }
+});
+
+Deno.test("the group moves if only the active node stays disconnected after a common outage", () => {
+  for (const port of ["unplugged", "blocked"] as const) {
+    const { world, ports } = cluster();
+    for (const node of "abw") ports.set(node, port);
+    assert.equal(places(world), "a");
+    for (const node of "bw") ports.set(node, "up");
+    movesTo(world, "b", LONG);
+  }
+});
+
+Deno.test("a disconnected node takes over only if no better node can", () => {
+  for (const [witnesses, taker] of [[[], "c"], [["c"], "b"]] as const) {
+    const { world, ports } = cluster({ nodes: ["a", "b", "c"], witnesses, volume: false });
+    ports.set("b", "unplugged");
+    world.run(100);
+    world.crash("a");
+    assert.equal(places(world), taker);
+  }
+});
+
+Deno.test("the only node that reaches the gateway is not the one that is cut off", () => {
+  const { world, ports } = cluster({ ping: [GATEWAY] });
+  for (const node of "ab") {
+    world.event(node, { type: "reach", targets: { [GATEWAY]: node === "a" } });
+  }
+  ports.set("a", "blocked");
+  world.run(LONG);
+  assert.equal(logged(world, "stop"), 0);
+});
+
+Deno.test("a better score does not draw the group to a node without a carrier", () => {
+  const { world, ports } = cluster({ ping: [GATEWAY] });
+  for (const node of "ab") {
+    world.event(node, { type: "reach", targets: { [GATEWAY]: node === "b" } });
+  }
+  ports.set("b", "unplugged");
+  world.run(LONG);
+  assert.equal(logged(world, "stop"), 0);
+});
+
+Deno.test("colocated groups follow the address of any of them, also after a manual move", () => {
+  for (const addressed of ["web", "app"]) {
+    const { world, ports } = cluster({}, { app: { togetherWith: ["web"] } }, [addressed]);
+    assert.equal(execute(world, "w", { type: "move", group: "app", to: "b" }), null);
+    ports.set("b", "unplugged");
+    assert.equal(places(world), "a a");
+    ports.set("b", "up");
+    world.run(LONG);
+    assert.equal(places(world), "a a");
+  }
+});
+
+Deno.test("only the more important of two rivals displaces the other", () => {
+  for (const [node, expected] of [["a", "b a"], ["b", "a b"]] as const) {
+    const { world, ports } = cluster({}, { batch: { neverWith: ["web"] } });
+    ports.set(node, "unplugged");
+    assert.equal(places(world), expected);
+    const starts = logged(world, "start");
+    world.run(LONG);
+    assert.equal(logged(world, "start"), starts);
+  }
+});
+
+Deno.test("maintenance mode and on_network_loss keep the group in place", () => {
+  const reported = cluster({}, { web: { onNetworkLoss: "report" } });
+  reported.ports.set("a", "unplugged");
+  assert.equal(places(reported.world), "a");
+  assert.equal(logged(reported.world, "interface-down"), 1);
+  const { world, ports } = cluster();
+  execute(world, "w", { type: "maintenance", on: true });
+  ports.set("a", "unplugged");
+  assert.equal(places(world), "a");
+  execute(world, "w", { type: "maintenance", on: false });
+  assert.equal(places(world), "b");
+});
+
+Deno.test("a candidate of an earlier version, which reports no faults, is not taken for better", () => {
+  const world = started(tied({}, { failback: "now" }), {
+    wire: (frame, from) => {
+      if (frame.body.type !== "HEARTBEAT" || from !== "b") return frame;
+      const { network: _unknown, ...body } = frame.body;
+      return { ...frame, body };
+    },
+  });
+  assert.equal(places(world), "a");
+  new Switch(world).set("a", "unplugged");
+  world.run(LONG);
+  assert.equal(logged(world, "stop"), 0);
+});
