@@ -17,7 +17,7 @@ import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
 import { guidesOn } from "./trials/guides.ts";
-import { installationOn } from "./trials/installation.ts";
+import { cableOn, installationOn } from "./trials/installation.ts";
 import { kindsOn } from "./trials/kinds.ts";
 import { lifeCycleOn } from "./trials/life_cycle.ts";
 import { MACHINES } from "./trials/machines.ts";
@@ -45,6 +45,7 @@ const trialsOn = (debian: Debian) => [
   ...ARM_WITNESSES,
   ...kindsOn(debian),
   installationOn(debian),
+  cableOn(debian),
   lifeCycleOn(debian),
   ...guidesOn(debian),
 ];

@@ -47,7 +47,7 @@ async function prepare(lab: Lab): Promise<void> {
 }
 
 /** Runs each step of the quick start on the nodes that it names. */
-async function type(lab: Lab): Promise<void> {
+async function type(lab: Lab, timeouts = RELAX_TIMEOUTS): Promise<void> {
   const machines = new Map([
     ["all three nodes", lab.guests],
     ["both data nodes", [lab.a, lab.b]],
@@ -57,7 +57,10 @@ async function type(lab: Lab): Promise<void> {
   for (const { nodes, command } of quickStartSteps()) {
     const guests = machines.get(nodes);
     assert.ok(guests, `the quick start names nodes that the trial does not know: ${nodes}`);
-    const lines = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), command);
+    const lines = HERE.reduce((text, [from, to]) => text.replaceAll(from, to), command).replace(
+      RELAX_TIMEOUTS,
+      timeouts,
+    );
     await Promise.all(guests.map((guest) => guest.must(`set -e; cd /usr/local/bin\n${lines}`)));
   }
 }
@@ -102,5 +105,47 @@ export const installationOn = (debian: Debian): Trial => ({
     await reinstall(lab);
     await serves(lab, word);
     return { "from apt install to the first page": typed, "reboot": rebooted };
+  },
+});
+
+/** The deadtime of the cable trial, in seconds. The guests stall for too long for the default. */
+const DEADTIME = 10;
+
+/** Returns the time of the first line of an agent's log with this rule, in seconds. */
+function timeOf(log: string, rule: string): number {
+  return parseFloat(log.split("\n").find((line) => line.includes(` ${rule} `)) ?? assert.fail(log));
+}
+
+/** The quick start, and then the active node's client cable. The guest keeps its carrier. */
+export const cableOn = (debian: Debian): Trial => ({
+  ...installationOn(debian),
+  name: "client-cable",
+  about: "after the quick start, nginx serves again within deadtime + 3 s of a cut client cable, " +
+    "plus its stop and start",
+  async play(lab) {
+    await prepare(lab);
+    await type(lab, RELAX_TIMEOUTS.replace("40s", `${DEADTIME}s`).replace("3s", "500ms"));
+    await lab.waitInSync();
+    const owner = await lab.owner();
+    await owner.must("echo page >/srv/word");
+    await serves(lab, "page");
+    const logs = [await lab.logFromNow(owner), await lab.logFromNow(lab.other(owner))] as const;
+    const outage = await secondsOf(async () => {
+      await lab.networks[0]!.lose(owner.name, true);
+      const page = await lab.witness.must(
+        `for _ in {1..600}; do curl -fs --connect-timeout 0.3 http://${VIRTUAL_ADDRESS}/word && break; sleep 0.1; done`,
+      );
+      assert.equal(page, "page\n");
+    });
+    await lab.networks[0]!.lose(owner.name, false);
+    await lab.waitForOwner(lab.other(owner));
+    const [left, taken] = [await logs[0](), await logs[1]()];
+    const service = timeOf(left, "released") - timeOf(left, "stop") +
+      timeOf(taken, "running") - timeOf(taken, "start");
+    assert.ok(
+      outage - service <= DEADTIME + 3,
+      `down for ${outage} s, ${service} s of it the service`,
+    );
+    return { outage, "stop and start": service };
   },
 });
