@@ -15,7 +15,7 @@ const IMPORTS = SOURCES.flatMap(importsOf);
 const PURE = ["journal", "cluster", "volume", "snapshot", "attachment", "nbd", "wire"];
 const isPure = (path: string) =>
   [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
-  /^src\/config\/(backup_|resource_|check_|hook_|notify_|ocfs2_|power_)?types\.ts$/.test(path);
+  /^src\/config\/(\w+_)?types\.ts$/.test(path);
 
 /**
  * Which folders of src a folder may import from, beside itself. Arrows run one way: the command line

@@ -12,8 +12,7 @@
  *
  * @module
  */
-import { lineageOf } from "../cluster/groups/facts.ts";
-import type { GroupRecord, Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../cluster/protocol/messages.ts";
 import { UnfitProgram } from "../cluster/protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
@@ -44,7 +43,7 @@ import { selfFence, SelfFences } from "./fencing/self_fences.ts";
 import { StateWatch } from "./state/state_watch.ts";
 import { statusDocument } from "./status_document.ts";
 import { volumeEvents } from "./volumes/volume_ports.ts";
-import { againstPromotion } from "./volumes/rollback_guard.ts";
+import { passRecord, promote } from "./volumes/record_orders.ts";
 import { Volumes } from "./volumes/volumes.ts";
 import type { VoterStore } from "./state/voter_store.ts";
 import { WatchdogKeeper } from "./fencing/watchdog.ts";
@@ -54,6 +53,7 @@ import { Requests, serveRequests } from "./requests.ts";
 import { HoldFile } from "./state/hold_file.ts";
 import { Hooks } from "./notify/hooks.ts";
 import type { AgentInit } from "./agent_init.ts";
+import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;
@@ -74,6 +74,7 @@ export class Agent {
   readonly #volumes: Volumes;
   readonly #groups: Groups;
   readonly #network: NetworkWatch;
+  readonly #endpoints: EndpointWatch;
   readonly #watchdog: WatchdogKeeper;
   readonly #file: ConfigFile;
   readonly #keys: KeyRing;
@@ -127,17 +128,14 @@ export class Agent {
       const own = { config, node: node.name, keys: keysFor, bootId: bootId() };
       this.#volumes = new Volumes(own, volumeEvents((event) => this.#dispatch(event), init.note));
       this.#reception = new Reception(state, this.#keys, init.note, init.alerts);
-      this.#links = new Links(config, node, {
-        received: (link, ...came) => {
-          const frame = this.#reception.open(link, ...came);
-          if (frame !== null) this.#dispatch({ type: "frame", link, frame });
-        },
-        aside: (datagram) => this.#exchange.receive(datagram),
-        state: (link, error) => this.#note(...linkNote(node, link, error)),
-      });
+      this.#links = this.#openLinks(init);
       this.#exchange = new Exchange(state, init.journal, this.#keys, this.#links, this.health);
       this.#network = new NetworkWatch({ event: (event) => this.#dispatch(event), ...reporter });
       this.#network.follow(config);
+      this.#endpoints = new EndpointWatch(state, {
+        event: (it) => this.#dispatch(it),
+        note: init.note,
+      });
       this.#port = new StatusPort({
         status: () => this.status(),
         exchange: this.#exchange,
@@ -192,6 +190,17 @@ export class Agent {
       document: () => secrets.hide({ ...this.#document(), ...alerts.status, ...crashes.status }),
       opening: (volume) => this.#volumes.engine(volume),
       announce: (findings) => this.#reception.findings = findings,
+    });
+  }
+
+  #openLinks({ config, node }: AgentInit): Links {
+    return new Links(config, node, {
+      received: (link, ...came) => {
+        const frame = this.#reception.open(link, ...came);
+        if (frame !== null) this.#dispatch({ type: "frame", link, frame });
+      },
+      aside: (datagram) => this.#exchange.receive(datagram),
+      state: (link, error) => this.#note(...linkNote(node, link, error)),
     });
   }
 
@@ -255,6 +264,7 @@ export class Agent {
     const { problem } = this.#stateWatch;
     return {
       ...this.#reception.described(document),
+      groups: this.#endpoints.described(document.groups),
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),
       ...this.#fences.status,
@@ -280,7 +290,7 @@ export class Agent {
 
   #groupsPorts(): GroupsPorts {
     return {
-      promote: (volume, record) => this.#promote(volume, record),
+      promote: (volume, record) => promote(this.#shell.state, this.#volumes, volume, record),
       demote: (volume, forced) => this.#volumes.demote(volume, forced),
       health: (volume) => this.#volumes.health(volume),
       device: (volume) => this.#volumes.device(volume),
@@ -300,7 +310,7 @@ export class Agent {
   }
 
   #ports(): ClusterPorts {
-    const { node, config: { paths } } = this.#init;
+    const { paths } = this.#init.config;
     const hold = new HoldFile(
       paths.state,
       (durable) => this.#dispatch({ type: "holdKept", durable }),
@@ -321,12 +331,7 @@ export class Agent {
       mint: (mint) => this.#volumes.order(mint.volume, { ...mint, type: "mint" }),
       order: (volume, order) => this.#volumes.order(volume, order),
       record: (group, record) => {
-        const { node: owner, incarnation } = record.owner ?? { node: "", incarnation: 0 };
-        const mine = owner === node.name && incarnation === this.#shell.state.self.incarnation;
-        for (const [volume, entry] of Object.entries(record.volumes)) {
-          const { epoch, version } = record;
-          this.#volumes.order(volume, { type: "record", epoch, version, mine, record: entry });
-        }
+        passRecord(this.#shell.state, this.#volumes, record);
         this.#groups.record(group, record);
       },
       warmUp: (group) => this.#groups.warmUp(group),
@@ -364,6 +369,7 @@ export class Agent {
     this.#links.follow(config.nodes);
     this.#keys.follow(config.nodes);
     this.#network.follow(config);
+    this.#endpoints.follow(config);
     this.#volumes.follow(config);
     this.#init.alerts.follow(config);
     this.#hooks.follow(config);
@@ -416,15 +422,6 @@ export class Agent {
     this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });
   }
 
-  #promote(volume: string, record: GroupRecord): Promise<void> {
-    const entry = record.volumes[volume];
-    const refusal = entry === undefined
-      ? `volume ${volume} is missing from the group's cluster state`
-      : againstPromotion(this.#volumes, volume, record);
-    if (refusal !== null) return Promise.reject(new Error(refusal));
-    return this.#volumes.promote(volume, record, lineageOf(this.#shell.state, record), entry!);
-  }
-
   #note(level: Note["level"], rule: Rule, text: string): void {
     this.#init.note({ level, rule, node: this.#init.node.name, text, known: {} });
   }
@@ -444,7 +441,7 @@ export class Agent {
     this.#keys.close();
     await this.#volumes.close();
     const parts = [this.#api, this.#port, this.#files, this.#seenVotes, this.#groups.addresses];
-    await Promise.all([...parts, this.#exchange].map((part) => part.close()));
+    await Promise.all([...parts, this.#exchange, this.#endpoints].map((part) => part.close()));
     this.#links.close();
     await this.#hooks.close();
     this.#store.close();

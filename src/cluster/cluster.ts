@@ -103,11 +103,7 @@ const MAX_ROUNDS = 1000;
 export function createCluster(init: ClusterInit): ClusterState {
   const { config, node, incarnation, now, hold = 0 } = init;
   const { keepalive, warntime, deadtime, initdead, shrinkAfter } = config.cluster;
-  if (!config.nodes.some(({ name }) => name === node)) {
-    throw new Error(
-      `${config.file}: there is no node named ${node}. Specify the node's name with --node`,
-    );
-  }
+  checkNodeName(init);
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SPOKEN;
   const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
@@ -169,6 +165,13 @@ export function createCluster(init: ClusterInit): ClusterState {
     inbox: [],
     effects: firstEffects(init, maintenance),
   };
+}
+
+function checkNodeName({ config, node }: ClusterInit): void {
+  if (config.nodes.some(({ name }) => name === node)) return;
+  throw new Error(
+    `${config.file}: there is no node named ${node}. Specify the node's name with --node`,
+  );
 }
 
 /** A new voter's id must be durable before anything is sent under it. */
@@ -265,6 +268,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleCommand(state, event.id, event.command);
     case "reach":
     case "interfaces":
+    case "endpoints":
     case "carrier":
       return handleNetwork(state, event);
     case "ups":

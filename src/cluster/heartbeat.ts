@@ -54,6 +54,7 @@ export function heartbeatDue(state: ClusterState): boolean {
 /** Sends a heartbeat; the own voter grants what it asks in the same moment. */
 export function sendHeartbeat(state: ClusterState): void {
   const asks = leaseAsks(state);
+  const { endpoints } = state.network;
   const power = powerOf(state, state.self.node);
   const heartbeat: Heartbeat = {
     type: "HEARTBEAT",
@@ -86,6 +87,8 @@ export function sendHeartbeat(state: ClusterState): void {
     ...statedMigrations(state),
     reach: state.reach,
     network: statedNetwork(state),
+    ...(endpoints &&
+      { endpoints: { age: Math.round(state.now - endpoints.at), groups: endpoints.groups } }),
     ...(power && { power }),
     ...statedVotes(state),
     ...(state.voteTime < state.timing.keepalive / 4 ? {} : { voteTime: Math.ceil(state.voteTime) }),

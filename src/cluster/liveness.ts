@@ -102,6 +102,7 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
   if (peer.heartbeat?.heard[node]?.seq !== echo?.seq) peer.answeredAt = state.now;
   peer.heartbeat = heartbeat;
   peer.heartbeatSeq = seq;
+  peer.heartbeatAt = state.now;
 }
 
 /** A run never changes its deadtime, so the first heartbeat tells about all its frames. */

@@ -2,7 +2,10 @@
 import type { ClusterEvent } from "./protocol/events.ts";
 import type { ClusterState } from "./state/cluster_state.ts";
 
-type NetworkEvent = Extract<ClusterEvent, { type: "reach" | "interfaces" | "carrier" }>;
+type NetworkEvent = Extract<
+  ClusterEvent,
+  { type: "reach" | "interfaces" | "carrier" | "endpoints" }
+>;
 
 /** Stores a measurement. The rules that depend on it are applied later in the same step. */
 export function handleNetwork(state: ClusterState, event: NetworkEvent): void {
@@ -13,6 +16,9 @@ export function handleNetwork(state: ClusterState, event: NetworkEvent): void {
       return;
     case "interfaces":
       state.network.interfaces = event.interfaces;
+      return;
+    case "endpoints":
+      state.network.endpoints = { at: state.now, groups: event.groups };
       return;
     case "carrier":
       state.fencing.hasCarrier = event.present;

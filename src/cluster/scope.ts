@@ -38,6 +38,7 @@ function concernOf(state: ClusterState, event: ClusterEvent): Group | "nothing" 
   switch (event.type) {
     case "tick":
     case "voted":
+    case "endpoints":
       return "nothing";
     case "frame": {
       const { body, node, seq } = event.frame;

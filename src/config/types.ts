@@ -10,6 +10,7 @@ import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
 import type { HookConfig } from "./hook_types.ts";
+import type { EndpointConfig } from "./endpoint_types.ts";
 
 export type * from "./resource_types.ts";
 
@@ -375,6 +376,7 @@ export interface GroupConfig {
   readonly requiresFence?: true;
   /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */
   readonly ping: readonly string[];
+  readonly endpoint?: EndpointConfig;
   /** The checks that decide where it runs. Absent, never empty. */
   readonly checks?: readonly CheckUse[];
   /** Groups that start before it and stop after it. Like the next two it is absent, never empty. */

@@ -106,6 +106,9 @@ export const DECISION_RULES = {
     "Failback is postponed because the preferred node has a different configuration.",
     "Copy the configuration file to every node and run `bascule config push`.",
   ),
+  "endpoint-outage": news(
+    "The group's `endpoint` is served again. The event has the measured downtime.",
+  ),
   "network-lost": soon(
     "The group is moving, because clients cannot reach its virtual IP address on the active node.",
     "Repair the network of the node that the group is leaving.",

@@ -117,6 +117,17 @@ const TABLE = {
     LIMITS.outage,
     "A group is being started, restarted, stopped or taken over.",
   ),
+  "endpoint-down": {
+    ...critical(
+      "A group is running, but requests to its `endpoint` fail. In maintenance mode, the problem " +
+        "is planned.",
+    ),
+    limit: LIMITS.work,
+  },
+  "endpoint-unverified": planned(
+    LIMITS.outage,
+    "No node other than the active node has a result for a group's `endpoint`.",
+  ),
   "group-stopped": planned(LIMITS.work, "An administrator has stopped a group."),
   "instance-down": warning(
     "A group with `everywhere = true` is down on one node, but runs on another.",

@@ -35,3 +35,9 @@ export function formatFacts(known: Readonly<Record<string, string | number | boo
     `${key}=${typeof value === "number" ? Math.round(value) : value}`
   ).join(", ");
 }
+
+/** Like {@link formatDuration}, but with tenths of a second below one minute. */
+export function formatDowntime(milliseconds: number): string {
+  if (milliseconds >= 59_950) return formatDuration(milliseconds);
+  return `${Math.max(0.1, milliseconds / 1000).toFixed(1)} s`;
+}

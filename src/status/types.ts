@@ -30,6 +30,7 @@ import type { FailoverRecord } from "./failovers/types.ts";
 import type { SharedStatus } from "../attachment/types.ts";
 import type { InterfaceFault } from "../cluster/protocol/client_network.ts";
 import type { IoKind, IoStatus } from "./io_status.ts";
+import type { EndpointStatus } from "./endpoints/types.ts";
 
 export type { ConfigStatus };
 
@@ -203,6 +204,8 @@ export interface LinkStatus {
 /** One group. */
 export interface GroupStatus {
   readonly name: string;
+  /** Absent if the group has no `endpoint`. */
+  readonly endpoint?: EndpointStatus;
   /** Node that owns it; null when it is released or unknown. */
   readonly owner: string | null;
   readonly state: GroupState;

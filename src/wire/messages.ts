@@ -44,7 +44,7 @@ import {
   text,
   TEXT_MAX,
 } from "./shape.ts";
-import { INTERFACE_FAULTS } from "../cluster/protocol/client_network.ts";
+import { endpoints, network } from "./network_shapes.ts";
 
 /**
  * The shape of a T. It does not compile when T has a field, optional ones too, that the shape lacks:
@@ -173,15 +173,6 @@ const moveRequest = object(
   "drop",
 );
 
-const interfaceFault = object(
-  { name: phrase, links: list(count), groups: list(name), fault: oneOf(...INTERFACE_FAULTS) },
-  "drop",
-);
-const network = object(
-  { hears: map(name, list(orNull(flag))), faults: optional(list(interfaceFault)) },
-  "drop",
-);
-
 const heartbeat = shapeOf<Heartbeat>()(object({
   type: oneOf("HEARTBEAT"),
   heard: map(name, heard),
@@ -246,6 +237,7 @@ const heartbeat = shapeOf<Heartbeat>()(object({
   failed: map(name, groupFailure),
   reach: map(name, flag),
   network: optional(network),
+  endpoints: optional(endpoints),
   unfit: optional(text(0, TEXT_MAX)),
   keys: optional(list(count)),
   notices: optional((value): unknown => value),

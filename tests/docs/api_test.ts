@@ -53,6 +53,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Nodes": ["NodeStatus"],
   "Links": ["LinkStatus"],
   "Groups": ["GroupStatus", "DecisionStatus", "CandidateStatus"],
+  "Endpoints": ["EndpointStatus", "EndpointOutage"],
   "Volumes": ["VolumeStatus"],
   "Volume peers": ["PeerStatus"],
   "I/O statistics": ["IoStatus", "LatencyStatus"],
@@ -70,6 +71,7 @@ Deno.test("the API reference lists every key of the status document and of an ev
     "timeline/types.ts",
     "health_types.ts",
     "io_status.ts",
+    "endpoints/types.ts",
   ];
   const source = codeOf(files.map((file) => textOf(`src/status/${file}`)).join(""));
   const interfaces = source.matchAll(/^export interface (\w+) [\w ]*\{(.*?)^\}/gms);

@@ -166,3 +166,18 @@ export function withApi(
     }
   });
 }
+
+/** An endpoint that is served, and has had one outage. */
+export const ENDPOINT = {
+  url: "http://192.0.2.3/",
+  address: "192.0.2.3",
+  port: 80,
+  state: "up",
+  observers: ["node2"],
+  blind: [],
+  measuredMs: 100_000,
+  downMs: 2000,
+  availability: 0.98,
+  outageCount: 1,
+  outages: [{ at: "1970-01-01T00:02:00.000Z", downMs: 2000 }],
+} as const;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { groupHealth, nodeHealth, syncHealth } from "../../src/status/web/health.ts";
 import { findingsOf, forHeartbeat } from "../../src/status/health/findings.ts";
 import { healthOf, isAlarm } from "../../src/status/health/health.ts";
-import { DOCUMENT, HEALTHY as WELL } from "./fixtures.ts";
+import { DOCUMENT, ENDPOINT, HEALTHY as WELL } from "./fixtures.ts";
 import {
   type Change,
   commands,
@@ -29,6 +29,8 @@ const SPLIT = { reason: "both were written", blocks: 2, own: SIDE, peer: SIDE };
 const WATCHDOG = { device: "/dev/watchdog", timeout: 5, required: false, problem: "busy" };
 const FENCE = { node: "node2", state: "pending", attempts: 1, detail: "" } as const;
 const LINK = WELL.nodes[1]!.links[0]!;
+const faulty = (name: string, fault: "no-carrier" | "isolated" | "silent") =>
+  node({ [name]: { interfaceFaults: [{ name: "eth0", links: [], groups: ["web"], fault }] } });
 
 /** The conditions that only node1 can see. */
 const LOCAL: readonly (readonly [string, Change])[] = [
@@ -96,6 +98,15 @@ const SHARED: readonly (readonly [string, Change])[] = [
   ["DEGRADED node-joining:witness", node({ witness: { voter: false } })],
   ["DEGRADED node-unfit:node2", node({ node2: { unfit: "no watchdog" } })],
   ["OK slow-votes:witness", node({ witness: { voteTime: 300 } })],
+  ["DOWN client-network-down:node1:eth0", faulty("node1", "no-carrier")],
+  ["DEGRADED client-network-down:node2:eth0", faulty("node2", "isolated")],
+  ["DEGRADED client-network-uncertain:node1:eth0", faulty("node1", "silent")],
+  ["DEGRADED client-network-down:node1:eth0", {
+    ...faulty("node1", "isolated"),
+    ...group({ endpoint: ENDPOINT }),
+  }],
+  ["DOWN endpoint-down:web", group({ endpoint: { ...ENDPOINT, state: "down", failure: "x" } })],
+  ["DEGRADED endpoint-unverified:web", group({ endpoint: { ...ENDPOINT, observers: ["node1"] } })],
   ["DEGRADED ping-failed:node2", node({ node2: { reach: { "192.0.2.254": false } } })],
   ["DEGRADED config-mismatch:node1", { ...config({}), ...node({ node1: { config: "bbbb" } }) }],
   ["DEGRADED voters-outdated:web", config({ voters: "witness has no vote yet" })],

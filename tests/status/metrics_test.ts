@@ -6,7 +6,7 @@ import type { IoStatus, LatencyStatus } from "../../src/status/io_status.ts";
 import type { StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
-import { DOCUMENT } from "./fixtures.ts";
+import { DOCUMENT, ENDPOINT } from "./fixtures.ts";
 
 const latency = (histogram: readonly number[], sum = 0): LatencyStatus => ({
   count: histogram.reduce((all, count) => all + count, 0),
@@ -106,6 +106,7 @@ const full: StatusDocument = {
     ],
     candidates: ["node1", "node2"].map((node) => ({ node, against: null, reaches: null, of: 0 })),
     failed: { node2: "the start failed" },
+    endpoint: ENDPOINT,
   }],
   volumes: [{ ...document.volumes[0]!, size: 4096, split: {} as never }],
   failovers: {

@@ -11,7 +11,7 @@
 
 /** Folders (and one file) whose code must be a function of its inputs alone. */
 export const PURE_PATHS =
-  /(^|\/)src\/(?:(?:journal|cluster|volume|snapshot|attachment|nbd|wire|config\/ties)\/|config\/(backup_|resource_|check_|hook_|notify_|ocfs2_|power_)?types\.ts$)/;
+  /(^|\/)src\/(?:(?:journal|cluster|volume|snapshot|attachment|nbd|wire|config\/ties)\/|config\/(\w+_)?types\.ts$)/;
 
 /** The one folder that may call foreign functions. */
 const FFI_HOME = /(^|\/)src\/os\//;

@@ -21,6 +21,7 @@ import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
 import type { Readiness } from "../../status/health_types.ts";
 import { forecastLines, problemLines, verdictLine, WIDTH, wrapped } from "./problem_lines.ts";
+import { endpointPhrases } from "../../status/endpoints/wording.ts";
 
 /** Returns the verdict, the problems and the tables. Explanations are below the tables. */
 export function statusLines(document: StatusDocument): string[] {
@@ -139,13 +140,19 @@ function groupRow(
 }
 
 /** Returns the latest decision about a group, and its resources if any is active on `node`. */
-function groupLines({ name, state, resources, reason }: GroupStatus, node: string): string[] {
+function groupLines(
+  { name, state, resources, reason, endpoint }: GroupStatus,
+  node: string,
+): string[] {
   const usual = state === "running" ? "running" : "stopped";
   const shown = resources.map(({ id, state: its }) => its === usual ? id : `${id} (${its})`);
   const isIdle = resources.every((each) => each.state === "stopped");
   return [
     ...(reason === undefined ? [] : wrapped(`${name}: ${reason}`)),
     ...(isIdle ? [] : wrapped(`${name}: resources on ${node}: ${shown.join(", ")}`)),
+    ...(endpoint ? endpointPhrases(endpoint, 3) : []).flatMap((each) =>
+      wrapped(`${name}: ${each}`)
+    ),
   ];
 }
 

@@ -18,7 +18,7 @@ import { confirm, yesOption } from "./by_hand.ts";
 import { defineCommand } from "../base/command.ts";
 import { awaitMove, isStillRunning } from "./long_move.ts";
 import { objections, restartedUsers, type Route, routeOf, unsettled } from "./drill_checks.ts";
-import { AgentWatch, ClientWatch, type Probe, probeOf } from "./drill_watch.ts";
+import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
 import { newestEntries } from "../inspect/events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
@@ -52,7 +52,7 @@ export const drillCommand = defineCommand(
     }),
     probe: optional(option("--probe", string({ metavar: "URL" }), {
       description:
-        message`Measure client downtime by probing this address every 10 ms: tcp://ADDRESS:PORT, or an HTTP or HTTPS URL.`,
+        message`Measure client downtime by probing this address every 10 ms: tcp://ADDRESS:PORT, or an HTTP or HTTPS URL. Default: the group's endpoint.`,
     })),
     yes: yesOption,
   }),
@@ -67,9 +67,11 @@ export async function runDrill(
     readonly yes: boolean | undefined;
   },
 ): Promise<number> {
-  const probe = options.probe === undefined ? undefined : probeOf(options.probe);
-  const drill = new Drill(runtimeDirectory(options), options.group, probe);
-  const before = await drill.group();
+  const given = options.probe === undefined ? undefined : probeOf(options.probe);
+  const directory = runtimeDirectory(options);
+  const before = await new Drill(directory, options.group, given).group();
+  const probe = given ?? (before.endpoint && endpointProbe(before.endpoint));
+  const drill = new Drill(directory, options.group, probe);
   const route = await drill.prepare();
   const path = [route.home, ...route.stops].join(" → ");
   printLine(`${options.group} will move ${path} (${count(route.stops.length, "move")}).`);

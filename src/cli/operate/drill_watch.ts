@@ -6,11 +6,15 @@
  */
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
+import { requestEndpoint } from "../../agent/endpoints/request.ts";
+import type { EndpointConfig } from "../../config/endpoint_types.ts";
 
 /** Between two questions, in milliseconds. */
 const PERIOD = 10;
-/** An answer that takes longer is none, in milliseconds. So there are at most 50 questions at a time. */
+/** The timeout of a request of `--probe`, in milliseconds. */
 const LIMIT = 500;
+/** The most requests in progress. It covers the longer connection timeout of an endpoint. */
+const MOST_PENDING = 100;
 
 /** Asks once whether somebody serves. Never rejects. */
 export type Probe = () => Promise<boolean>;
@@ -34,6 +38,11 @@ export function probeOf(text: string): Probe {
     `${JSON.stringify(text)} is not a valid probe. Use tcp://ADDRESS:PORT, or an HTTP or HTTPS URL`,
     EXIT.usage,
   );
+}
+
+/** Returns a probe that makes the same request as the agents. */
+export function endpointProbe(endpoint: EndpointConfig): Probe {
+  return async () => await requestEndpoint(endpoint) === null;
 }
 
 async function askTcp(address: { readonly hostname: string; readonly port: number }) {
@@ -93,7 +102,7 @@ export class ClientWatch {
   }
 
   #ask(): void {
-    if (this.#asked.size >= LIMIT / PERIOD) return;
+    if (this.#asked.size >= MOST_PENDING) return;
     const question = this.#probe().then((answered) => {
       if (answered) this.#heard();
       else this.#missed++;

@@ -21,6 +21,7 @@ import type { OperatorCommand } from "./operator_command.ts";
 import type { UpsReport } from "./power.ts";
 import type { AttachmentEvent, SharingEffect } from "./shared.ts";
 import type { ClientInterface } from "./client_network.ts";
+import type { EndpointReports } from "./endpoint_reports.ts";
 
 /** Everything that can happen to the core. */
 export type ClusterEvent =
@@ -98,6 +99,8 @@ export type ClusterEvent =
   | { readonly type: "ups"; readonly id: string; readonly report: UpsReport }
   /** The interfaces of this node's virtual IP addresses, whenever they change. */
   | { readonly type: "interfaces"; readonly interfaces: readonly ClientInterface[] }
+  /** The reports that the next heartbeats carry. */
+  | { readonly type: "endpoints"; readonly groups: EndpointReports }
   /** Whether every network interface that a virtual IP address would use has a carrier. */
   | { readonly type: "carrier"; readonly present: boolean }
   /**

@@ -12,6 +12,7 @@ import type { MigrationHints } from "./migration.ts";
 import type { StatedShutdown } from "./shutdown_plan.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { StatedNetwork } from "./client_network.ts";
+import type { EndpointReports } from "./endpoint_reports.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
 export interface NodeRun {
@@ -215,6 +216,8 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   /** By ping target: whether it answers this node; those that were not measured yet are left out. */
   readonly reach: Readonly<Record<string, boolean>>;
   readonly network?: StatedNetwork;
+  /** `age`: the milliseconds since the reports were made. */
+  readonly endpoints?: { readonly age: number; readonly groups: EndpointReports };
   /** Milliseconds that its votes take to be durable, where that is long. */
   readonly voteTime?: number;
   /** Why this node may run no group; absent: it may. */

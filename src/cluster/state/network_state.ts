@@ -1,5 +1,6 @@
 /** What the core remembers about the client networks of this node and its peers. */
 import type { ClientInterface, InterfaceFault } from "../protocol/client_network.ts";
+import type { EndpointReports } from "../protocol/endpoint_reports.ts";
 
 /** The uninterrupted period during which a local interface has had one fault or another. */
 export interface InterfaceOutage {
@@ -20,9 +21,17 @@ export interface NetworkState {
   readonly faults: Map<string, readonly InterfaceFault[]>;
   /** By `"NODE GROUP"`: when that peer last regained a network of the group. */
   readonly recoveredAt: Map<string, number>;
+  /** This node's reports about endpoints, and when they were made. */
+  endpoints: { readonly at: number; readonly groups: EndpointReports } | null;
 }
 
 /** Returns the state of an agent that has not examined its interfaces yet. */
 export function createNetwork(): NetworkState {
-  return { interfaces: [], outages: new Map(), faults: new Map(), recoveredAt: new Map() };
+  return {
+    interfaces: [],
+    outages: new Map(),
+    faults: new Map(),
+    recoveredAt: new Map(),
+    endpoints: null,
+  };
 }

@@ -46,6 +46,8 @@ export interface Peer {
   /** Newest heartbeat of the run; null until it is confirmed by an echo of the own incarnation. */
   heartbeat: Heartbeat | null;
   heartbeatSeq: number;
+  /** When that heartbeat arrived. */
+  heartbeatAt: number;
   /** Why it may run no group, as it said last; null: it may. */
   unfit: string | null;
   /** Its voter has forgotten how it voted, and counts for nothing. */
@@ -155,6 +157,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
     links: createLinks(links),
     heartbeat: null,
     heartbeatSeq: 0,
+    heartbeatAt: now,
     unfit: null,
     forgetful: false,
     otherDeadtime: false,

@@ -31,6 +31,7 @@ import { type CheckSet, readGroupChecks } from "./checks.ts";
 import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
 import { withPrimaryGroups } from "./primary_groups.ts";
 import { checkMigration } from "./vm_resource.ts";
+import { endpoint } from "./endpoint.ts";
 
 /** What groups are checked against. */
 export interface GroupContext {
@@ -99,6 +100,7 @@ function readGroup(
       mounted: [],
     });
     const resources = reader.required("resources", array(one, 1, "resources"), `["volume:data"]`);
+    const served = reader.optional("endpoint", endpoint(resources?.value ?? []));
     const able = findCandidates(resources?.value ?? [], context);
     if (resources !== undefined && able.length === 0) noCandidate(resources, context);
     const nodes = reader.optional("nodes", array(placed(text), 1, "node names"));
@@ -128,6 +130,7 @@ function readGroup(
       ping: ping?.value ?? context.ping,
       resources: resources.value,
       candidates,
+      ...(served && { endpoint: served.value }),
       ...(checks.length > 0 && { checks }),
     };
     if (everywhere.has(name)) checkEverywhere(group, resources, reader, problems);

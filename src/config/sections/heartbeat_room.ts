@@ -40,7 +40,7 @@ export function whyTooLarge({ volumes, groups }: Listed): string | null {
   }
   // Keys and repeated values shrink to almost nothing, but names and digests may hardly shrink at all.
   const bytes = sum(groups.map(({ name }) => name), 50, 4) + sum(targetsOf(groups), 4, 1) +
-    sum(volumes.map(({ name }) => name), 50, 1) + 12 * resources;
+    sum(volumes.map(({ name }) => name), 50, 1) + 12 * resources + sum(withEndpoint(groups), 30, 1);
   if (bytes <= ROOM) return null;
   return `${groups.length} groups, ${volumes.length} volumes and ${resources} resources with these ` +
     "names do not fit into a heartbeat; use fewer of them or shorter names, or split the cluster";
@@ -48,6 +48,10 @@ export function whyTooLarge({ volumes, groups }: Listed): string | null {
 
 function sum(names: readonly string[], fixed: number, times: number): number {
   return names.reduce((bytes, name) => bytes + fixed + times * name.length, 0);
+}
+
+function withEndpoint(groups: readonly GroupConfig[]): string[] {
+  return groups.filter(({ endpoint }) => endpoint).map(({ name }) => name);
 }
 
 function targetsOf(groups: readonly GroupConfig[]): string[] {
@@ -59,7 +63,7 @@ function targetsOf(groups: readonly GroupConfig[]): string[] {
 export function heartbeatBytes({ nodes, volumes, groups }: Listed): number {
   const nodeNames = nodes.map(({ name }) => name);
   const longest = Math.max(0, ...nodeNames.map(({ length }) => length));
-  return sum(nodeNames, 70, 1) + sum(targetsOf(groups), 10, 1) +
+  return sum(nodeNames, 70, 1) + sum(targetsOf(groups), 10, 1) + sum(withEndpoint(groups), 300, 1) +
     sum(volumes.map(({ name }) => name), 200, 1) +
     // A group stands in what is known, asked, granted, starting and failed.
     sum(groups.map(({ name }) => name), 400 + 2 * longest, 5);

@@ -10,7 +10,7 @@ import { says } from "../../cluster/groups/whereabouts.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
-import { formatDuration } from "../amounts.ts";
+import { formatDowntime } from "../amounts.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
 
@@ -139,9 +139,4 @@ function moveOf(
     (downMs === null ? "" : `; down for ${formatDowntime(downMs)}`);
   const at = new Date(wallTime).toISOString();
   return { group, epoch, kind, from, to, cause: because, downMs, at, text };
-}
-
-function formatDowntime(milliseconds: number): string {
-  if (milliseconds >= 59_950) return formatDuration(milliseconds);
-  return `${Math.max(0.1, milliseconds / 1000).toFixed(1)} s`;
 }

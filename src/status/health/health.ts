@@ -20,6 +20,7 @@ import { Survey } from "./survey.ts";
 import type { ClusterHealth, Problem, Readiness, Verdict } from "../health_types.ts";
 import { volumeProblems } from "./volume_problems.ts";
 import { networkProblems } from "./network_problems.ts";
+import { endpointProblems } from "./endpoint_problems.ts";
 
 export { isAlarm } from "./problem.ts";
 
@@ -46,6 +47,7 @@ export function healthOf(document: StatusDocument): ClusterHealth {
     ),
     ...document.volumes.flatMap((volume) => volumeProblems(survey, volume)),
   ];
+  found.push(...endpointProblems(survey, found));
   const failover = forecastOf(survey);
   if (verdictOf(found) === "OK") {
     found.push(...document.groups.flatMap((group, at) => blocked(survey, group, failover[at]!)));

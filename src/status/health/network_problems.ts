@@ -8,8 +8,11 @@ import type { Survey } from "./survey.ts";
 export function networkProblems(survey: Survey): Problem[] {
   return survey.online.flatMap(({ name: node, interfaceFaults = [] }) =>
     interfaceFaults.flatMap((fault) => {
-      const active = survey.document.groups.filter(({ name, owner, state }) =>
-        owner === node && state === "running" && fault.groups.includes(name)
+      const active = survey.document.groups.filter(({ name, owner, state, endpoint }) =>
+        owner === node && state === "running" && fault.groups.includes(name) &&
+        // A firewall may block only the heartbeats.
+        !(fault.fault !== "no-carrier" && endpoint?.state === "up" &&
+          !endpoint.observers.includes(node))
       ).map(({ name }) => name);
       if (fault.fault !== "silent") return [disconnected(node, fault, active)];
       return active.length === 0 ? [] : [uncertain(node, fault, active)];

@@ -14,6 +14,7 @@ import { POWER_METRICS } from "./power.ts";
 import type { Metric, Metrics, Sample } from "./metric.ts";
 import { SNAPSHOT_METRICS } from "./snapshots.ts";
 import { VOLUME_METRICS } from "./volumes.ts";
+import { ENDPOINT_METRICS } from "./endpoints.ts";
 
 /** The content type of the text format. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -24,6 +25,7 @@ export const METRICS: Metrics = {
   ...POWER_METRICS,
   ...CLUSTER_METRICS,
   ...GROUP_METRICS,
+  ...ENDPOINT_METRICS,
   ...VOLUME_METRICS,
   ...ATTACHMENT_METRICS,
   ...SNAPSHOT_METRICS,

@@ -27,6 +27,7 @@ const CAUSES: readonly Rule[] = [
 ];
 /** The rules that are worth showing although they report no problem, in the same order. */
 const NEWS: readonly Rule[] = [
+  "endpoint-outage",
   "command",
   "shutdown",
   "running",

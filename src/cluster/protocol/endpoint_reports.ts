@@ -1,0 +1,31 @@
+/** The results of endpoint requests. The core only carries them: see `status/endpoints`. */
+
+/** A period in which all requests of one node had the same result. */
+export interface StatedSpan {
+  /** Identifies the span among those of its node and group. */
+  readonly id: number;
+  /** The milliseconds since its start. Unlike a time of day, this does not depend on any clock. */
+  readonly age: number;
+  readonly length: number;
+  readonly up: boolean;
+  /** The active node made the requests itself, because no other node could. */
+  readonly local: boolean;
+}
+
+/** `blind`: the node's requests fail although those of another node have succeeded. */
+export const ENDPOINT_RESULTS = ["up", "down", "blind"] as const;
+
+/** What one node reports about one endpoint. */
+export interface EndpointReport {
+  /** Absent while the node makes no requests, or has no result yet. */
+  readonly result?: typeof ENDPOINT_RESULTS[number];
+  /** Why the last request failed. */
+  readonly failure?: string;
+  /** As in {@link StatedSpan}. */
+  readonly local?: boolean;
+  /** The newest spans, and in turn some of the older ones. */
+  readonly spans: readonly StatedSpan[];
+}
+
+/** By group. */
+export type EndpointReports = Readonly<Record<string, EndpointReport>>;

@@ -1,0 +1,147 @@
+/**
+ * Judges the endpoint of a group from the requests of all nodes. The result is part of the verdict and
+ * gives the availability, but no decision of the cluster depends on it. This folder performs no I/O:
+ * `agent/endpoints` makes the requests.
+ *
+ * @module
+ */
+import type { EndpointReport } from "../../cluster/protocol/endpoint_reports.ts";
+import { History, LONGEST_GAP, type Span, stated } from "./history.ts";
+import type { EndpointStatus } from "./types.ts";
+
+/** The milliseconds of failures after which the endpoint is down, or the node itself is to blame. */
+const PATIENCE = { down: 1500, blind: 10_000 } as const;
+/** Every report repeats at most this many spans that have ended within this many milliseconds. */
+const RECENT = { count: 3, time: 10_000 } as const;
+/** The number of older spans in one report, and of outages in the status document. */
+const [PAGE, LISTED] = [4, 20];
+
+/** The state of an endpoint without its configuration. */
+export type Judgement = Omit<EndpointStatus, "url" | "address" | "port">;
+
+/** One node's view of one endpoint. All times are milliseconds on its monotonic clock. */
+export class EndpointObserver {
+  readonly history = new History();
+  /** This node has no route to the endpoint, as is common for a witness. A success ends that. */
+  isBlind = false;
+  readonly #node: string;
+  /** The newest report of each reachable peer. */
+  readonly #peers = new Map<string, EndpointReport>();
+  #own: Omit<EndpointReport, "spans"> = {};
+  #open: Span | undefined;
+  #failingSince: number | null = null;
+  #failingAloneSince: number | null = null;
+  #nextId: number;
+  #page = 0;
+
+  /** @param firstId exceeds the ids of earlier agents even if their history was lost */
+  constructor(node: string, firstId: number) {
+    this.#node = node;
+    this.#nextId = firstId;
+  }
+
+  /** Whether this node's last request failed. */
+  get isFailing(): boolean {
+    return this.#failingSince !== null;
+  }
+
+  /** Whether another node has a result from across the network. */
+  get isObservedByPeer(): boolean {
+    return this.#peers.values().some((report) => counts(report) && !report.local);
+  }
+
+  /** Records the result of the request that began at `at`. Results must be given in that order. */
+  record(at: number, failure: string | null, local: boolean): void {
+    const up = failure === null;
+    const isServed = this.#peers.values().some((each) => each.result === "up" && !each.local);
+    this.#failingSince = up ? null : this.#failingSince ?? at;
+    this.#failingAloneSince = up || !isServed ? null : this.#failingAloneSince ?? at;
+    if (!local) {
+      this.isBlind = !up &&
+        (this.isBlind || at - (this.#failingAloneSince ?? at) >= PATIENCE.blind);
+    }
+    if (up) this.#own = { result: "up", local };
+    else if (this.isBlind && !local) this.#own = { result: "blind", failure };
+    else if (at - this.#failingSince! >= PATIENCE.down) {
+      this.#own = { result: "down", failure, local };
+    }
+    // The measurement begins with the first success, so that setting up a service is no outage.
+    if (this.#own.result === "blind" || !up && this.history.spans.size === 0) {
+      this.#open = undefined;
+    } else this.#extend(at, up, local);
+  }
+
+  /** Withdraws this node's result, because it has stopped making requests. */
+  rest(): void {
+    this.#own = {};
+    this.#open = undefined;
+    this.#failingSince = this.#failingAloneSince = null;
+  }
+
+  /** Withdraws the results of the peers that are no longer reachable. Their history remains. */
+  keepPeers(isReachable: (node: string) => boolean): void {
+    for (const node of this.#peers.keys()) if (!isReachable(node)) this.#peers.delete(node);
+  }
+
+  /** Takes the report that a peer made at `statedAt`. Undefined withdraws the peer's result. */
+  hear(node: string, report: EndpointReport | undefined, statedAt: number): void {
+    if (report === undefined) return void this.#peers.delete(node);
+    this.#peers.set(node, report);
+    for (const span of report.spans) this.history.put(node, span, statedAt);
+  }
+
+  /** Returns the report for the peers. With `withPage`, it includes the next few older spans. */
+  report(now: number, withPage: boolean): EndpointReport {
+    const all = this.history.spans.get(this.#node) ?? [];
+    const recent = all.slice(-RECENT.count).filter(({ end }) => now - end < RECENT.time);
+    if (withPage) this.#page = this.#page > PAGE ? this.#page - PAGE : all.length;
+    const older = withPage ? all.slice(Math.max(0, this.#page - PAGE), this.#page) : [];
+    const spans = [...new Set([...older, ...recent])].map((span) => stated(span, now));
+    return { ...this.#own, spans };
+  }
+
+  /** Combines the results of all nodes. `wallTime` is the time of day at `now`, for display only. */
+  judge(now: number, wallTime: number): Judgement {
+    const all = [...new Map([[this.#node, this.#own], ...this.#peers])];
+    const counted = all.filter(([, report]) => counts(report));
+    const remote = counted.filter(([, { local }]) => !local);
+    const deciding = remote.length > 0 ? remote : counted;
+    const served = deciding.filter(([, { result }]) => result === "up");
+    const state = served.length > 0 ? "up" : deciding.length > 0 ? "down" : "unknown";
+    this.history.expire(now);
+    const { measuredMs, outages: found } = this.history.summary(now);
+    // The success that contradicts the newest failures may not have been reported yet.
+    const outages = found.filter(({ isLast }) => !isLast || state !== "up");
+    const downMs = outages.reduce((sum, { start, end }) => sum + end - start, 0);
+    return {
+      state,
+      observers: (state === "up" ? served : deciding).map(([node]) => node).sort(),
+      blind: all.filter(([, { result }]) => result === "blind").map(([node]) => node).sort(),
+      ...(state === "down" && { failure: deciding[0]![1].failure ?? "" }),
+      measuredMs: Math.round(measuredMs),
+      downMs: Math.round(downMs),
+      availability: measuredMs > 0 ? 1 - downMs / measuredMs : null,
+      outageCount: outages.length,
+      outages: outages.slice(-LISTED).reverse().map(({ start, end, isLast }) => ({
+        at: new Date(wallTime - (now - start)).toISOString(),
+        downMs: Math.round(end - start),
+        ...(isLast && state === "down" && { ongoing: true }),
+      })),
+    };
+  }
+
+  #extend(at: number, up: boolean, local: boolean): void {
+    const open = this.#open && at - this.#open.end <= LONGEST_GAP ? this.#open : undefined;
+    if (open?.up === up && open.local === local) return void (open.end = at);
+    // The change happened at some time between the two requests.
+    const length = open === undefined ? 0 : (at - open.end) / 2;
+    if (open !== undefined) open.end += length;
+    const id = Math.max(this.#nextId, (this.history.spans.get(this.#node)?.at(-1)?.id ?? 0) + 1);
+    this.#nextId = id + 1;
+    this.#open = this.history.put(this.#node, { id, age: length, length, up, local }, at);
+  }
+}
+
+function counts({ result }: Pick<EndpointReport, "result">): boolean {
+  return result === "up" || result === "down";
+}

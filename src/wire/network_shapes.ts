@@ -1,0 +1,45 @@
+/** Validates the parts of a heartbeat about client networks and endpoints. */
+import { INTERFACE_FAULTS } from "../cluster/protocol/client_network.ts";
+import { ENDPOINT_RESULTS } from "../cluster/protocol/endpoint_reports.ts";
+import {
+  count,
+  flag,
+  list,
+  map,
+  name,
+  object,
+  oneOf,
+  optional,
+  orNull,
+  text,
+  TEXT_MAX,
+} from "./shape.ts";
+
+const phrase = text(0, TEXT_MAX);
+
+const interfaceFault = object(
+  { name: phrase, links: list(count), groups: list(name), fault: oneOf(...INTERFACE_FAULTS) },
+  "drop",
+);
+
+/** The key `network`. */
+export const network = object(
+  { hears: map(name, list(orNull(flag))), faults: optional(list(interfaceFault)) },
+  "drop",
+);
+
+/** A span of results, which the state directory stores in the same form. */
+export const statedSpan = object(
+  { id: count, age: count, length: count, up: flag, local: flag },
+  "drop",
+);
+
+const report = object({
+  result: optional(oneOf(...ENDPOINT_RESULTS)),
+  failure: optional(phrase),
+  local: optional(flag),
+  spans: list(statedSpan),
+}, "drop");
+
+/** The key `endpoints`. */
+export const endpoints = object({ age: count, groups: map(name, report) }, "drop");

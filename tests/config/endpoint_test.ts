@@ -1,0 +1,34 @@
+/** The key `endpoint` of a group. */
+import assert from "node:assert/strict";
+import { parseConfig } from "../../src/config/parse.ts";
+
+function read(written: string, resources = '"ip:192.0.2.3/24", "ip:2001:db8::3/64"') {
+  const nodes = [1, 2, 9].map((n) => `[nodes.n${n}]\nlinks = ["udp://192.0.2.${n}:6940"]\n`);
+  const group = `[groups.web]\nendpoint = "${written}"\nresources = [${resources}]\n`;
+  const { config, problems } = parseConfig(
+    `[cluster]\nname = "t"\n${nodes.join("")}${group}`,
+    "/t",
+  );
+  const found = config?.groups[0]?.endpoint;
+  return found ? `${found.address} ${found.port}` : problems.map(({ message }) => message).join();
+}
+
+Deno.test("an endpoint is requested through a virtual IP address", () => {
+  assert.equal(read("192.0.2.3:5432"), "192.0.2.3 5432");
+  assert.equal(read("tcp://[2001:DB8:0::3]:25"), "2001:db8::3 25");
+  assert.equal(read("http://192.0.2.3"), "192.0.2.3 80");
+  assert.equal(read("https://shop.example/health?full"), "192.0.2.3 443");
+  assert.equal(read("tcp://192.0.2.50:22", '"systemd:guest"'), "192.0.2.50 22");
+});
+
+Deno.test("an endpoint that would not test the group is refused", () => {
+  for (
+    const bad of ["", "192.0.2.3", "udp://192.0.2.3:53", "http://192.0.2.3:0", "192.0.2.3:80/a"]
+  ) {
+    assert.match(read(bad), /expected a TCP address/, bad);
+  }
+  assert.match(read("http://192.0.2.1/"), /not a virtual IP address of the group/);
+  assert.match(read("http://me:secret@192.0.2.3/"), /must not contain a user/);
+  assert.match(read("http://shop.example/", '"systemd:shop"'), /not resolved/);
+  assert.match(read("http://127.0.0.1/", '"systemd:shop"'), /other nodes cannot request/);
+});
