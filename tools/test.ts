@@ -4,24 +4,34 @@
  * - `deno task test` runs the quick set, which covers every part of the program.
  * - `deno task test:rest` runs the other test files, and `deno task test:all` runs both sets. Both
  *   tasks accept files and folders, which limit the run.
+ * - `deno task test:minimal` runs the quick set with all optional programs hidden. It then runs each
+ *   skipped test with the programs that the test declares. It accepts files and folders too.
  * - `deno task test ARGUMENT...` passes its arguments to a single `deno test` process.
  *
- * A set is run in several processes, as `test/plan.ts` describes. The output of each process is
- * printed in one piece when the process ends, and the run ends with one summary (`test/report.ts`).
+ * A set is run in several processes, as `test/plan.ts` describes. The runner prints its progress, the
+ * failures and a summary (`test/report.ts`), and writes the complete output to `dist/test-SET.log`.
  *
  * @module
  */
 import { filesUnder, ROOT } from "./source_tree.ts";
+import { HiddenPrograms } from "./test/hiding.ts";
 import { type Job, jobsOf, runInOrder, select, type TestSet } from "./test/plan.ts";
 import { Report } from "./test/report.ts";
+import { filterFor, followUps } from "./test/skipped.ts";
 
 /** Types are checked by `deno task tidy`. A check of a Worker's modules would delay its test. */
 const DENO_TEST = [Deno.execPath(), "test", "-A", "--quiet", "--no-check"];
-const SETS: Readonly<Record<string, TestSet>> = { "--rest": "rest", "--all": "all" };
+const SETS: Readonly<Record<string, TestSet>> = {
+  "--minimal": "quick",
+  "--rest": "rest",
+  "--all": "all",
+};
 /** More cores are not used, because the tests also share memory, loop devices and one disk. */
 const MOST_CORES = 4;
 /** After a process has ended, how long its children may keep its output open, in milliseconds. */
 const OUTPUT_PATIENCE = 5000;
+/** The shortest time between two lines of progress, in milliseconds. */
+const PROGRESS_INTERVAL = 10_000;
 
 /**
  * Gives a test process its own mount namespace. Many tests create private mount namespaces, which
@@ -32,6 +42,14 @@ const OWN_MOUNTS = ["unshare", "--mount", "--propagation", "private"];
 const CAN_UNSHARE =
   new Deno.Command("sh", { args: ["-c", '"$@" true', "sh", ...OWN_MOUNTS] }).outputSync().success;
 
+/** What the jobs of one run share. */
+interface Run {
+  readonly report: Report;
+  /** The path of the file for the complete output. */
+  readonly log: string;
+  readonly hidden: HiddenPrograms | undefined;
+}
+
 /** The processes that have not ended yet, with their output so far. */
 const running = new Map<Deno.ChildProcess, { text: string }>();
 
@@ -40,12 +58,14 @@ function print(text: string): void {
   for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
 }
 
-function start({ files, computes }: Job): Deno.ChildProcess {
+function start({ files, computes, tests, visible }: Job, { hidden }: Run): Deno.ChildProcess {
   const paths = files.length === 1 ? files : ["tests/together.ts", "--", ...files];
-  const wrappers = [...computes ? ["nice", "-n", "5"] : [], ...CAN_UNSHARE ? OWN_MOUNTS : []];
+  const filter = tests === undefined ? [] : ["--filter", filterFor(tests)];
+  const mounts = hidden && visible ? hidden.wrapper(visible) : CAN_UNSHARE ? OWN_MOUNTS : [];
+  const wrappers = [...computes ? ["nice", "-n", "5"] : [], ...mounts];
   return new Deno.Command("sh", {
     // The shell merges standard error into standard output, which keeps the order of their lines.
-    args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...paths],
+    args: ["-c", 'exec "$@" 2>&1', "sh", ...wrappers, ...DENO_TEST, ...filter, ...paths],
     cwd: ROOT,
     // Deno's search for a new version would send packets into the networks of the tests.
     env: { DENO_NO_UPDATE_CHECK: "1" },
@@ -54,8 +74,10 @@ function start({ files, computes }: Job): Deno.ChildProcess {
   }).spawn();
 }
 
-async function runJob(job: Job, report: Report): Promise<void> {
-  const child = start(job);
+/** Returns the jobs for the tests that were skipped while programs were hidden. */
+async function runJob(job: Job, run: Run): Promise<Job[]> {
+  const child = start(job, run);
+  const began = performance.now();
   const output = { text: "" };
   running.set(child, output);
   const abandon = new AbortController();
@@ -67,11 +89,34 @@ async function runJob(job: Job, report: Report): Promise<void> {
   await read;
   clearTimeout(timer);
   running.delete(child);
-  print(report.add(job.files.join(" "), output.text, code));
+  const heading = `# ${((performance.now() - began) / 1000).toFixed(1)} s: ${job.files.join(" ")}`;
+  Deno.writeTextFileSync(run.log, `${heading}\n${output.text}\n`, { append: true });
+  print(run.report.add(job, output.text, code));
+  return followUps(job, output.text);
+}
+
+/** Runs all jobs, and returns the jobs that follow from them. */
+async function runRound(jobs: readonly Job[], run: Run): Promise<Job[]> {
+  const cores = Math.min(navigator.hardwareConcurrency, MOST_CORES);
+  const next = new Map<Job, Job[]>();
+  let printedAt = performance.now();
+  // Progress is printed only when a job ends, because CI recognizes a hung test by its silence.
+  const runOne = async (job: Job) => {
+    next.set(job, await runJob(job, run));
+    if (next.size < jobs.length && performance.now() - printedAt < PROGRESS_INTERVAL) return;
+    printedAt = performance.now();
+    const seconds = String(Math.round(printedAt / 1000)).padStart(4);
+    print(`${seconds} s  ${next.size} of ${jobs.length} jobs done, ${run.report.progress}\n`);
+  };
+  await Promise.all([
+    runInOrder(jobs.filter(({ computes }) => computes), cores, runOne),
+    runInOrder(jobs.filter(({ computes }) => !computes), 2 * cores, runOne),
+  ]);
+  return jobs.flatMap((job) => next.get(job)!);
 }
 
 /** Prints the output of the unfinished tests, so that a test that hangs can be identified. */
-function interrupt(): never {
+function interrupt({ hidden }: Run): never {
   for (const [child, { text }] of running) {
     print(`\nInterrupted:\n${text}\n`);
     try {
@@ -80,29 +125,35 @@ function interrupt(): never {
       // The process has just ended.
     }
   }
+  hidden?.[Symbol.dispose]();
   Deno.exit(1);
 }
 
-async function runSet(set: TestSet, paths: readonly string[]): Promise<number> {
+async function runSet(set: TestSet, paths: readonly string[], hides: boolean): Promise<number> {
   const files = select(filesUnder("tests"), set, paths);
   if (files.length === 0) {
     print(`No test file of this set is in ${paths.join(", ")}.\n`);
     return 1;
   }
+  if (hides && !CAN_UNSHARE) {
+    print("Hiding programs requires the privilege to mount. Run this task as root on Debian.\n");
+    return 1;
+  }
   // This enables the tests that download Debian packages. None of them is in the quick set.
   if (set !== "quick" && !Deno.env.has("BASCULE_LAB")) Deno.env.set("BASCULE_LAB", "quick");
-  Deno.addSignalListener("SIGTERM", interrupt);
-  Deno.addSignalListener("SIGINT", interrupt);
-  const began = performance.now();
-  const cores = Math.min(navigator.hardwareConcurrency, MOST_CORES);
+  using hidden = hides ? new HiddenPrograms() : undefined;
   const report = new Report();
-  const run = (job: Job) => runJob(job, report);
-  const jobs = jobsOf(files);
-  await Promise.all([
-    runInOrder(jobs.filter(({ computes }) => computes), cores, run),
-    runInOrder(jobs.filter(({ computes }) => !computes), 2 * cores, run),
-  ]);
-  print(report.summary((performance.now() - began) / 1000));
+  const run = { report, hidden, log: `${ROOT}/dist/test-${set}.log` };
+  Deno.mkdirSync(`${ROOT}/dist`, { recursive: true });
+  Deno.writeTextFileSync(run.log, "");
+  Deno.addSignalListener("SIGTERM", () => interrupt(run));
+  Deno.addSignalListener("SIGINT", () => interrupt(run));
+  print(`Running ${files.length} test files. The complete output is in ${run.log}.\n`);
+  let jobs = jobsOf(files).map((job): Job => hides ? { ...job, visible: [] } : job);
+  while ((jobs = await runRound(jobs, run)).length > 0) {
+    print("Running the skipped tests with the programs that they need.\n");
+  }
+  print(report.summary(performance.now() / 1000));
   return report.passes ? 0 : 1;
 }
 
@@ -114,5 +165,7 @@ async function runPaths(paths: readonly string[]): Promise<number> {
 if (import.meta.main) {
   const [first, ...paths] = Deno.args;
   const set = first === undefined ? "quick" : SETS[first];
-  Deno.exit(set === undefined ? await runPaths(Deno.args) : await runSet(set, paths));
+  Deno.exit(
+    set === undefined ? await runPaths(Deno.args) : await runSet(set, paths, first === "--minimal"),
+  );
 }

@@ -96,7 +96,7 @@ await deviceTest("ext4", "the printed filter hides a backing disk from LVM", asy
   const hidden = await bascule(loop, "check");
   assert.match(hidden, /: valid; /);
   assert.doesNotMatch(hidden, /LVM/);
-});
+}, ["lvm"]);
 
 await deviceTest(
   "ext4",

@@ -30,4 +30,4 @@ await deviceTest("ext4", "a frozen file system is thawed whatever happens", asyn
     await thaw();
     await run(["umount", path]);
   }
-});
+}, ["ps"]);

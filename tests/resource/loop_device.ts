@@ -29,9 +29,10 @@ export async function deviceTest(
   type: "ext4" | "xfs" | "btrfs",
   name: string,
   body: (loop: LoopDevice) => Promise<void>,
+  programs: readonly string[] = [],
 ): Promise<void> {
   if (!found.has(type)) found.set(type, missing(type));
-  const why = await found.get(type);
+  const why = whyNot(programs) ?? await found.get(type);
   if (why) return Deno.test.ignore(`not run here (${why}): ${name}`, () => {});
   Deno.test(name, async () => {
     const directory = await Deno.makeTempDir({ prefix: "bascule mount " });

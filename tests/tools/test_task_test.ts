@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 import { SECONDS } from "../../tools/test/durations.ts";
+import { minimalSystem } from "../../tools/test/hiding.ts";
 import { PACKAGES } from "../../tools/test/packages.ts";
 import { ALWAYS_QUICK, type Job, jobsOf, runInOrder, select } from "../../tools/test/plan.ts";
 import { Report } from "../../tools/test/report.ts";
+import { filterFor, followUps } from "../../tools/test/skipped.ts";
 
 const FILES = filesUnder("tests");
+const JOB: Job = { files: ["a_test.ts"], computes: false, width: 1 };
 
 Deno.test("every test file, including a new one, is run by exactly one of the two sets", () => {
   const files = [...FILES, "tests/new_test.ts", "tests/new/a/b_test.ts", "tests/e2e/new_test.ts"];
@@ -62,7 +65,7 @@ Deno.test("the summary adds up all processes and gives one installation command"
     `one ... ok (1ms)\nnot run here (needs ${needs}): two ... \x1b[33mignored\x1b[0m (0ms)\n\n` +
     "\x1b[32mok\x1b[0m | 1 passed (2 steps) | 0 failed | 1 ignored (5ms)\n\n";
   for (const needs of ["cc", "root, /usr/sbin/sshd", "cc"]) {
-    assert.doesNotMatch(report.add("a_test.ts", output(needs), 0), /passed/);
+    assert.equal(report.add(JOB, output(needs), 0), "");
   }
   assert.ok(report.passes);
   assert.deepEqual(report.summary(61).trim().split("\n"), [
@@ -84,10 +87,55 @@ Deno.test("a failed test, a crash and an unexplained exit code each fail the run
     ] as const
   ) {
     const report = new Report();
-    report.add("a_test.ts", output, code);
+    assert.match(report.add(JOB, output, code), /the cause/);
     assert.ok(!report.passes);
     assert.match(report.summary(1), /the cause\n.*\nFAILED \| 0 passed \| 1 failed \(0m1s\)\n$/s);
   }
+});
+
+Deno.test("a test that lacks a hidden program is repeated with its package, and counted once", () => {
+  const output = [
+    "one ... ok (1ms)",
+    "not run here (needs lvm): two ... ignored (0ms)",
+    "not run here (needs pvcreate): three ... ignored (0ms)",
+    "not run here (needs xz): four ... ignored (0ms)",
+    "five ...",
+    "  not run here (needs network namespaces): a step ... ignored (0ms)",
+    "five ... ok (1ms)",
+    "ok | 2 passed | 0 failed | 3 ignored (1 step) (5ms)",
+  ].join("\n");
+  const job = { ...JOB, visible: ["xz-utils"] };
+  assert.deepEqual(followUps(job, output), [
+    { ...JOB, tests: ["two", "three"], visible: ["xz-utils", "lvm2"] },
+    { ...JOB, tests: ["four", "five"] },
+  ]);
+  assert.deepEqual(followUps(JOB, output), []);
+  const report = new Report();
+  report.add(job, output, 0);
+  assert.equal(report.summary(1).trim(), "ok | 1 passed | 0 failed (0m1s)");
+});
+
+// Breaks when a skipped test can drop out of CI because the filter does not match it.
+Deno.test("a skipped test is selected by its exact name, and the run fails if it is not found", () => {
+  const filter = new RegExp(filterFor(["a (b) [c]", "d.*"]).slice(1, -1));
+  const names = ["a (b) [c]", "not run here (needs root): d.*", "de", "a (b) [c] d"];
+  assert.deepEqual(names.map((name) => filter.test(name)), [true, true, false, false]);
+  const report = new Report();
+  report.add({ ...JOB, tests: ["one", "two"] }, "ok | 1 passed | 0 failed (1ms)", 0);
+  assert.ok(!report.passes);
+});
+
+Deno.test("a minimal system has the required packages, the wanted ones and their dependencies", () => {
+  const listing = [
+    "installed\tbase\trequired no\t\tawk,",
+    "installed\tmawk\toptional no\tawk\t,",
+    "installed\tdb-15\toptional no\t\t,gone | lib:any (>= 2), extra | base",
+    "installed\tlib:amd64\toptional no\t\t,db-15",
+    "installed\textra\toptional no\t\t,",
+    "config-files\tgone\trequired no\t\t,",
+  ].join("\n");
+  assert.deepEqual(minimalSystem(listing, []), ["base", "mawk"]);
+  assert.deepEqual(minimalSystem(listing, ["db"]), ["base", "db-15", "mawk", "lib:amd64"]);
 });
 
 Deno.test("CI installs every package that the summary can recommend", () => {

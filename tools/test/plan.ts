@@ -23,6 +23,10 @@ export interface Job {
   readonly computes: boolean;
   /** How many ordinary jobs this job counts as. */
   readonly width: number;
+  /** If present, only the tests with these names are run. */
+  readonly tests?: readonly string[];
+  /** If present, all optional programs are hidden, except those of these packages. */
+  readonly visible?: readonly string[];
 }
 
 /** These files are in the quick set although they are slow. The first two perform real failovers. */

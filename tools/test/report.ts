@@ -6,10 +6,12 @@
  */
 import { stripVTControlCharacters as plain } from "node:util";
 import { packagesFor } from "./packages.ts";
+import type { Job } from "./plan.ts";
+import { skipsIn } from "./skipped.ts";
 
 const TOTALS = /^(?:ok|FAILED) \| (\d+) passed[^|]*\| (\d+) failed/;
-/** A test or a step that was skipped. The first group is the reason, if the name gives one. */
-const SKIPPED = /^\s*(?:not run here \((.*?)\): )?.* \.\.\. ignored \(/;
+/** The line of a test or a step that did not fail. */
+const NOT_FAILED = / \.\.\. (ok|ignored) \(/;
 /** Deno prints the details of all failures below this heading. */
 const ERRORS = /^ ERRORS $/;
 
@@ -27,31 +29,48 @@ export class Report {
     return this.#failed === 0;
   }
 
-  /** Counts the results of a process that has ended, and returns its output without the totals. */
-  add(name: string, output: string, exitCode: number): string {
+  /** The totals so far, for a line of progress. */
+  get progress(): string {
+    return `passed: ${this.#passed}, failed: ${this.#failed}`;
+  }
+
+  /** Counts the results of a process that has ended. Returns its output only if something failed. */
+  add(job: Pick<Job, "files" | "tests" | "visible">, output: string, exitCode: number): string {
     const lines = output.split("\n");
     const texts = lines.map((line) => plain(line));
     const end = texts.findLastIndex((text) => TOTALS.test(text));
-    const [, passed = 0, failed = 0] = TOTALS.exec(texts[end] ?? "") ?? [];
-    this.#passed += Number(passed);
-    this.#failed += Number(failed);
-    for (const text of texts) {
-      const [skipped, reason = "an unnamed property of the machine"] = SKIPPED.exec(text) ?? [];
-      if (skipped === undefined) continue;
+    const [, passed = 0, failed = 0] = TOTALS.exec(texts[end] ?? "")?.map(Number) ?? [];
+    const skips = skipsIn(output);
+    this.#passed += passed;
+    // A test that was skipped while programs were hidden is counted by the job that repeats it.
+    for (const { needs } of job.visible === undefined ? skips : []) {
       this.#skipped++;
-      for (const need of reason.replace(/^needs /, "").split(", ")) {
-        this.#needs.set(need, (this.#needs.get(need) ?? 0) + 1);
-      }
+      for (const need of needs) this.#needs.set(need, (this.#needs.get(need) ?? 0) + 1);
     }
-    if (end < 0 || (exitCode !== 0 && Number(failed) === 0)) {
-      this.#failed++;
+    const name = job.files.join(" ");
+    let failure: string;
+    if (end < 0 || (exitCode !== 0 && failed === 0)) {
       const last = lines.filter((_, index) => index !== end).slice(-30).join("\n");
-      this.#failures.push(`${name}: the test process ended with exit code ${exitCode}:\n${last}`);
-    } else if (Number(failed) > 0) {
+      failure = `${name}: the test process ended with exit code ${exitCode}:\n${last}`;
+    } else if (failed > 0) {
       const errors = texts.findIndex((text) => ERRORS.test(text));
-      this.#failures.push(lines.slice(Math.max(errors, 0), end).join("\n"));
+      failure = lines.slice(Math.max(errors, 0), end).join("\n");
+    } else if (job.tests && passed + skips.length < job.tests.length) {
+      failure = `${name}: one of these skipped tests has another name when it runs, so it was ` +
+        `not found:\n${job.tests.join("\n")}`;
+    } else {
+      const repeated = skips.filter(({ isStep }) => isStep && job.visible !== undefined);
+      this.#passed -= new Set(repeated.map(({ test }) => test)).size;
+      return "";
     }
-    return `${(end < 0 ? lines : lines.slice(0, end)).join("\n").trimEnd()}\n`;
+    this.#failed += Math.max(failed, 1);
+    this.#failures.push(failure);
+    if (job.visible !== undefined) {
+      const packages = ["a minimal Debian system", ...job.visible].join(", ");
+      this.#failures.push(`Only the programs of these were visible to the test: ${packages}.`);
+    }
+    const shown = lines.filter((_, at) => (end < 0 || at < end) && !NOT_FAILED.test(texts[at]!));
+    return `${shown.join("\n").trimEnd()}\n`;
   }
 
   /** The text that ends a run. Its last line has the form of Deno's own, which `.ci/run` reads. */
