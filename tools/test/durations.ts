@@ -1,6 +1,7 @@
 /**
- * The slow test files. A file belongs here if it takes 6 seconds or more. An entry removes the file from
- * the quick set, and its value determines how early the file starts, so a rough value is enough.
+ * The slow test files. A file belongs here if it takes 6 seconds, or 3 seconds of processor time. An entry
+ * removes the file from the quick set, and its value determines how early the file starts, so a rough
+ * value is enough.
  *
  * @module
  */
@@ -9,9 +10,13 @@
 export const SECONDS: Readonly<Record<string, number>> = {
   "tests/agent/fence_agent_test.ts": 10,
   "tests/agent/persistence_crash_test.ts": 7,
+  "tests/agent/volume_create_test.ts": 5,
   "tests/agent/watchdog_test.ts": 6,
+  "tests/cli/check_host_test.ts": 4,
   "tests/cli/cli_test.ts": 28,
+  "tests/cli/completions_test.ts": 4,
   "tests/cli/copy_test.ts": 15,
+  "tests/cli/events_test.ts": 4,
   "tests/cli/init_test.ts": 6,
   "tests/cli/operations_test.ts": 6,
   "tests/cli/simulate_batch_test.ts": 9,
@@ -33,8 +38,12 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/cluster/voter_change_test.ts": 15,
   "tests/cluster/voter_histories_test.ts": 7,
   "tests/dashboard/page_test.ts": 25,
+  "tests/dataplane/conformance_test.ts": 5,
+  "tests/dataplane/crash_test.ts": 5,
   "tests/dataplane/disk_failure_test.ts": 86,
+  "tests/dataplane/disk_io_test.ts": 5,
   "tests/dataplane/encryption_test.ts": 11,
+  "tests/dataplane/export_test.ts": 5,
   "tests/dataplane/faults_test.ts": 6,
   "tests/dataplane/freeze_test.ts": 14,
   "tests/dataplane/fuzz_test.ts": 27,
@@ -43,14 +52,17 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/dataplane/hung_worker_test.ts": 9,
   "tests/dataplane/large_test.ts": 12,
   "tests/dataplane/paths_test.ts": 16,
+  "tests/dataplane/refusals_test.ts": 4,
   "tests/dataplane/replication_test.ts": 12,
   "tests/dataplane/shared_socket_test.ts": 7,
   "tests/dataplane/tcp_export_test.ts": 17,
+  "tests/dataplane/tls_clients_test.ts": 7,
   "tests/dataplane/tls_relay_test.ts": 13,
   "tests/dataplane/tools_test.ts": 7,
   "tests/dataplane/verify_test.ts": 14,
-  "tests/demo/demo_test.ts": 41,
+  "tests/demo/demo_test.ts": 21,
   "tests/dataplane/shared_thread_test.ts": 14,
+  "tests/demo/options_test.ts": 20,
   "tests/e2e/many_groups_test.ts": 25,
   "tests/e2e/active_active_test.ts": 12,
   "tests/e2e/address_test.ts": 14,
@@ -121,6 +133,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/lab/cluster_test.ts": 120,
   "tests/lease/failover_test.ts": 60,
   "tests/lease/scenarios_test.ts": 70,
+  "tests/nbd/fuzz_slice_test.ts": 3,
   "tests/notify/cluster_test.ts": 8,
   "tests/os/namespace_test.ts": 6,
   "tests/power/systemd_test.ts": 20,
@@ -128,7 +141,9 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/resource/group_runner_test.ts": 6,
   "tests/resource/guard_test.ts": 6,
   "tests/resource/ip_test.ts": 22,
+  "tests/resource/left_process_test.ts": 6,
   "tests/resource/lsb_test.ts": 15,
+  "tests/resource/matrix_test.ts": 5,
   "tests/resource/mount_test.ts": 21,
   "tests/resource/mount_users_test.ts": 26,
   "tests/resource/systemd_test.ts": 17,
@@ -138,10 +153,19 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/sim/shrink_test.ts": 17,
   "tests/sim/simulation_test.ts": 80,
   "tests/sim/themes_test.ts": 20,
+  "tests/snapshot/chaos_test.ts": 3,
+  "tests/snapshot/layer_test.ts": 5,
+  "tests/status/failovers_test.ts": 4,
   "tests/status/forecast_test.ts": 8,
+  "tests/status/monitoring_files_test.ts": 5,
+  "tests/status/port_test.ts": 5,
+  "tests/tools/compile_test.ts": 4,
   "tests/tools/mutate_test.ts": 45,
+  "tests/tools/npm_test.ts": 4,
+  "tests/tools/package_test.ts": 5,
   "tests/vm/failover_test.ts": 20,
   "tests/vm/migration_test.ts": 25,
   "tests/volume/bad_metadata_test.ts": 10,
   "tests/volume/chaos_test.ts": 7,
+  "tests/volume/growth_test.ts": 5,
 };

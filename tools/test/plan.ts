@@ -29,14 +29,25 @@ export interface Job {
   readonly visible?: readonly string[];
 }
 
-/** These files are in the quick set although they are slow. The first two perform real failovers. */
+/** These files are in the quick set despite the rules below. The first two perform real failovers. */
 export const ALWAYS_QUICK: readonly string[] = [
   "tests/demo/demo_test.ts",
   "tests/e2e/takeover_test.ts",
-  "tests/scenarios/scenarios_test.ts",
+  "tests/cluster/frames_test.ts",
+  "tests/cluster/members_test.ts",
+  "tests/cluster/ownership_test.ts",
+  "tests/cluster/start_test.ts",
+  "tests/cluster/takeover_test.ts",
+  "tests/cluster/voter_test.ts",
+  "tests/sim/checkers_test.ts",
+  "tests/sim/disk_test.ts",
+  "tests/sim/what_if_test.ts",
 ];
-/** These files are not in the quick set, however fast they are. The last one downloads packages. */
-const NEVER_QUICK = /^tests\/(e2e\/|lab\/|import\/packaged_test)/;
+/**
+ * These files are not in the quick set, however fast each one is. Together, the simulations take minutes
+ * of processor time. The last file downloads packages.
+ */
+const NEVER_QUICK = /^tests\/(cluster\/|e2e\/|lab\/|sim\/|import\/packaged_test)/;
 const COMPUTES = /^tests\/(cluster\/|scenarios\/|sim\/|volume\/|wire\/|tools\/mutate_test)/;
 /**
  * The files that match one of these patterns share a JavaScript isolate. They all run the simulator,
@@ -46,6 +57,7 @@ const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
 const WIDTHS: Readonly<Record<string, number>> = {
   // The demo has a deadtime of one second, and without root its agents have no real-time priority.
   "tests/demo/demo_test.ts": 3,
+  "tests/demo/options_test.ts": 3,
   // Three guests keep two cores busy.
   "tests/lab/cluster_test.ts": 2,
 };
