@@ -84,8 +84,16 @@ Deno.test("a crash on the annotated configuration: who takes over, why, and the 
   assert.ok(nodes.every(({ state }) => state.startsWith("running")));
 });
 
-Deno.test("one of two links, or the witness alone, costs nobody anything", () => {
-  for (const words of ["node1-*/0@5s", "witness-*@5s", "node1>node2/1@5s"]) {
+Deno.test("the loss of the active node's client network is an outage until the group has moved", () => {
+  for (const happening of [["cut", "node1-*/0@5s"], ["unplug", "node1@5s"]] as const) {
+    const { outages } = play(annotated(), [[...happening]], 15_000);
+    assert.deepEqual(outages.map(({ from, after }) => [from, after]), [[5000, "node2"]]);
+    assert.ok(outages[0]!.to < 8000, JSON.stringify(outages));
+  }
+});
+
+Deno.test("the loss of the witness, or of a link that no client needs, causes no outage", () => {
+  for (const words of ["node2-*/0@5s", "witness-*@5s", "node1>node2/1@5s"]) {
     const { outages, lines } = play(annotated(), [["cut", words]], 30_000);
     assert.deepEqual(outages, [], words);
     assert.ok(lines.some(({ rule }) => rule === "link-down"), words);
