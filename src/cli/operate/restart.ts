@@ -20,20 +20,11 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
+import { restartOutcomes } from "./restart_events.ts";
 
 /** Milliseconds for which the new run is waited for, and between two looks. */
 const PATIENCE = 60_000;
 const LOOK = 100;
-const TROUBLE = [
-  "not-adopted",
-  "restart",
-  "failed",
-  "deposed",
-  "guard-ended",
-  "check-required",
-  "check-score",
-  "network-lost",
-];
 
 /** The command `restart`. */
 export const restartCommand = defineCommand(
@@ -70,8 +61,8 @@ export async function runRestart(
   },
 ): Promise<number> {
   const [directory, { group, resource, disconnect }] = [runtimeDirectory(options), options];
-  const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   const { last } = await eventsAfter(directory, 10 ** 14);
+  const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
     .catch(
       explainAge,
@@ -80,26 +71,18 @@ export async function runRestart(
     reportGroup(before, group, resource);
     return EXIT.done;
   }
-  const own = before.groups.filter(({ owner, state }) =>
-    owner === before.node && state === "running"
-  )
-    .map(({ name }) => name);
   const began = performance.now();
-  await untilBack(directory, before, own);
+  const outcomes = await untilBack(directory, before, last);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   printLine(`The agent on ${before.node} was restarted in ${seconds} s`);
-  const { events } = await eventsAfter(directory, last);
-  for (const name of own) {
-    const its = events.filter(({ group }) => group === name);
-    const trouble = its.find(({ rule }) => TROUBLE.includes(rule));
-    if (trouble !== undefined || !its.some(({ rule }) => rule === "adopted")) {
-      const why = trouble?.text ?? "the group was stopped and started again";
-      throw new CommandError(
+  const lost: string[] = [];
+  for (const [name, why] of outcomes) {
+    if (why === null) printLine(`${name} kept running`);
+    else {lost.push(
         `${name} did not keep running through the restart: ${why}. Run "bascule explain ${name}"`,
-      );
-    }
-    printLine(`${name} kept running`);
+      );}
   }
+  if (lost.length > 0) throw new CommandError(lost.join("\n"));
   return EXIT.done;
 }
 
@@ -131,19 +114,35 @@ async function eventsAfter(directory: string, id: number) {
   return answer as { readonly events: readonly JournalEntry[]; readonly last: number };
 }
 
-/** Until a new run answers, hears as much of a majority, and these groups run somewhere. */
+async function allEventsAfter(directory: string, id: number): Promise<JournalEntry[]> {
+  const { events, last } = await eventsAfter(directory, id);
+  const reached = events.at(-1)?.id ?? last;
+  return [...events, ...reached < last ? await allEventsAfter(directory, reached) : []];
+}
+
+/** Waits until a new run has its quorum back and its groups run somewhere. Returns their outcomes. */
 async function untilBack(
   directory: string,
   before: StatusDocument,
-  own: readonly string[],
-): Promise<void> {
+  lastEvent: number,
+): Promise<Map<string, string | null>> {
+  const running = before.groups
+    .filter(({ owner, state }) => owner === before.node && state === "running")
+    .map(({ name }) => name);
+  const events: JournalEntry[] = [];
   for (const end = performance.now() + PATIENCE; performance.now() < end; await pause(LOOK)) {
     const now = await request(directory, "GET", "/v1/status").catch(() => null) as
       | StatusDocument
       | null;
     if (now === null || now.incarnation === before.incarnation) continue;
-    const run = now.groups.every(({ name, state }) => !own.includes(name) || state === "running");
-    if (run && (now.quorum.have || !before.quorum.have)) return;
+    const runs = (name: string) =>
+      now.groups.every((it) => it.name !== name || it.state === "running");
+    if (before.quorum.have && !now.quorum.have) continue;
+    // Older events are read by a new thread, which would compete with the adoption.
+    if (!running.every(runs)) continue;
+    events.push(...await allEventsAfter(directory, events.at(-1)?.id ?? lastEvent));
+    const outcomes = restartOutcomes(running, events);
+    if (outcomes.keys().every(runs)) return outcomes;
   }
   throw new CommandError(
     `the agent on ${before.node} and its groups have not recovered after ${PATIENCE / 1000} s. ` +
