@@ -34,7 +34,8 @@ export class ConfigFile {
   readonly #changed: (state: FileState) => void;
   readonly #stopLooking: () => void;
   #running: Config;
-  #stamp: string;
+  /** Null at first, because the file may have changed since the starting agent read it. */
+  #stamp: string | null = null;
   #state = UNCHANGED;
 
   /** @param changed told when what the file holds has changed */
@@ -42,7 +43,6 @@ export class ConfigFile {
     this.#running = running;
     this.#node = node;
     this.#changed = changed;
-    this.#stamp = stampOf(running.file);
     this.#stopLooking = every(INTERVAL, () => this.#look());
   }
 

@@ -59,7 +59,8 @@ export class KeyRing {
   readonly #tolerated = new Map<string, number>();
   /** By node: the removed key for which its last frame was refused. */
   readonly #refused = new Map<string, { readonly key: number; readonly at: number }>();
-  #taken: string;
+  /** Null at first, because the file may have changed since the starting agent read it. */
+  #taken: string | null = null;
   #seen: string;
 
   /**
@@ -75,7 +76,7 @@ export class KeyRing {
     this.#now = now;
     this.#file = keys;
     this.#all = keys.keys;
-    this.#taken = this.#seen = stampOf(path);
+    this.#seen = stampOf(path);
   }
 
   /** The keys that a node may use, and the one that seals for it. */

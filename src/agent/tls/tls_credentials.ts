@@ -46,8 +46,8 @@ function read(tls: TlsConfig): TlsContext {
 
 function versionOf(path: string): string {
   try {
-    const { mtime, size, ino, mode } = Deno.statSync(path);
-    return [path, mtime?.getTime(), size, ino, mode].join(" ");
+    const { mtime, ctime, size, ino, mode } = Deno.statSync(path);
+    return [path, mtime?.getTime(), ctime?.getTime(), size, ino, mode].join(" ");
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     throw new Error(

@@ -1,8 +1,8 @@
-/** Returns a value that changes whenever the file changes. */
+/** Returns a value that changes with the file, its owner or its mode. Take it before reading the file. */
 export function stampOf(path: string): string {
   try {
-    const { mtime, size, ino } = Deno.statSync(path);
-    return `${mtime?.getTime()} ${size} ${ino}`;
+    const { mtime, ctime, size, ino, mode } = Deno.statSync(path);
+    return `${mtime?.getTime()} ${ctime?.getTime()} ${size} ${ino} ${mode}`;
   } catch (error) {
     return error instanceof Error ? error.name : "unreadable";
   }
