@@ -1,4 +1,5 @@
 /** Creates files without overwriting existing ones, and describes file errors. */
+import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
 /** Makes a file, durably; throws if one is there, and leaves none if the disk is full. */
 export function writeNewFile(path: string, bytes: Uint8Array, mode: number): void {
@@ -6,6 +7,7 @@ export function writeNewFile(path: string, bytes: Uint8Array, mode: number): voi
   try {
     for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
     file.syncSync();
+    syncFolderOf(path);
   } catch (error) {
     Deno.removeSync(path);
     throw error;

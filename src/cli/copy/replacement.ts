@@ -4,6 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { CommandError } from "../base/exit.ts";
 import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
 import type { Parcel } from "./orders.ts";
+import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
 interface Entry {
   /** Behind symbolic links, which stay. */
@@ -128,15 +129,6 @@ function giveTo(owner: string, staged: string, path: string): void {
   throw new CommandError(
     `${path} cannot be given the owner ${owner}. Create that user and group, or make root the owner of the original`,
   );
-}
-
-function syncFolderOf(path: string): void {
-  const folder = Deno.openSync(dirname(path));
-  try {
-    folder.syncSync();
-  } finally {
-    folder.close();
-  }
 }
 
 function changing<T>(path: string, change: () => T): T {

@@ -11,6 +11,7 @@ import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts
 import { printError, printLine } from "../base/output.ts";
 import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
 import { lookAtDisk } from "./own_disk.ts";
+import { createFolderOf } from "../../config/secrets/folder_sync.ts";
 
 /** By `--node`, else by the host name, else by an address. */
 export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | undefined {
@@ -54,9 +55,7 @@ export function writeFiles(
   const encoder = new TextEncoder();
   let isKeyNew = false;
   try {
-    for (const path of [file, keyFile]) {
-      Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
-    }
+    for (const path of [file, keyFile]) createFolderOf(path);
     if (!hasKey) {
       if (key === undefined) createKeyFile(keyFile);
       else writeNewFile(keyFile, encoder.encode(key), 0o600);

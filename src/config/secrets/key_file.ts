@@ -10,6 +10,7 @@
  */
 
 import { formatProblem, type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
+import { syncFolderOf } from "./folder_sync.ts";
 
 /** The keys of a cluster, by key id. */
 export interface ClusterKeys {
@@ -139,6 +140,7 @@ export function createKeyFile(path: string): void {
       `1 ${newKey()}\n`;
     writeAll(file, new TextEncoder().encode(text));
     file.syncSync();
+    syncFolderOf(path);
   } catch (error) {
     Deno.removeSync(path);
     throw error;
@@ -168,6 +170,7 @@ export function addKey(path: string): number {
   } finally {
     file.close();
   }
+  syncFolderOf(place);
   return id;
 }
 
