@@ -98,6 +98,7 @@ export class ClusterShell {
   readonly #events: EventQueue;
   readonly #effects: EffectQueue;
   #running = false;
+  #wasStalled = false;
   /** The core's next deadline, or null if a step has run since it was computed. */
   #deadline: number | null = null;
 
@@ -164,6 +165,7 @@ export class ClusterShell {
     this.#running = true;
     try {
       this.#giveUp();
+      this.#reportStall();
       this.#effects.drain();
       for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
         this.#deadline = null;
@@ -187,6 +189,19 @@ export class ClusterShell {
       `a vote has been waiting to be written to ${paths.state} for ${seconds} s. The disk ` +
         "seems to hang. Check the kernel log",
     );
+  }
+
+  /** A node without groups waits for its disk indefinitely, and the other nodes only see it as offline. */
+  #reportStall(): void {
+    const { stalls } = this;
+    if (stalls === this.#wasStalled) return;
+    this.#wasStalled = stalls;
+    if (!stalls) return;
+    const { self: { node }, config: { paths } } = this.state;
+    const text = `A vote has been waiting to be written to ${paths.state} on ${node} for ` +
+      `${Math.round(this.waitsFor / 1000)} s. ${node} cannot take part in the cluster until the ` +
+      `write completes. Check the kernel log on ${node}`;
+    this.#ports.note({ level: "error", rule: "vote-stalled", node, text, known: {} });
   }
 
   async #persist(records: readonly VoterLogRecord[]): Promise<void> {

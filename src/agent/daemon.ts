@@ -30,9 +30,12 @@ import { admitSignals } from "../os/process/exec.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
+import { reportHangs } from "../os/process/hang_alarm.ts";
 
 /** So long, in milliseconds, a restart in place waits for journal and alerts. */
 const HASTE = 300;
+/** A hang is reported before systemd's watchdog kills the agent, which it does after 20 to 30 s. */
+const HANG_SECONDS = 15;
 
 /** What a run of the agent needs. */
 export interface DaemonOptions {
@@ -51,6 +54,7 @@ export interface DaemonOptions {
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
   using _pauses = watchPauses();
+  using _hangs = reportHangs(HANG_SECONDS, hangText(node.name));
   const program = new Program();
   reserveDescriptors();
   reapInherited();
@@ -112,6 +116,12 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     Deno.removeSignalListener("SIGHUP", reread);
     await close(end);
   }
+}
+
+function hangText(node: string): string {
+  return `The agent on ${node} has been blocked or paused for ${HANG_SECONDS} s, and has sent no ` +
+    "heartbeats in that time. If it logs nothing more, check the kernel log for a hung disk, run " +
+    `"kill -KILL ${Deno.pid}" on ${node}, and start the agent again`;
 }
 
 function warnOfRisks({ config, node }: DaemonOptions, note: (note: Note) => void): void {

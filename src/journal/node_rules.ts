@@ -72,6 +72,10 @@ export const LINK_RULES = {
       "overloaded.",
     "Check for a virtual machine snapshot, a live migration or a memory shortage at that time.",
   ),
+  "vote-stalled": soon(
+    "The node cannot take part in the cluster, because the write of a vote does not complete.",
+    "Check the disk under the state directory, and the kernel log.",
+  ),
   "slow-effect": soon(
     "An operation delayed the agent. The usual cause is a slow disk under the state directory.",
     "Move the state directory (`state` in `[paths]`) to a less busy disk.",

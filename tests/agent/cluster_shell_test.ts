@@ -37,6 +37,7 @@ class Witness {
   readonly sent: string[] = [];
   /** Votes that the disk was given at a time. */
   readonly batches: number[] = [];
+  readonly rules: string[] = [];
   readonly failures: unknown[] = [];
   heartbeats: Heartbeat[] = [];
   #durable: (() => void)[] = [];
@@ -66,7 +67,7 @@ class Witness {
         if (body.type === "HEARTBEAT") this.heartbeats.push(body);
         else this.sent.push(body.type);
       },
-      note: () => {},
+      note: ({ rule }) => this.rules.push(rule),
       lease: () => {},
       suspend: () => {},
       stop: () => {},
@@ -186,4 +187,12 @@ Deno.test("a pause of the agent does not count as time that a vote waits for the
   witness.pass(2 * KEEPALIVE);
   assert.deepEqual(witness.failures, []);
   assert.ok((witness.heartbeats.at(-1)!.voteTime ?? 0) < DEADTIME);
+});
+
+Deno.test("a node without groups logs once that its vote is not being written", () => {
+  // Breaks when a new agent never joins the cluster, and its log gives no reason.
+  const witness = new Witness();
+  witness.ask(10);
+  witness.pass(12_000);
+  assert.equal(witness.rules.filter((rule) => rule === "vote-stalled").length, 1);
 });
