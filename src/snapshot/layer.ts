@@ -163,10 +163,10 @@ export class SnapshotLayer implements Volume {
     this.#volume.lease(epoch, until);
   }
 
-  tick(now: number): void {
-    this.#keeper.tick(now);
+  tick(now: number, running = now): void {
+    this.#keeper.tick(running);
     this.#safeguard.review();
-    this.#volume.tick(now);
+    this.#volume.tick(now, running);
     this.#coordinator.review();
     this.#rollback.review();
   }

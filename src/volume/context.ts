@@ -77,6 +77,8 @@ export class VolumeContext {
 
   /** Monotonic milliseconds, from the last tick. */
   now: number;
+  /** The same without pauses of this thread, for timeouts that blame the peer. Never for leases. */
+  running: number;
   role: "Primary" | "Secondary" = "Secondary";
   /** Requests are no longer taken: the volume is being made Secondary. */
   draining = false;
@@ -127,7 +129,7 @@ export class VolumeContext {
     this.io = io;
     this.init = init;
     this.layout = metadata.layout;
-    this.now = init.now;
+    this.now = this.running = init.now;
     this.bound = metadata.superblock.node === init.node;
     this.pace = new Pace(init.resync, init.now);
     this.parting = new Parting(this);

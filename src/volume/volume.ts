@@ -98,8 +98,8 @@ export interface Volume {
   order(order: VolumeOrder): void;
   /** The lease of `epoch` lasts until this time: 0 none, Infinity sole, or `WITHDRAWN`. */
   lease(epoch: number, until: number): void;
-  /** The time. Needed after every wait, and every 50 ms unless idle (see `turn_timer.ts`). */
-  tick(now: number): void;
+  /** The time, with and without pauses. Needed after every wait, and every 50 ms unless idle (see `turn_timer.ts`). */
+  tick(now: number, running?: number): void;
   /**
    * Which blocks of a range the peer may lack: pairs (bytes, 1 or 0), at most `most`, from `offset` on
    * without gaps. Returns how many, at least one.
@@ -330,9 +330,10 @@ class VolumeMachine implements Volume {
     this.#tell();
   }
 
-  tick(now: number): void {
+  tick(now: number, running = now): void {
     const context = this.#context;
     if (now > context.now) context.now = now;
+    if (running > context.running) context.running = running;
     this.#requests.review();
     context.pace.tick(context.now, this.#walks.underWay);
     if (this.#roles.replicates) this.#source.tick();

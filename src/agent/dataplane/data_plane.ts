@@ -70,6 +70,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #volume!: Volume;
   readonly #engineReason: string;
   #now = boottimeMs();
+  #wakeBy = 0;
   /** The time was read since the last wait. */
   #fresh = true;
   #epoch = 0;
@@ -95,7 +96,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#post = post;
     this.#lease = new LeaseCell(init.lease);
     this.stats = new IoStats(init.stats);
-    this.stats.now = this.#now;
+    this.stats.now = this.stats.running = this.#now;
     this.#replica = replica;
     this.#notes = new ReplicaNotes(replica, init.state, (it) => this.note("error", "state", it));
     this.#timer = new TurnTimer(init.timeout);
@@ -140,9 +141,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   /** Handles what has happened. With `waits`, it first waits for an event or for `dueAt`. */
   turn(waits: boolean): void {
     this.#fresh = false;
-    this.engine.wait(waits ? this.dueAt - this.#now : 0, this.#completed);
+    this.#wakeBy = this.dueAt;
+    this.engine.wait(waits ? this.#wakeBy - this.#now : 0, this.#completed);
     this.#refresh();
-    this.#links.attend(this.#now);
+    this.#links.attend(this.stats.running);
     if (this.#buffersFreed) this.#shareBuffers();
     this.#exports.turn();
     this.#attachments?.turn();
@@ -155,7 +157,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.#volume.silent(this.#watch.look(this.#now));
       this.#exports.tick(this.#watch.slow);
     }
-    if (this.#endBy !== null && this.#now >= this.#endBy) {
+    if (this.#endBy !== null && this.stats.running >= this.#endBy) {
       this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
       this.isOver = true;
     }
@@ -171,14 +173,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     if (this.#fresh) return;
     this.#fresh = true;
     this.#now = boottimeMs();
-    this.stats.now = this.#now;
+    this.stats.woke(this.#now, this.#wakeBy);
     const { epoch, until } = this.#lease.read();
     if (epoch !== this.#epoch || until !== this.#until) {
       this.#epoch = epoch;
       this.#until = until;
       this.#volume.lease(epoch, until);
     }
-    this.#volume.tick(this.#now);
+    this.#volume.tick(this.#now, this.stats.running);
     this.#attachments?.admission.tick(this.#now);
   }
 
@@ -221,7 +223,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
         return this.#volume.order(message.order);
       case "end":
         if (this.#endBy !== null) return;
-        this.#endBy = this.#now + END_PATIENCE;
+        this.#endBy = this.stats.running + END_PATIENCE;
         this.#exports.leave();
         this.#volume.order({ type: "close" });
     }

@@ -85,14 +85,14 @@ export abstract class BlockWalk {
 
   /** Milliseconds without progress while there should be some. */
   get stalledFor(): number {
-    return this.#active ? this.context.now - this.#progressAt : 0;
+    return this.#active ? this.context.running - this.#progressAt : 0;
   }
 
   /** Time passed: starts what the pace allows. */
   tick(): void {
     if (!this.#active) return;
     const waits = this.#underWay === 0 && !this.#starved && !this.pace.allows(this.context.now);
-    if (waits || !this.context.serving) this.#progressAt = this.context.now;
+    if (waits || !this.context.serving) this.#progressAt = this.context.running;
     this.pump();
   }
 
@@ -136,7 +136,7 @@ export abstract class BlockWalk {
   /** The peer answered a frame of the batch. */
   acknowledged(op: Op, kind: FrameKind, head: Uint8Array): boolean {
     if (op.peer !== PeerState.Sent) return true;
-    this.#progressAt = this.context.now;
+    this.#progressAt = this.context.running;
     if (kind === FrameKind.Resynced && op.sums === null) {
       op.peer = PeerState.Answered;
       this.copied(op);
@@ -188,7 +188,7 @@ export abstract class BlockWalk {
   protected go(total: number): void {
     this.#active = true;
     this.#run++;
-    this.#progressAt = this.context.now;
+    this.#progressAt = this.context.running;
     this.total = total;
     this.done = 0;
     this.pace.begin(this.context.now);

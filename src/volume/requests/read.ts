@@ -146,9 +146,9 @@ export class ReadPath {
   }
 
   #ask(op: Op): void {
-    const { io, now, header } = this.#context;
+    const { io, running, header } = this.#context;
     op.peer = PeerState.Sent;
-    op.sentAt = now;
+    op.sentAt = running;
     op.frames = Math.ceil(op.length / MAX_DATA_PAYLOAD);
     const seq = this.#table.seqOf(op);
     for (let at = 0; at < op.length; at += MAX_DATA_PAYLOAD) {

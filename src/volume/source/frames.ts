@@ -20,7 +20,7 @@ export function sendOperation(
   const kind = op.frameKind;
   const flags = op.fua && op.writes ? FLAG_FUA : 0;
   op.peer = PeerState.Sent;
-  op.sentAt = context.now;
+  op.sentAt = context.running;
   op.frames = 1;
   if (op.kind !== OpKind.Write) {
     const offset = op.writes ? op.offset + op.chunkOffset : 0;
@@ -48,7 +48,7 @@ export function sendBlocks(
   head: Uint8Array,
 ): void {
   op.peer = PeerState.Sent;
-  op.sentAt = context.now;
+  op.sentAt = context.running;
   op.frames = 1;
   const buffer = kind === FrameKind.Resync ? op.buffer : -1;
   const offset = op.runs[0]! * BLOCK_BYTES;

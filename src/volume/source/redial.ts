@@ -53,7 +53,7 @@ export class Redial {
 
   /** The peer has answered something that was sent to it. */
   acknowledged(): void {
-    this.#acknowledgedAt = this.#context.now;
+    this.#acknowledgedAt = this.#context.running;
     this.#owedSince = Infinity;
   }
 
@@ -71,11 +71,11 @@ export class Redial {
    * count as present each time: what waits for the peer goes on only if it stays away long enough to be given up.
    */
   lost(unansweredSince: number, isMember: boolean): void {
-    const { now, bitmap, draining, init: { timeout } } = this.#context;
+    const { now, running, bitmap, draining, init: { timeout } } = this.#context;
     const since = Math.max(unansweredSince, this.#acknowledgedAt);
     this.#owedSince = Math.min(this.#owedSince, since);
     const vain = draining ? VAIN_IN_A_STOP : VAIN;
-    if (now - this.#owedSince > vain * timeout) this.#at = now + timeout / 2;
+    if (running - this.#owedSince > vain * timeout) this.#at = now + timeout / 2;
     // A resync that never gets on would fill the journal with its attempts.
     const stuck = !isMember && this.#dirty > 0 && bitmap.count >= this.#dirty;
     this.#fruitless = stuck ? this.#fruitless + 1 : 0;

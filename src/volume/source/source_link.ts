@@ -152,7 +152,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Greeting;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     const own = superblock.value;
     this.say({
       type: "HELLO",
@@ -184,7 +184,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** A control frame. */
   control(message: ControlMessage): void {
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     if (message.type === "DECLINE") {
       if (this.#state !== LinkState.Greeting) return;
       this.#context.parting.declined(message);
@@ -226,7 +226,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   /** An answer to a data frame. */
   frame({ kind, session, seq }: DataHeader, head: Uint8Array): void {
     if (session !== this.#session || this.#state !== LinkState.Up) return;
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     this.#redial.acknowledged();
     const op = this.#table.bySeq(seq);
     if (op === null || op.peer !== PeerState.Sent || !this.#acknowledged(op, kind, head)) {
@@ -251,7 +251,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.io.release(buffer);
       return;
     }
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     this.#redial.acknowledged();
     if (!this.#get.reads.data(seq, offset, length, buffer)) {
       this.close("the peer sent data that was not requested");
@@ -309,10 +309,10 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Dials, pings, gives up what does not answer. */
   #keepUp(): void {
-    const { now, init, io } = this.#context;
+    const { now, running, init, io } = this.#context;
     if (this.#state === LinkState.Down) {
       if (this.#context.parting.hopeful && this.#redial.due) this.#dial();
-    } else if (now - this.#heardAt > init.timeout) {
+    } else if (running - this.#heardAt > init.timeout) {
       this.close(`no response for ${init.timeout / 1000} s (timeout)`);
     } else if (this.#state !== LinkState.Dialing) {
       if (now - this.#spokeAt > init.timeout / PING_PART) {
@@ -325,7 +325,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   #dial(): void {
     this.#state = LinkState.Dialing;
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     this.#get.dialing();
     this.#context.io.dial(PEER);
   }
@@ -465,10 +465,10 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.note("warning", "resync-stalled", text, known);
       return this.close("the resync made no progress");
     }
-    const { now, init: { timeout } } = this.#context;
+    const { now, running, init: { timeout } } = this.#context;
     if (now < this.#watchAt) return;
     this.#watchAt = now + timeout / WATCH_PART;
-    if (this.#table.unansweredSince >= now - timeout) return;
+    if (this.#table.unansweredSince >= running - timeout) return;
     this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);
   }
 }

@@ -127,7 +127,7 @@ export class TargetLink {
   accepted(): void {
     this.#reset();
     this.#connected = true;
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
   }
 
   /** The connection ended. What was submitted is carried out, but not answered. */
@@ -148,14 +148,14 @@ export class TargetLink {
 
   /** Time passed: a Primary that is silent for two timeouts has gone. */
   tick(): void {
-    const { now, init } = this.#context;
-    if (this.#connected && now - this.#heardAt > 2 * init.timeout) this.close();
+    const { running, init } = this.#context;
+    if (this.#connected && running - this.#heardAt > 2 * init.timeout) this.close();
   }
 
   /** A control frame. */
   control(message: ControlMessage): void {
     if (!this.#connected) return;
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     if (message.type === "HELLO") return this.#greet(message);
     if (!("session" in message)) return;
     if (message.type === "PING") {
@@ -199,7 +199,7 @@ export class TargetLink {
       if (buffer >= 0) io.release(buffer);
       return;
     }
-    this.#heardAt = this.#context.now;
+    this.#heardAt = this.#context.running;
     if (kind === FrameKind.Flush) {
       this.#flush(seq);
       return;

@@ -49,6 +49,7 @@ class RelayPlane {
   readonly #exports: ExportServer;
   readonly #orders: OrderInlet<RelayWorkerOrder>;
   #now = boottimeMs();
+  #wakeBy = 0;
   #isTimeFresh = false;
   #keptAt = 0;
   /** The next turn must not wait: buffers were freed, or the relay has left work for other parts. */
@@ -63,6 +64,7 @@ class RelayPlane {
     this.#post = post;
     this.#settings = init.settings;
     this.#base = { engine, operations, pool, stats: new IoStats(init.stats) };
+    this.#base.stats.now = this.#base.stats.running = this.#now;
     this.#lease = new LeaseCell(init.lease);
     this.#relay = new Relay(this.#relayIo(), init.settings);
     this.#links = this.#createLinks(init);
@@ -80,16 +82,16 @@ class RelayPlane {
   }
 
   turn(): void {
-    const dueAt = this.#hasWork ? 0 : Math.min(this.#relay.dueAt, this.#keptAt + HOUSEKEEPING);
+    this.#wakeBy = this.#hasWork ? 0 : Math.min(this.#relay.dueAt, this.#keptAt + HOUSEKEEPING);
     this.#isTimeFresh = false;
-    this.#base.engine.wait(Math.max(0, dueAt - this.#now), this.#completed);
+    this.#base.engine.wait(Math.max(0, this.#wakeBy - this.#now), this.#completed);
     this.#refresh();
     if (this.#now >= this.#keptAt + HOUSEKEEPING) {
       this.#keptAt = this.#now;
       this.#links.tick();
       this.#exports.tick(false);
     }
-    this.#links.attend(this.#now);
+    this.#links.attend(this.#base.stats.running);
     if (this.#hasWork) {
       this.#hasWork = false;
       this.#links.bufferFree();
@@ -99,6 +101,7 @@ class RelayPlane {
     this.#relay.turn();
     this.#links.flush();
     this.#report();
+    this.#base.stats.giveSign();
   }
 
   end(): void {
@@ -119,7 +122,8 @@ class RelayPlane {
   #refresh(): void {
     if (this.#isTimeFresh) return;
     this.#isTimeFresh = true;
-    this.#base.stats.now = this.#now = boottimeMs();
+    this.#now = boottimeMs();
+    this.#base.stats.woke(this.#now, this.#wakeBy);
     this.#relay.tick(this.#now, this.#lease.read());
   }
 

@@ -229,7 +229,7 @@ export class ExportServer implements ConnectionHost {
   /** Lets the clients go that came to this address, which leaves the node; nobody comes in meanwhile. */
   vacate(host: string): void {
     this.#listener.close();
-    this.network.vacate(host, this.stats.now);
+    this.network.vacate(host, this.stats.running);
   }
 
   /** Clients may come in again, by whatever address is left. */
@@ -267,7 +267,7 @@ export class ExportServer implements ConnectionHost {
   state(frozen: boolean, full: boolean): void {
     this.full = full;
     if (frozen === (this.#frozenAt !== null)) return;
-    this.#frozenAt = frozen ? this.stats.now : null;
+    this.#frozenAt = frozen ? this.stats.running : null;
     if (!frozen) this.#refuse(NBD_ERROR.OK);
   }
 
@@ -283,7 +283,7 @@ export class ExportServer implements ConnectionHost {
   began(request: number): void {
     const slot = this.#numbers.at(request);
     if (slot === null) return;
-    slot.movedAt = this.stats.now;
+    slot.movedAt = this.stats.running;
     if (slot.begun || slot.state !== SlotState.Submitted) return;
     slot.begun = true;
     this.stats.started(slot.kind, slot.since);
@@ -297,7 +297,7 @@ export class ExportServer implements ConnectionHost {
   /** Once a turn of the loop: replies leave, what waited goes on. */
   turn(): void {
     for (let next = this.#touched.shift(); next; next = this.#touched.shift()) next.turn();
-    this.network.turn(this.stats.now, this.#serving);
+    this.network.turn(this.stats.running, this.#serving);
   }
 
   /** Gives the memory back; only after every connection has ended. */
@@ -312,7 +312,7 @@ export class ExportServer implements ConnectionHost {
   tick(slow: boolean): void {
     this.#listener.tick();
     const { freezeLimit } = this.#settings;
-    if (this.#frozenAt !== null && this.stats.now - this.#frozenAt >= freezeLimit) {
+    if (this.#frozenAt !== null && this.stats.running - this.#frozenAt >= freezeLimit) {
       this.#refuse(NBD_ERROR.EIO);
     }
     const patience = slow ? SLOW_PATIENCE * freezeLimit : freezeLimit;

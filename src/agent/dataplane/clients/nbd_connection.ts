@@ -88,7 +88,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#replies = new ReplySender(server, this, fd, slab, base + RECEIVE_BYTES);
     const tls = server.tls ? TlsStage.Required : TlsStage.None;
     this.#session = new NbdSession(server.exports, server.limits, this, tls);
-    this.#phaseSince = server.stats.now;
+    this.#phaseSince = server.stats.running;
   }
 
   /** Greets the client and listens to it. */
@@ -263,7 +263,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
 
   /** Now and then. `crowded`: others wait for buffers. Requests may wait so many milliseconds. */
   tick(crowded: boolean, limit: number): void {
-    const { now } = this.#server.stats;
+    const now = this.#server.stats.running;
     this.#patience = limit;
     this.#expire(now - limit);
     if (this.#closed) return;
@@ -311,7 +311,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#session.shutdown();
     this.#server.memory.waitsNoMore(this);
     this.#leaving = true;
-    this.#phaseSince = this.#server.stats.now;
+    this.#phaseSince = this.#server.stats.running;
     this.#server.touch(this);
   }
 
@@ -408,7 +408,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
 
   /** See WriteHost. */
   waits(kind: RequestKind, inVain: boolean): boolean {
-    const { now } = this.#server.stats;
+    const now = this.#server.stats.running;
     this.#waitingSince = Math.min(this.#waitingSince, now);
     if (!inVain && now - this.#waitingSince < this.#patience) return false;
     this.#waitingSince = Infinity;
@@ -418,9 +418,9 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   #submit(slot: RequestSlot, offset: number, length: number): void {
-    const { now } = this.#server.stats;
+    const { now, running } = this.#server.stats;
     slot.state = SlotState.Submitted;
-    slot.movedAt = now;
+    slot.movedAt = running;
     if (slot.progress === 0) slot.since = now;
     this.#server.submit(slot, offset, length, (slot.flags & NBD_CMD_FLAG.FUA) !== 0);
   }
@@ -499,7 +499,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (this.#farewell || this.negotiating) return;
     if (this.#goodbye) return this.close(null);
     this.#farewell = true;
-    this.#phaseSince = this.#server.stats.now;
+    this.#phaseSince = this.#server.stats.running;
     endSending(this.#replies.fd);
     this.#receive();
   }

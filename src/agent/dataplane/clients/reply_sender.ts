@@ -149,14 +149,14 @@ export class ReplySender implements Completion {
 
   completed(what: number, result: number): void {
     this.sends--;
-    this.since = this.#server.stats.now;
+    this.since = this.#server.stats.running;
     if (what >= What.Data) this.#owner.dataSent(what - What.Data);
     else this.#ring.release(what - What.Ring);
     this.#owner.sent(result < 0);
   }
 
   #begin(): void {
-    if (this.sends++ === 0) this.since = this.#server.stats.now;
+    if (this.sends++ === 0) this.since = this.#server.stats.running;
   }
 
   readonly #startSend = (slab: Slab, offset: number, length: number, freed: number): void => {

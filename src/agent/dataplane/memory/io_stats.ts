@@ -40,6 +40,8 @@ const CLIENTS = WORDS - 1;
 const SIGNS = WORDS - 2;
 /** Frames whose acknowledgement is timed at a time, a power of two. */
 const FRAMES = 4096;
+/** A turn that is late by more than these milliseconds follows a pause of the thread. */
+const LONGEST_DELAY = 250;
 
 /** What {@linkcode IoStats.snapshot} gives. */
 export interface IoSnapshot {
@@ -66,6 +68,8 @@ export class IoStats {
   readonly buffer: SharedArrayBuffer;
   /** The time as the Worker's event loop last read it, milliseconds; kept by the Worker. */
   now = 0;
+  /** The same without pauses of the thread, for timeouts whose expiry counts as a failure. */
+  running = 0;
   readonly #words: Float64Array;
   #last: { sum: number; requests: IoSnapshot["requests"] } | undefined;
   readonly #sentAt = new Float64Array(FRAMES);
@@ -109,6 +113,12 @@ export class IoStats {
     if (since === 0) return;
     this.#sentAt[at] = 0;
     this.#time(this.#sentKind[at]!, PHASE.replica, since);
+  }
+
+  /** Sets both clocks after a wait that should have ended by `dueAt`. */
+  woke(now: number, dueAt: number): void {
+    this.running += Math.min(now, Math.max(dueAt, this.now) + LONGEST_DELAY) - this.now;
+    this.now = now;
   }
 
   /** The Worker's event loop has come round; told now and then. */
