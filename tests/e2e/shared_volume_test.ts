@@ -251,3 +251,38 @@ if (FULL) {
       }),
   );
 }
+
+e2eTest(
+  "an instance whose I/O thread hangs is evicted, and returns with a new thread",
+  ["python3"],
+  () =>
+    withCluster({ sizeMiB: 8 }, async (cluster) => {
+      // Breaks when all instances wait forever for a node whose agent still renews its lease.
+      const { alpha, witness: diskless, nodes } = cluster;
+      await startShared(
+        cluster,
+        "everywhere = true",
+        `attach_timeout = "${Math.max(4000, 4 * DEADTIME)}ms"`,
+      );
+      for (const node of nodes) await waitForInstance(cluster, node);
+      const client = await alpha.nbd();
+      const starts = () => diskless.journal().filter(({ rule }) => rule === "running").length;
+      await cluster.until("the start is logged", () => starts() > 0);
+      const args = [new URL("hold_workers.py", import.meta.url).pathname, `${diskless.pid}`];
+      const holder = new Deno.Command("python3", { args, stdin: "piped" }).spawn();
+      try {
+        await underLoad([client], () => cluster.until("the instance is back", () => starts() > 1));
+      } finally {
+        await holder.stdin.close();
+        await holder.status;
+      }
+      assert.ok(
+        diskless.journal().some(({ text }) => text.includes("I/O thread has not responded")),
+      );
+      // The old thread now ends, and must leave the socket of the new one alone.
+      await setTimeout(300);
+      const clients = [client, await diskless.nbd()];
+      await underLoad(clients, () => Promise.resolve());
+      for (const each of clients) await each.disconnect();
+    }),
+);

@@ -14,6 +14,7 @@ import { primaryGroupName } from "../../config/ties/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
 import type { Managed } from "./managed.ts";
+import { removeSocket } from "../dataplane/clients/export_listener.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {
@@ -200,6 +201,8 @@ export class Attachment {
     const epoch = this.#assignment?.ticket?.epoch ?? 0;
     if (this.isInUse) {
       this.device?.serving(this.#worker!, null);
+      // A hung thread is still listening, which would keep the next one from using the path.
+      removeSocket(this.#volume.export.path);
       // The clients have lost their connections, so a later open must not continue with them.
       this.#inherited = "";
     }

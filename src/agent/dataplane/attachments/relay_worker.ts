@@ -10,6 +10,13 @@ import { attachmentSettings } from "../../../attachment/types.ts";
 import { exportInit } from "../control/handle.ts";
 import type { PassedClient } from "../control/messages.ts";
 import { boottimeMs } from "../../../os/clock.ts";
+import { every } from "../../../os/process/periodic.ts";
+import { Silence } from "../../../volume/silence.ts";
+
+/** The interval between two checks of the Worker, in milliseconds. An idle one wakes as often. */
+const CHECK_INTERVAL = 1000;
+/** A busy machine may need this many additional milliseconds to load the Worker. */
+const LOADING_TIME = 30_000;
 
 /** Starts the Worker and carries orders to it. Nothing is heard after `ended` or `fatal`. */
 export class RelayWorker {
@@ -26,9 +33,13 @@ export class RelayWorker {
     hear: (message: RelayMessage) => void,
   ) {
     const thread = new Thread<RelayInit, RelayMessage>(`attachment ${volume.name}`);
+    const settings = attachmentSettings(cluster, volume, node);
+    const fail = (reason: string) => thread.onMessage({ type: "fatal", reason });
+    const stopWatching = this.#watch(settings.attachTimeout, fail);
     thread.onMessage = (message) => {
       if (this.#isOver) return;
       if (message.type === "ended" || message.type === "fatal") {
+        stopWatching();
         this.lease(0, 0);
         this.#isOver = true;
         for (const { orders } of thread.end()) closeQuietly(orders);
@@ -37,10 +48,10 @@ export class RelayWorker {
       }
       hear(message);
     };
-    this.#pipe = new OrderPipe((reason) => thread.onMessage({ type: "fatal", reason }));
+    this.#pipe = new OrderPipe(fail);
     thread.post({
       type: "relay",
-      settings: attachmentSettings(cluster, volume, node),
+      settings,
       cluster: cluster.name,
       encrypt: volume.encrypt === true,
       authenticate: volume.authenticate === true,
@@ -50,6 +61,17 @@ export class RelayWorker {
       orders: this.#pipe.workerEnd,
       lease: this.#lease.buffer,
       stats: this.stats.buffer,
+    });
+  }
+
+  /** The main thread keeps renewing the lease of a hung relay, so all instances would wait for it. */
+  #watch(limit: number, hangs: (reason: string) => void): () => void {
+    const silence = new Silence(CHECK_INTERVAL);
+    return every(CHECK_INTERVAL, () => {
+      const { signs } = this.stats;
+      const silentFor = silence.look(boottimeMs(), true, signs);
+      if (silentFor < limit + (signs === 0 ? LOADING_TIME : 0)) return;
+      hangs(`the I/O thread has not responded for ${Math.round(silentFor / 1000)} s`);
     });
   }
 

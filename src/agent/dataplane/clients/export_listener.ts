@@ -42,6 +42,8 @@ export class ExportListener implements Completion {
   readonly #settings: ExportInit;
   #fd = -1;
   #accepting = false;
+  /** Identifies the Unix socket that this listener created last. */
+  #inode: number | null = null;
 
   constructor(host: ListenerHost, settings: ExportInit) {
     this.#host = host;
@@ -53,6 +55,7 @@ export class ExportListener implements Completion {
     const { path, tcp, shared } = this.#settings;
     if (shared || this.#fd >= 0) return;
     this.#fd = tcp === null ? listenUnix(path) : listenTcp(tcp.host, tcp.port, { foreign: true });
+    if (tcp === null) this.#inode = inodeOf(path);
     this.#accept();
   }
 
@@ -68,11 +71,9 @@ export class ExportListener implements Completion {
     if (this.#fd >= 0) this.#host.engine.close(this.#fd);
     this.#fd = -1;
     const { path, tcp, shared } = this.#settings;
-    try {
-      if (!shared && tcp === null) removeSocket(path);
-    } catch {
-      // Nothing listens there any more, and the next attempt to listen reports the problem.
-    }
+    if (shared || tcp !== null) return;
+    // A thread that resumes after a hang must not remove the socket of its successor.
+    if (this.#inode === null || this.#inode === inodeOf(path)) removeSocket(path);
   }
 
   /** Now and then: an accept that failed is tried again. */
@@ -131,10 +132,19 @@ export class ExportListener implements Completion {
   }
 }
 
-function removeSocket(path: string): void {
+/** Removes the Unix socket of an export, if that is possible. */
+export function removeSocket(path: string): void {
   try {
     Deno.removeSync(path);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  } catch {
+    // The next attempt to listen reports any problem.
+  }
+}
+
+function inodeOf(path: string): number | null {
+  try {
+    return Deno.lstatSync(path).ino;
+  } catch {
+    return null;
   }
 }
