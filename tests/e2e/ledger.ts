@@ -81,7 +81,7 @@ export function blocks(first: number, count: number): number[] {
 }
 
 /** A block full of its number and the version, so that a torn or misplaced one shows. */
-function content(block: number, version: number): Uint8Array {
+export function content(block: number, version: number): Uint8Array {
   const words = new DataView(new ArrayBuffer(BLOCK));
   for (let at = 0; at < BLOCK; at += 8) {
     words.setUint32(at, block);

@@ -1,16 +1,21 @@
 /** A scripted upsd, for the replies that the real one cannot be made to give with `dummy-ups`. */
 import type { PowerConfig } from "../../src/config/power_types.ts";
 
-/** A server on loopback with one UPS, `rack`, whose driver carries out every command. */
+/** A server with one UPS, `rack`, whose driver carries out every command. */
 export class MockUpsd {
   /** Every line that it has received. */
   readonly requests: string[] = [];
   variables: Record<string, string> = { "ups.status": "OL" };
   /** Replaces the reply to a request. An empty reply is silence. */
   reply: (request: string) => string | undefined = () => undefined;
-  readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  readonly #listener: Deno.TcpListener;
   readonly #connections = new Set<Deno.Conn>();
-  readonly #serving = this.#serve();
+  readonly #serving: Promise<void>;
+
+  constructor(hostname = "127.0.0.1") {
+    this.#listener = Deno.listen({ hostname, port: 0 });
+    this.#serving = this.#serve();
+  }
 
   get port(): number {
     return this.#listener.addr.port;

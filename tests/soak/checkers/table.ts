@@ -1,0 +1,25 @@
+/** The checkers of the soak test. */
+import type { CheckerFactory } from "../types.ts";
+import { crashes, growth, stackTraces } from "./agents.ts";
+import { backups, offsite, replicas, snapshots, writes } from "./data.ts";
+import { forecast } from "./forecast.ts";
+import { remedies } from "./remedies.ts";
+import { addresses, copies, features, verdict } from "./services.ts";
+
+/** The checkers by name. They are sabotaged in this order, so the most destructive ones are last. */
+export const CHECKERS: Readonly<Record<string, CheckerFactory>> = {
+  "stack-traces": stackTraces,
+  growth,
+  copies,
+  verdict,
+  features,
+  replicas,
+  snapshots,
+  backups,
+  offsite,
+  writes,
+  addresses,
+  forecast,
+  remedies,
+  crashes,
+};

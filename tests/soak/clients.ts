@@ -1,0 +1,145 @@
+/** The clients of the soak test. They find their server without asking the cluster. */
+import { Buffer } from "node:buffer";
+import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { BLOCK, dataOf, imageAfter, offsetOf, SLOTS, writeAt } from "./history.ts";
+import { sleep, within } from "./waiting.ts";
+
+/** After this many milliseconds without an answer, a client connects again. */
+const PATIENCE = 3000;
+
+/** A Unix socket or a TCP address. */
+export type Place = string | Deno.ConnectOptions;
+
+/** A client of a group. */
+export interface Client {
+  readonly name: string;
+  readonly group: string;
+  /** When the newest successful request began. */
+  readonly servedAt: number;
+  /** Makes one request. */
+  step(): Promise<void>;
+}
+
+/** Returns the whole response to an HTTP request, or an empty string if there is none. */
+export async function get(hostname: string, port: number, path = "/"): Promise<string> {
+  try {
+    const signal = AbortSignal.timeout(PATIENCE);
+    const connection = await Deno.connect({ hostname, port, signal });
+    const request = `GET ${path} HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`;
+    await connection.write(new TextEncoder().encode(request));
+    const text = connection.readable.pipeThrough(new TextDecoderStream(), { signal });
+    return (await Array.fromAsync(text)).join("");
+  } catch {
+    return "";
+  }
+}
+
+/** Connects to an export, or returns undefined. */
+export async function connect(place: Place, name: string): Promise<NbdConnection | undefined> {
+  const opening = NbdConnection.open(place, name);
+  const nbd = await within(PATIENCE, opening);
+  if (nbd === undefined) opening.then((late) => late.close(), () => {});
+  return nbd;
+}
+
+/** Uses an export through a connection of its own. Returns undefined if that fails. */
+export async function withExport<T>(
+  place: Place,
+  name: string,
+  work: (nbd: NbdConnection) => Promise<T>,
+): Promise<T | undefined> {
+  const nbd = await connect(place, name);
+  const result = nbd && await within(10 * PATIENCE, work(nbd));
+  await nbd?.close();
+  return result;
+}
+
+/** Requests the page of a service through its virtual IP address. */
+export class Visitor implements Client {
+  readonly name: string;
+  servedAt = 0;
+  /** The node and the revision of the service that answered last. */
+  answer = "";
+
+  constructor(readonly group: string, readonly address: string, readonly port: number) {
+    this.name = `the page of ${group}`;
+  }
+
+  /** Requests the page once. */
+  async step(): Promise<void> {
+    const begun = Date.now();
+    const [, body] = (await get(this.address, this.port)).split("\r\n\r\n");
+    if (body) [this.answer, this.servedAt] = [body, begun];
+    await sleep(300);
+  }
+}
+
+/** Writes to a volume. It reads each block before overwriting it, so every write is checked. */
+export class Writer implements Client {
+  readonly name: string;
+  servedAt = 0;
+  /** Descriptions of wrong reads that no checker has collected yet. */
+  readonly losses: string[] = [];
+  /** Images from before this time cannot be judged, because the volume was rewritten. */
+  validSince = 0;
+  readonly #times: number[] = [];
+  #nbd: NbdConnection | undefined;
+  #attempts = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(readonly group: string, readonly volume: string, readonly places: readonly Place[]) {
+    this.name = `volume ${volume}`;
+  }
+
+  /** The number of writes that were acknowledged before a time. One more may have been sent. */
+  acknowledged(before = Infinity): number {
+    return this.#times.findLastIndex((time) => time < before) + 1;
+  }
+
+  /** Runs `work` between two writes. */
+  exclusively<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
+    this.#queue = result.catch(() => {});
+    return result;
+  }
+
+  /** Attempts the next write. */
+  step(): Promise<void> {
+    return this.exclusively(async () => {
+      const begun = Date.now();
+      this.#nbd ??= await connect(this.places[this.#attempts++ % this.places.length]!, this.volume);
+      if (this.#nbd && await within(PATIENCE, this.#write(this.#nbd))) {
+        this.#times.push(Date.now());
+        this.servedAt = begun;
+        // A shared volume is served in several places, which must all show the same data.
+        if (this.#times.length % 50 !== 0) return;
+      }
+      await this.#nbd?.close();
+      this.#nbd = undefined;
+    });
+  }
+
+  /** Restores the expected content after a loss, and returns whether that succeeded. */
+  rewrite(): Promise<boolean> {
+    return this.exclusively(async () => {
+      const writing = this.#nbd?.write(0, imageAfter(this.acknowledged())).then(() => true);
+      const isDone = writing && await within(10 * PATIENCE, writing);
+      this.validSince = Date.now();
+      this.losses.length = 0;
+      return isDone === true;
+    });
+  }
+
+  async #write(nbd: NbdConnection): Promise<true> {
+    const next = this.acknowledged() + 1;
+    await Promise.all([this.#expect(nbd, [next - 1]), this.#expect(nbd, [next, next - SLOTS])]);
+    await nbd.write(offsetOf(next), dataOf(next), { fua: next % 20 === 0 });
+    return true;
+  }
+
+  async #expect(nbd: NbdConnection, writes: readonly number[]): Promise<void> {
+    const found = await nbd.read(offsetOf(writes[0]!), BLOCK);
+    if (writes.some((write) => Buffer.compare(found, dataOf(write)) === 0)) return;
+    this.losses.push(`${this.name} returned write ${writeAt(found)} instead of ${writes.at(-1)}`);
+  }
+}

@@ -1,0 +1,29 @@
+/** The features that the soak test enables together. A new feature adds an entry here. */
+import type { Actions, Feature } from "../types.ts";
+import { colocation, groups, placement } from "./groups.ts";
+import { networks } from "./networks.ts";
+import { nodes } from "./nodes.ts";
+import { hooks, keys, monitoring, notifications, power } from "./operations.ts";
+import { backups, rollbacks, sharing, tls, volumes } from "./volumes.ts";
+
+/** All features. */
+export const FEATURES: readonly Feature[] = [
+  nodes,
+  networks,
+  groups,
+  colocation,
+  placement,
+  volumes,
+  backups,
+  sharing,
+  tls,
+  rollbacks,
+  monitoring,
+  hooks,
+  notifications,
+  keys,
+  power,
+];
+
+/** The actions of all features. */
+export const ACTIONS: Actions = Object.assign({}, ...FEATURES.map(({ actions }) => actions));

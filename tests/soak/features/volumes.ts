@@ -1,0 +1,177 @@
+/** Volumes with their exports, snapshots and backups, the faults of disks, and their commands. */
+import assert from "node:assert/strict";
+import { makeCertificates } from "../../dataplane/certificates.ts";
+import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
+import { blocks, Ledger } from "../../e2e/ledger.ts";
+import { must, run } from "../../e2e/network.ts";
+import { sh } from "../../shell.ts";
+import { withExport, Writer } from "../clients.ts";
+import type { Feature, Turn } from "../types.ts";
+import { reversible } from "./groups.ts";
+import * as toml from "./toml.ts";
+
+const holdsDisk = ({ server }: Turn) => [`disk of ${server.name}`];
+
+/** An encrypted volume with direct I/O, and everything that concerns any volume. */
+export const volumes: Feature = {
+  configure(site) {
+    site.clients.push(new Writer("job", "queue", toml.sockets(site, "queue")));
+    return toml.volume(site, "queue", 'encrypt = true\nio = "direct"\non_io_error = "hand-over"');
+  },
+  actions: {
+    "disk-errors": {
+      // No remedy can help if both replicas lose writes.
+      holds: (turn) => [...holdsDisk(turn), "redundancy"],
+      async begin({ site, server, random }) {
+        const file = random.pick(["data.store", ...site.writers.map((it) => `${it.volume}.img`)]);
+        site.report.log(`writes to ${file} fail on ${server.name}`);
+        // ext4 also refuses writes to an immutable file that is already open.
+        await sh(server.disk, `chattr +i ${file}`);
+        return () => sh(server.disk, `chattr -i ${file}`);
+      },
+    },
+    "disk-hang": {
+      // The kernel cannot end a process that waits for the disk.
+      holds: (turn) => [...holdsDisk(turn), `agent of ${turn.server.name}`],
+      begin({ server }) {
+        server.freezeDisk();
+        return () => server.thawDisk();
+      },
+    },
+    "disk-full": {
+      holds: holdsDisk,
+      async begin({ server }) {
+        // The command fails after it has allocated all free space.
+        await run(["fallocate", "-l", "192M", `${server.disk}/filler`]);
+        return () => Deno.remove(`${server.disk}/filler`);
+      },
+    },
+    "disconnect": reversible(({ site, random }) => {
+      const name = random.pick(site.volumes);
+      return [`volume disconnect ${name}`, `volume connect ${name}`];
+    }, true),
+    "verify": {
+      begin({ site, random, bascule }) {
+        const { volume, group } = random.pick(site.writers);
+        return bascule(`volume verify ${volume}`, site.active(group));
+      },
+    },
+    "resize": {
+      begin({ site, random, bascule }) {
+        const { volume, group } = random.pick(site.writers);
+        const key = toml.sizeKey(volume);
+        if (toml.numberAfter(site, key) < 12_000) toml.increase(site, key, 260);
+        return bascule(`volume resize ${volume}`, site.active(group));
+      },
+    },
+  },
+  verify(site) {
+    for (const server of site.servers) {
+      for (const { name, size, verified } of server.status!.volumes) {
+        const replica = `volume ${name} on ${server.name}`;
+        const expected = 1024 * toml.numberAfter(site, toml.sizeKey(name));
+        assert.equal(size, expected, `${replica} has ${size} bytes instead of ${expected}`);
+        assert.ok(!verified?.differing, `the verification of ${replica} found differences`);
+      }
+    }
+  },
+};
+
+/** A volume with a TCP export, scheduled snapshots, backups and an off-site copy. */
+export const backups: Feature = {
+  async configure(site) {
+    await sh(site.directory, "mkdir backups offsite");
+    site.clients.push(new Writer("web", "data", [{ hostname: VIRTUAL_ADDRESS, port: 10809 }]));
+    return toml.volume(
+      site,
+      "data",
+      `export = { address = "tcp://${VIRTUAL_ADDRESS}:10809", tls = "none", allow = ["10.88.0.0/24"] }
+      snapshots = { size = "80MiB", every = "15s", keep = 3 }
+      backup = { to = "${site.directory}/backups", every = "90s", keep = 8 }
+      offsite = { to = "${site.directory}/offsite", every = "60s" }`,
+    );
+  },
+  actions: {
+    "snapshot": reversible(({ random }) => {
+      const name = `manual${random.below(3)}`;
+      return [`snapshot create data ${name}`, `snapshot delete data ${name}`];
+    }, true),
+    "backup": { begin: ({ bascule, server }) => bascule("backup run data", server) },
+    "offsite": { begin: ({ bascule, server }) => bascule("offsite run data", server) },
+  },
+  verify({ servers }) {
+    for (const { name, status } of servers) {
+      const { snapshots } = status!.volumes.find((it) => it.name === "data")!.store!;
+      const isRecent = snapshots.some(({ at }) => Date.now() - at < 45_000);
+      assert.ok(isRecent, `${name} has no recent snapshot`);
+    }
+  },
+};
+
+/** A shared volume and a group that runs everywhere. `quorum = "survivor"` permits only the group. */
+export const sharing: Feature = {
+  configure(site) {
+    const group = (...first: string[]) =>
+      `[groups.all]
+      everywhere = true
+      resources = [${[...first, toml.processResource(site, "all", 8004)]}]`;
+    if (site.settings.mode === "survivor") return group();
+    site.clients.push(new Writer("@pool", "pool", toml.sockets(site, "pool")));
+    const volume = toml.volume(site, "pool", "shared = true\nauthenticate = true");
+    return `${volume}\n${group('"volume:pool"')}`;
+  },
+  actions: {
+    "move-primary": reversible(() => ["move @pool", "unmove @pool"]),
+    "stop-instances": reversible(() => ["stop all", "start all"]),
+  },
+};
+
+/** A volume with protocol B that is exported with TLS. */
+export const tls: Feature = {
+  async configure(site) {
+    const { tls } = await makeCertificates(`${site.directory}/pki`, "IP:10.88.0.13");
+    const settings = `protocol = "B"
+      export.address = "tcp://10.88.0.13:10810"
+      export.allow = ["10.88.0.0/24"]
+      export.tls = { certificate = "${tls.certificate}", key = "${tls.key}" }`;
+    return `${toml.volume(site, "sealed", settings)}
+      [groups.tls]
+      resources = ["volume:sealed", "ip:10.88.0.13/24"]`;
+  },
+  verify: ({ directory }) =>
+    must([
+      ...["qemu-io", "--object", `tls-creds-x509,id=tls,endpoint=client,dir=${directory}/pki`],
+      ...["--image-opts", "driver=nbd,host=10.88.0.13,port=10810,export=sealed,tls-creds=tls"],
+      ...["-c", "write -P 7 0 64k", "-c", "read -P 7 0 64k"],
+    ]),
+};
+
+/** Overwrites a volume after a snapshot. If the rollback succeeds, the old data must be back. */
+async function rollBack({ site, bascule }: Turn): Promise<void> {
+  const [server, ledger] = [site.active("trial"), new Ledger()];
+  const use = (work: Parameters<typeof withExport<void>>[2]) =>
+    withExport(`${server.directory}/run/draft.sock`, "draft", (nbd) => work(nbd).then(() => true));
+  const prepare = async (words: string) => (await site.run(server, `bascule ${words}`)).code === 0;
+  await prepare("snapshot delete draft good");
+  const isDone = await use((nbd) => ledger.writeAll(nbd, blocks(0, 64))) &&
+    await prepare("snapshot create draft good") &&
+    await use((nbd) => nbd.write(0, new Uint8Array(1 << 20))) && await prepare("stop trial") &&
+    await bascule("snapshot rollback draft good --no-undo --yes", server);
+  if (!isDone) return;
+  await use((nbd) =>
+    ledger.verify(nbd).then(() => site.report.count("rollbacks checked"), (error) => {
+      if (!(error instanceof assert.AssertionError) || site.maySplit) return;
+      site.find("snapshots", `after a rollback, ${error.message}`);
+    })
+  );
+  await bascule("start trial");
+}
+
+/** A volume that is rolled back. */
+export const rollbacks: Feature = {
+  configure: (site) =>
+    `${toml.volume(site, "draft", 'snapshots = { size = "16MiB" }')}
+    [groups.trial]
+    resources = ["volume:draft"]`,
+  actions: { rollback: { holds: () => ["draft"], begin: rollBack } },
+};

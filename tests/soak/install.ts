@@ -1,0 +1,69 @@
+/** Installs and starts the cluster of a soak test. */
+import assert from "node:assert/strict";
+import { shellLine } from "../../src/status/shell_line.ts";
+import { must } from "../e2e/network.ts";
+import { withOwnFiles } from "../e2e/own_files.ts";
+import { sh } from "../shell.ts";
+import { FEATURES } from "./features/table.ts";
+import { distribute } from "./features/toml.ts";
+import type { Machine } from "./machine.ts";
+import { OBSERVER, type Site } from "./site.ts";
+
+/** Configures all features, and starts the agents and the clients. */
+export async function install(site: Site): Promise<void> {
+  await joinNetwork(site);
+  await Deno.mkdir(`${site.directory}/traces`);
+  await withOwnFiles(site.cluster);
+  const tables = [];
+  for (const feature of FEATURES) tables.push(await feature.configure?.(site) ?? "");
+  distribute(site, `${tables.join("\n").replace(/^ +/gm, "")}\n`);
+  for (const machine of site.machines) installCommands(site, machine);
+  await Promise.all(site.servers.map(async (server) => {
+    await server.mountDisk();
+    for (const name of site.volumes) await must(server.node.command("volume", "create", name));
+  }));
+  for (const machine of site.machines) {
+    await machine.start();
+    pollStatus(site, machine);
+  }
+  for (const client of site.clients) site.repeat(150, () => client.step());
+}
+
+/** Connects this process to the client network. */
+async function joinNetwork({ directory, cluster: { network } }: Site): Promise<void> {
+  assert.deepEqual(Deno.networkInterfaces(), [], "the test needs an empty network namespace");
+  // Without the last line, a write that a client has abandoned could arrive minutes later.
+  await sh(
+    directory,
+    `ip link add eth0 type veth peer name observer netns ${network.namespace("switch")}
+    ip -n ${network.namespace("switch")} link set observer master lan0 up
+    ip address add ${OBSERVER}/24 dev eth0; ip link set eth0 up; ip link set lo up
+    echo 1 >/proc/sys/net/ipv4/tcp_orphan_retries`,
+  );
+}
+
+/** Provides `bascule` and `scp`, so that remedies can be run as they are printed. */
+function installCommands(site: Site, { node, directory }: Machine): void {
+  node.file = `${site.directory}/etc/bascule.toml`;
+  const ssh = `${site.directory}/ssh_config`;
+  const [program, ...options] = node.command().slice(node.enter.length);
+  const scripts = {
+    bascule: `case "$*" in *--copy*|*rotate-key*) set -- "$@" --ssh-config ${ssh};; esac
+      exec ${shellLine(program!)} "$@" ${shellLine(...options)}`,
+    scp: `exec /usr/bin/scp -O -F ${ssh} "$@"`,
+  };
+  Deno.mkdirSync(`${directory}/bin`);
+  for (const [name, text] of Object.entries(scripts)) {
+    Deno.writeTextFileSync(`${directory}/bin/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  }
+}
+
+function pollStatus(site: Site, machine: Machine): void {
+  let previous = "";
+  site.repeat(700, async () => {
+    machine.status = await machine.node.status();
+    const { verdict = "nothing", problems = [] } = machine.status?.health ?? {};
+    const line = [verdict, ...problems.map(({ id }) => id)].join(" ");
+    if (line !== previous) site.report.log(`${machine.name} reports ${previous = line}`);
+  });
+}

@@ -1,0 +1,55 @@
+/** The pure parts of the soak test. */
+import assert from "node:assert/strict";
+import { growing, type Usage } from "./checkers/agents.ts";
+import { ACTIONS, FEATURES } from "./features/table.ts";
+import { dataOf, flawOf, imageAfter, offsetOf, SLOTS } from "./history.ts";
+import { drawPlan } from "./plan.ts";
+
+Deno.test("an image must be the content of the volume at one permitted moment", () => {
+  // Breaks when a stale, late or mixed image passes as a snapshot.
+  const image = imageAfter(700);
+  assert.equal(flawOf(image, 700, 700), undefined);
+  assert.match(flawOf(image, 701, 702)!, /newest write is 700/);
+  assert.match(flawOf(image, 698, 699)!, /newest write is 700/);
+  image.set(dataOf(650 - SLOTS), offsetOf(650));
+  assert.match(flawOf(image, 700, 700)!, /must have write 650/);
+});
+
+Deno.test("steady growth of any quantity is a leak, but peaks and a filling cache are not", () => {
+  // Breaks when a quantity is not checked, or when a warming heap is reported.
+  const idle: Usage = {
+    memoryMiB: 0,
+    descriptors: 0,
+    threads: 0,
+    processes: 0,
+    cgroups: 0,
+    files: 0,
+    filesMiB: 0,
+  };
+  for (const key of Object.keys(idle)) {
+    const judge = (value: (round: number) => number) =>
+      growing(Array.from({ length: 30 }, (_, round) => ({ ...idle, [key]: value(round) })));
+    assert.deepEqual(judge((round) => 5 * round), [key]);
+    assert.deepEqual(judge((round) => 50 * Math.min(round, 8)), []);
+    assert.deepEqual(judge((round) => round % 2 * 50 * round), []);
+  }
+});
+
+Deno.test("plans follow from the seed, use every action, and can spare the agents", () => {
+  // Breaks when two features use one name for their actions, or a kept agent would be fenced.
+  const draw = (keepAgents: boolean) =>
+    Array.from(
+      { length: 100 },
+      (_, round) => drawPlan({ seed: 1, mode: "fencing", keepAgents, only: [] }, round),
+    );
+  assert.deepEqual(draw(false), draw(false));
+  const used = new Set(draw(false).flatMap(({ entries }) => entries.map(({ action }) => action)));
+  assert.deepEqual(
+    [...used].sort(),
+    FEATURES.flatMap((it) => Object.keys(it.actions ?? {})).sort(),
+  );
+  for (const { entries, cutsPower } of draw(true)) {
+    const actions = entries.map(({ action }) => ACTIONS[action]!);
+    assert.ok(!cutsPower && !actions.some((it) => it.endsAgent || it.partitions));
+  }
+});

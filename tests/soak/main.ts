@@ -1,0 +1,79 @@
+/**
+ * `deno task soak`: random faults and commands against the compiled executable, with all features
+ * enabled together and with checkers outside the cluster. CONTRIBUTING.md describes it.
+ *
+ * @module
+ */
+import { resolve } from "node:path";
+import { object } from "@optique/core/constructs";
+import { multiple, withDefault } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import { choice, float, integer, string } from "@optique/core/valueparser";
+import { run } from "@optique/run";
+import { printLine } from "../../src/cli/base/output.ts";
+import { ACTIONS } from "./features/table.ts";
+import { launch, soakMissing } from "./launch.ts";
+import { MODES, type Result } from "./settings.ts";
+
+const options = run(
+  object({
+    minutes: withDefault(option("--minutes", float({ min: 0 })), 15),
+    modes: multiple(option("--quorum", choice(MODES, { metavar: "MODE" }))),
+    seed: withDefault(option("--seed", integer({ min: 0 })), Date.now() % 1_000_000),
+    round: withDefault(option("--round", integer({ min: 1 })), 1),
+    deadtime: withDefault(option("--deadtime", float({ min: 2, metavar: "SECONDS" })), 3),
+    keepAgents: option("--keep-agents"),
+    only: multiple(option("--only", choice(Object.keys(ACTIONS), { metavar: "ACTION" }))),
+    logs: withDefault(option("--logs", string({ metavar: "DIR" })), `dist/soak-${Date.now()}`),
+  }),
+  { programName: "deno task soak", help: "option", args: Deno.args },
+);
+
+/** Gives each mode an equal share of the time. A cluster that cannot be repaired is replaced. */
+async function soak(logs: string, signal: AbortSignal): Promise<Result[]> {
+  const { seed, keepAgents, only, minutes } = options;
+  const modes = options.modes.length > 0 ? options.modes : MODES.slice(0, keepAgents ? 1 : 3);
+  const deadtime = 1000 * options.deadtime;
+  const common = { seed, keepAgents, only, logs, deadtime, delay: 4 * deadtime + 10_000 };
+  const [begun, results] = [Date.now(), [] as Result[]];
+  let firstRound = options.round;
+  for (const [index, mode] of modes.entries()) {
+    const until = begun + 60_000 * minutes * (index + 1) / modes.length;
+    do {
+      const result = await launch({ ...common, mode, until, firstRound, fixed: false }, signal);
+      results.push(result);
+      firstRound = result.lastRound + 1;
+      // A cluster that has never served would fail in the same way again.
+      if (result.counts["writes"] === 0) break;
+    } while (Date.now() < until);
+  }
+  return results;
+}
+
+async function main(): Promise<number> {
+  const missing = soakMissing();
+  if (missing !== undefined) throw new Error(`the soak test ${missing}`);
+  const [logs, abort] = [resolve(options.logs), new AbortController()];
+  await Deno.mkdir(logs, { recursive: true });
+  for (const name of ["SIGINT", "SIGTERM"] as const) {
+    Deno.addSignalListener(name, () => abort.abort());
+  }
+  printLine(`The seed is ${options.seed}, and the logs are in ${logs}.`);
+  const results = await soak(logs, abort.signal);
+  const counts = Map.groupBy(results.flatMap((it) => Object.entries(it.counts)), ([name]) => name);
+  const totals = [...counts].map(([name, all]) =>
+    `${name}: ${all.reduce((sum, [, n]) => sum + n, 0)}`
+  );
+  printLine(totals.sort().join(", "));
+  const findings = results.flatMap((it) => it.findings);
+  printLine(`Findings: ${findings.length}`);
+  for (const { round, checker, text } of findings) printLine(`round ${round}, ${checker}: ${text}`);
+  return findings.length === 0 ? 0 : 1;
+}
+
+Deno.exit(
+  await main().catch((error) => {
+    printLine(String(error));
+    return 2;
+  }),
+);

@@ -1,0 +1,63 @@
+/** Draws the plan of a round. The seed determines the plan, but not the timing of its effects. */
+import { Chance } from "../../src/sim/ground/chance.ts";
+import { ACTIONS } from "./features/table.ts";
+import type { Settings } from "./settings.ts";
+
+/** One action of a plan. */
+export interface Entry {
+  readonly action: string;
+  /** When it begins, in deadtimes after the beginning of the round. */
+  readonly at: number;
+  /** After how many deadtimes it is undone. A lasting action remains until the repair. */
+  readonly duration: number | "lasting";
+  /** After how many milliseconds its commands are interrupted. */
+  readonly interrupt?: number;
+  /** Determines its node, its group and its other choices. */
+  readonly seed: number;
+}
+
+/** One round. */
+export interface Plan {
+  readonly entries: readonly Entry[];
+  /** Whether the forecast is tested with a power cut before the lasting faults end. */
+  readonly cutsPower: boolean;
+}
+
+/** Many of the durations are near the deadtime, where a fault ends just as it is detected. */
+const DURATIONS = [0.1, 0.5, 0.9, 1, 1.1, 1.5, 2, 3.5];
+
+/** The plan that CI plays. */
+export const FIXED_PLAN: Plan = {
+  entries: [
+    { action: "replication-cable", at: 0, duration: 0.5, seed: 1 },
+    { action: "service-crash", at: 0, duration: 0, seed: 2 },
+    { action: "backup", at: 0, duration: 0, interrupt: 400, seed: 3 },
+    { action: "disk-hang", at: 0.1, duration: 0.2, seed: 4 },
+    { action: "move", at: 0.2, duration: 0.1, seed: 5 },
+  ],
+  cutsPower: true,
+};
+
+/** Returns the plan of a random round. */
+export function drawPlan(
+  { seed, mode, keepAgents, only }: Pick<Settings, "seed" | "mode" | "keepAgents" | "only">,
+  round: number,
+): Plan {
+  const random = Chance.named(seed, `round ${round}`);
+  // With fencing, a partition ends an agent. With "survivor", it suspends most of the checks.
+  const mayPartition = { majority: true, fencing: !keepAgents, survivor: random.is(0.3) }[mode];
+  const names = Object.entries(ACTIONS).filter(([name, { endsAgent, partitions }]) =>
+    (only.length === 0 || only.includes(name)) && !(endsAgent && keepAgents) &&
+    (mayPartition || !partitions)
+  ).map(([name]) => name);
+  const lasting = random.pick([0, 0, 2, 3]);
+  const length = names.length === 0 ? 0 : 6 + random.below(10);
+  const entries = Array.from({ length }, (_, index): Entry => ({
+    action: random.pick(names),
+    at: random.between(0, 4),
+    duration: index < lasting ? "lasting" : random.pick(DURATIONS),
+    ...(random.is(0.3) && { interrupt: random.between(200, 2000) }),
+    seed: random.below(2 ** 32),
+  }));
+  return { entries, cutsPower: !keepAgents && random.is(lasting > 0 ? 0.8 : 0.2) };
+}

@@ -1,0 +1,61 @@
+/** The entries of the soak test's tables: features, actions and checkers. */
+import type { Chance } from "../../src/sim/ground/chance.ts";
+import type { Machine } from "./machine.ts";
+import type { Site } from "./site.ts";
+
+/** The random choices for one action. */
+export interface Turn {
+  readonly site: Site;
+  readonly random: Chance;
+  /** A machine that has replicas. */
+  readonly server: Machine;
+  /** Any machine, including the witness. */
+  readonly machine: Machine;
+  /** A group that has a service and a virtual IP address. */
+  readonly group: string;
+  /** Runs `bascule`, by default on `machine`, and may interrupt it. Returns whether it succeeded. */
+  bascule(words: string, on?: Machine): Promise<boolean>;
+}
+
+/** Ends a fault, or takes back a command. */
+export type Undo = () => unknown;
+
+/** A fault or a command. */
+export interface Action {
+  /** It restarts an agent, so `--keep-agents` excludes it. */
+  readonly endsAgent?: true;
+  /** It can make a running node appear dead. */
+  readonly partitions?: true;
+  /** The manual states that the forecast cannot know of it. */
+  readonly unforeseeable?: true;
+  /** If it lasts, it is not undone, because a printed remedy must do that. */
+  readonly needsRemedy?: true;
+  /** The action is left out while another action holds one of these names. */
+  holds?(turn: Turn): string[];
+  begin(turn: Turn): Undo | Promise<Undo | boolean | void> | void;
+}
+
+/** Actions by their names. */
+export type Actions = Readonly<Record<string, Action>>;
+
+/** The part that a feature of the product has in the test. */
+export interface Feature {
+  /** Creates the feature's files and clients, and returns its tables of the configuration. */
+  configure?(site: Site): string | Promise<string>;
+  readonly actions?: Actions;
+  /** Asserts what must be true of a repaired cluster. It is repeated for a while if it throws. */
+  verify?(site: Site): unknown;
+}
+
+/** An observer outside the cluster. */
+export interface Checker {
+  /** Runs twice a second. */
+  watch?(): unknown;
+  /** Runs at the end of a round, after the repair. */
+  inspect?(): unknown;
+  /** Does damage that this checker must find. */
+  sabotage(): Promise<Undo | void>;
+}
+
+/** Creates a checker, which reports violations to `find`. */
+export type CheckerFactory = (site: Site, find: (text: string) => void) => Checker;
