@@ -7,7 +7,7 @@ import { DOCUMENT, HEALTHY, withApi, withDirectory } from "../status/fixtures.ts
 import { bascule, command } from "./program.ts";
 
 const TABLE = `\
-DOWN: 3 problems (1 planned)
+DOWN: 4 problems (2 planned)
 cluster web, seen from node1: quorum, 2 of 3 votes (majority)
 
 CRITICAL group-down
@@ -20,6 +20,10 @@ WARNING node-unreachable
   Action: Bring back witness.
     1. On witness: Power on witness and check its network connections.
     2. On witness, run: systemctl start bascule
+
+WARNING group-in-transition (planned)
+  Group web is not serving on node1: ip:192.0.2.3/24 is suspended.
+  Clients of web are not served.
 
 WARNING resync-running (planned)
   The replica of volume data on node2 is being resynchronized.
@@ -36,8 +40,6 @@ mail   -      stopped  -
 
 web: resources on node1: volume:data, ip:192.0.2.3/24 (suspended)
 mail: no candidate is online
-web cannot fail over: no other node is configured to run it
-web would stop if one of these failed: node node1, the disk of data on node1
 
 VOLUME  ROLE     DISK      CONNECTION  PEER   PEER DISK     OUT OF SYNC
 data    Primary  UpToDate  SyncSource  node2  Inconsistent  3.0 GiB
@@ -189,10 +191,10 @@ Deno.test("a long command is continued on the next line", () => {
 withApi("health computes the verdict if the agent is too old to report it", async ({ dir }) => {
   const [code, out, err] = await bascule("health", "--runtime-dir", dir);
   assert.deepEqual([code, err], [4, ""]);
-  assert.match(out, /^DOWN: 3 problems \(1 planned\)\n\nCRITICAL group-down\n/);
+  assert.match(out, /^DOWN: 4 problems \(2 planned\)\n\nCRITICAL group-down\n/);
   const [plugin, line] = await bascule("health", "--nagios", "--runtime-dir", dir);
   assert.equal(plugin, 2);
-  assert.match(line, /^BASCULE CRITICAL - DOWN: Group mail is not running.* \(and 2 more\) \| /);
+  assert.match(line, /^BASCULE CRITICAL - DOWN: Group mail is not running.* \(and 3 more\) \| /);
 });
 
 withDirectory("health without an agent fails, and is UNKNOWN as a plugin", async (dir) => {

@@ -107,6 +107,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/protocol_test.ts": 10,
   "tests/e2e/push_test.ts": 39,
   "tests/e2e/random_faults_test.ts": 50,
+  "tests/e2e/recurring_faults_test.ts": 10,
   "tests/e2e/refusal_test.ts": 25,
   "tests/e2e/released_test.ts": 20,
   "tests/e2e/resize_test.ts": 17,
