@@ -1,7 +1,7 @@
 /** Pauses of all nodes at once, as in a snapshot of the host that runs them. */
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
-import { withCluster } from "./cluster.ts";
+import { DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
@@ -13,10 +13,11 @@ e2eTest(
       await cluster.start();
       await cluster.waitInSync(alpha);
       const client = await alpha.nbd();
-      for (const node of nodes) Deno.kill(node.pid, "SIGSTOP");
+      for (const node of nodes) node.pause();
       const written = client.write(0, new Uint8Array(4096).fill(1));
-      await setTimeout(7000);
-      for (const node of nodes) Deno.kill(node.pid, "SIGCONT");
+      // The volume's timeout is twice the deadtime.
+      await setTimeout(2.25 * DEADTIME);
+      for (const node of nodes) node.resume();
       await written;
       await cluster.waitInSync(alpha);
       await client.disconnect();
