@@ -1,8 +1,9 @@
 /**
  * `deno task hunt [MINUTES [THEME…]]` simulates new worlds on all cores. By default it runs for ten
- * minutes, with every theme and also without a theme. Each world that violates a guarantee is saved
- * with its faults in `tests/sim/worlds`, from where the tests replay it. The report lists the event
- * rules that no world reached, because no checker has exercised the code that logs them.
+ * minutes, with every theme and also without a theme. Each world that violates a guarantee or throws an
+ * exception is saved with its faults in `tests/sim/worlds`, from where the tests replay it. The
+ * report lists the event rules that no world reached, because no checker has exercised the code that
+ * logs them.
  *
  * @module
  */
@@ -95,7 +96,9 @@ async function save(program: readonly string[], world: string[], file: string): 
   printLine(
     isSaved
       ? `  saved; leave out what it does not need: deno task simulate --faults ${file} --shrink --save ${file}`
-      : `  not saved, since it does not end: deno task simulate ${world.join(" ")} --trace`,
+      : `  not saved, because it hangs or crashes its process: deno task simulate ${
+        world.join(" ")
+      } --trace`,
   );
 }
 
@@ -130,6 +133,7 @@ if (import.meta.main) {
   const from = crypto.getRandomValues(new Uint32Array(1))[0]!;
   const folder = `${ROOT}tests/sim/worlds`;
   const ground = { time: minutes * MINUTE, from, folder, ...(themes.length > 0 && { themes }) };
+  printLine(`Simulating worlds from seed ${from} for ${minutes} min`);
   const { worlds, broken, rules } = await hunt(ground);
   for (const line of unreachedRules(rules)) printLine(line);
   printLine(`${worlds} worlds from seed ${from} on, ${broken.length} broke a promise`);

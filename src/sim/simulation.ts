@@ -127,8 +127,11 @@ export function simulate(
       if (!world.survivors?.wasApart(volume)) history.check();
     }
   } catch (error) {
-    if (!(error instanceof Violation)) throw error;
-    violation = error.message;
+    // A checker or a fault can throw too, and its world must be saved and shrunk like any other.
+    const stack = error instanceof Error ? error.stack : error;
+    violation = error instanceof Violation
+      ? error.message
+      : `exception: the simulator at ${schedule.now.toFixed(1)} ms: ${stack}`;
   }
   if (violation !== null) world.say("sim", () => `!!! ${violation}`);
   let answered = 0;

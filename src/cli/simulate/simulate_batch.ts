@@ -31,8 +31,8 @@ const PATIENCE_SHARE = 0.2;
 const RARE = 100_000;
 
 /**
- * Runs the worlds; `count` is called with each outcome, without its list of faults. One that does not end
- * counts as a broken promise, and the others go on.
+ * Runs the worlds; `count` is called with each outcome, without its list of faults. A world that hangs or
+ * crashes its process counts as a violation, and the others continue.
  */
 export async function runBatch(batch: Batch, count: (outcome: Outcome) => void): Promise<void> {
   const jobs = Math.min(batch.jobs, batch.seeds);
@@ -123,21 +123,18 @@ async function runProcess(
     }
   }
   clearTimeout(timer);
-  const { code } = await child.status;
+  const { code, signal } = await child.status;
   if (next >= worlds.length) return next;
   const seed = worlds[next]!;
-  if (!end.signal.aborted) {
-    throw new CommandError(
-      `simulate: ${program} exited with code ${code} while simulating seed ${seed}; see the error above`,
-    );
-  }
-  count(endless(seed, patience));
+  const violation = end.signal.aborted
+    ? `the simulation did not finish within ${patience / 1000} s of real time`
+    : `exception: ${program} ended with ${signal ?? `code ${code}`}; see the error above`;
+  count(unfinished(seed, violation));
   return next + jobs;
 }
 
-/** The outcome of a world that was given up. */
-function endless(seed: number, patience: number): Outcome {
-  const violation = `the simulation did not finish within ${patience / 1000} s of real time`;
+/** The outcome of a world whose process reported none. */
+function unfinished(seed: number, violation: string): Outcome {
   const nothing = { simulated: 0, events: 0, answered: 0, starts: 0, faultCount: 0, recovery: 0 };
   return { seed, ...nothing, faults: [], rules: [], violation };
 }
