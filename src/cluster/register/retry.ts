@@ -1,7 +1,7 @@
 /** Handles an attempt that makes no progress: whether to wait, why it failed, and when to retry. */
 import type { Refused } from "../protocol/messages.ts";
 import { nextBetween } from "../protocol/random.ts";
-import { type ClusterState, groupOfRegister } from "../state/cluster_state.ts";
+import { type ClusterState, groupOfRegister, knownCluster } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
 
@@ -55,7 +55,9 @@ export function backOff(
   if (granted) return keepalive / 2;
   const most = Math.min(deadtime, keepalive * register.failures);
   // An agent that stops waits for what it reads, and an owner may write once a keepalive meanwhile.
-  const pause = change !== null || state.phase === "stopping"
+  // A solo peer raises its ballots unseen, and the pair has no failover until this node has read.
+  const catchesUp = attempt.rival === knownCluster(state)?.solo;
+  const pause = change !== null || state.phase === "stopping" || catchesUp
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
   return hasPrecedence(state, register, attempt) ? pause : pause + timeForRival(state, attempt);
