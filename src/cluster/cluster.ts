@@ -77,6 +77,7 @@ import {
 } from "./state/register_state.ts";
 import { handleFenced } from "./voters/fencing.ts";
 import { votesOf } from "./voters/seen_votes.ts";
+import { confirmAnnouncement } from "./operator/announced_promotion.ts";
 import { handleEnforced } from "./groups/lease_enforcement.ts";
 import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
 import { handleHoldKept } from "./register/windows.ts";
@@ -248,6 +249,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       state.urgent = true;
       return;
     case "minted":
+      if (!event.unfit) confirmAnnouncement(state, event);
       return handleMinted(state, event, event.unfit === true);
     case "shrink":
     case "grow":

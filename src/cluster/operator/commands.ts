@@ -74,6 +74,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
     wants: null,
     waitsFor: null,
     lineage: null,
+    announcement: { at: -Infinity, confirmed: new Map() },
   });
 }
 

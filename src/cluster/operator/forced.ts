@@ -24,6 +24,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { lend } from "../voters/fencing.ts";
+import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
 import { isCurrent, refuse } from "./progress.ts";
 import { failureText } from "../protocol/wording.ts";
@@ -110,6 +111,7 @@ export function forceQuorum(state: ClusterState, pending: PendingCommand): Progr
   }
   const obstacle = obstacleToEra(state, pending);
   if (obstacle !== null) return obstacle;
+  if (isAnnouncing(state)) return "waiting";
   beginEra(state, null);
   pending.recorded = true;
   return "waiting";
@@ -133,12 +135,14 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
       );
     }
     // The record that the new era began with.
-    return incarnation === 0 && node === state.self.node && group.phase === "idle"
-      ? { register: group.register, change: takeChange(state, group, record) }
-      : "waiting";
+    if (incarnation !== 0 || node !== state.self.node || group.phase !== "idle") return "waiting";
+    const unfit = whyUnfit(state, group);
+    if (unfit !== null) return refuse(unfit);
+    return { register: group.register, change: takeChange(state, group, record) };
   }
   const unfit = whyUnfit(state, group);
-  if (unfit !== null) return refuse(unfit);
+  // An era that has begun needs its take, and the replica may be fit again when the record is read.
+  if (unfit !== null) return pending.recorded && record === null ? "waiting" : refuse(unfit);
   const needsEra = !canDecide(state);
   const obstacle = needsEra ? obstacleToEra(state, pending) : null;
   if (obstacle !== null) return obstacle;
@@ -159,7 +163,8 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     return "waiting";
   }
   if (needsEra) {
-    if (!pending.recorded) beginEra(state, { group, lineage: pending.lineage });
+    if (pending.recorded || !announcePromotion(state, pending, group)) return "waiting";
+    beginEra(state, { group, lineage: pending.lineage });
     pending.recorded = true;
     return "waiting";
   }

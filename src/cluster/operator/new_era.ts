@@ -128,6 +128,11 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
   note(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
 }
 
+/** The epoch of a group's first record in an era, unless the group keeps its epoch. */
+export function openingEpoch(state: ClusterState, group: Group): number {
+  return highestEpoch(state, group, newestAtHand(state, group)) + EPOCH_GAP;
+}
+
 /** Null: the register begins empty, and the group starts by the rule for a first record. */
 function openingRecord(
   state: ClusterState,
@@ -161,7 +166,7 @@ function unpromotedRecord(state: ClusterState, group: Group, last: GroupRecord |
   const startsHere = group.volumes.length === 0 && group.config.candidates.includes(node) &&
     !before.stopped;
   const owner = startsHere ? { node, incarnation: 0 } : null;
-  const epoch = highestEpoch(state, group, last) + EPOCH_GAP;
+  const epoch = openingEpoch(state, group);
   return { ...before, epoch, owner, volumes };
 }
 
@@ -176,6 +181,6 @@ function promotedRecord(state: ClusterState, group: Group, lineage: string): Ope
     volumes[name] = { generation, upToDate: [replicaId] };
   }
   const owner = { node: state.self.node, incarnation: 0 };
-  const epoch = highestEpoch(state, group, last) + EPOCH_GAP;
+  const epoch = openingEpoch(state, group);
   return { ...before, epoch, owner, volumes, lineage };
 }

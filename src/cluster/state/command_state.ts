@@ -41,6 +41,11 @@ export interface PendingCommand {
   waitsFor: string | null;
   /** For `promote`: the lineage that its record must have. */
   lineage: string | null;
+  /** For `promote`: when the replicas were last told of the new era, and their answers by volume. */
+  readonly announcement: {
+    at: number;
+    readonly confirmed: Map<string, { readonly generation: string; readonly at: number }>;
+  };
 }
 
 /** What a command needs next. */
