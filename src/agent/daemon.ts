@@ -27,6 +27,7 @@ import { reapInherited } from "../os/process/process_end.ts";
 import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
+import { writeRunHistory } from "./state/run_history.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
@@ -94,6 +95,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     service.ready();
     if (program.stops || signal.aborted) stop();
     const outcome = await state.crashes.during(agent.ended);
+    writeRunHistory(config.paths.runtime, null);
     if (outcome === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);

@@ -151,6 +151,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     restart: null,
     maintenance,
     enforcement: null,
+    withdrawnUntil: -Infinity,
     pushed: config,
     file: null,
     ran: init.files?.ran ?? [],
@@ -308,6 +309,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
 }
 
 function handleFrame(state: ClusterState, link: number, frame: Frame): void {
+  if (state.now < state.withdrawnUntil) return;
   const peer = receiveFrame(state, link, frame);
   if (peer === null) return;
   const { body } = frame;

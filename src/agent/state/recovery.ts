@@ -5,6 +5,7 @@
  * @module
  */
 import { type ClusterState, createCluster } from "../../cluster/cluster.ts";
+import { countRun } from "../../cluster/groups/withdrawal.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { votedLog } from "../../cluster/voters/copied_voter.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
@@ -13,6 +14,7 @@ import { inDirectory } from "../agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
 import { KnownFiles } from "./known_files.ts";
 import { readHold } from "./hold_file.ts";
+import { readRunHistory, writeRunHistory } from "./run_history.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
 
@@ -43,8 +45,8 @@ export function recoverState(
   if (torn !== undefined) {
     note({ level: "warning", rule: "voter-log-torn", node, text: torn, known: {} });
   }
-  const { state } = config.paths;
-  return createCluster({
+  const { state, runtime } = config.paths;
+  const cluster = createCluster({
     config,
     node,
     incarnation: inDirectory(state, "the agent's state", "--state-dir", () => {
@@ -61,4 +63,6 @@ export function recoverState(
     left,
     files: new KnownFiles(state).read(),
   });
+  writeRunHistory(runtime, countRun(cluster, readRunHistory(runtime)));
+  return cluster;
 }

@@ -56,7 +56,17 @@ export function handleCrashLoop(state: ClusterState, name: string, deaths: numbe
   const group = state.groups.get(name);
   if (group === undefined) return;
   const bar = HOLD + 3 * state.timing.deadtime;
-  markFailed(state, group, `the agent crashed ${deaths} times in a row`, bar);
+  banAtStart(state, group, `the agent crashed ${deaths} times in a row`, bar);
+}
+
+/** Bans the group from this node for `length` milliseconds, before its record has been read. */
+export function banAtStart(
+  state: ClusterState,
+  group: Group,
+  reason: string,
+  length: number,
+): void {
+  markFailed(state, group, reason, length);
   // The record is not known yet, and the cleanups that it counts are from before.
   group.failed = { ...group.failed!, cleanups: Infinity };
 }

@@ -264,7 +264,8 @@ function nodeFacts(
     incarnation: peer.incarnation,
     alive,
     phase: peer.heartbeat?.phase ?? null,
-    aliveFor: alive ? state.now - peer.aliveSince : 0,
+    // An agent in a crash loop may never be silent for long enough to count as down.
+    aliveFor: alive ? state.now - Math.max(peer.aliveSince, peer.formerHeard ?? -Infinity) : 0,
     standby,
     calmFor: heldFor(group.calmSince, node, state.now),
     failed: failureOf(peer, group),

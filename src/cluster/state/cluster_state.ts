@@ -144,6 +144,8 @@ export interface ClusterState {
   };
   /** As last told by a `maintenance` effect. */
   maintenance: boolean;
+  /** Frames are ignored until then. See `groups/withdrawal.ts`. */
+  withdrawnUntil: number;
   /** Leases are enforced in spite of maintenance mode. See `groups/lease_enforcement.ts`. */
   enforcement: {
     /** The version of the `cluster` record at the last request. */

@@ -283,6 +283,7 @@ export class Agent {
       case "config":
         return this.#addGroups(effect.config);
       case "shutdownDone":
+        machine.guards.runs = null;
         return this.#close();
       case "note":
         return world.note(machine.name, effect.note);

@@ -1,6 +1,7 @@
 /**
  * The guards of a simulated machine. Resources outlive their agent process until its lease ends.
  */
+import { countRun, type RunHistory } from "../../cluster/groups/withdrawal.ts";
 import { CRASH_LOOP, PROVEN } from "../../resource/guard/crash_loop.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";
@@ -48,6 +49,8 @@ export class Guards {
   /** Groups whose programs have outlived an agent in maintenance mode, and have no deadline. */
   readonly #unleased = new Set<string>();
   #held = false;
+  /** The file in the runtime directory that counts crashes. */
+  runs: RunHistory | null = null;
 
   constructor(machine: GuardHost) {
     this.#machine = machine;
@@ -167,17 +170,20 @@ export class Guards {
     }
     this.#waiting.clear();
     this.#leases.clear();
+    if (planned) this.runs = null;
     this.#held = false;
   }
 
   /** The machine is off. */
   clear(): void {
     this.#cells.clear();
+    this.runs = null;
     this.#unleased.clear();
   }
 
   /** A new run finds the cells, before its first frame leaves. */
   inherit(agent: Core): void {
+    this.runs = countRun(agent.state, this.runs);
     for (const cell of this.#cells.values()) cell.until = Math.min(cell.until, cell.kept);
     for (const [group, { state, until, deaths }] of this.#cells) {
       if (state === "sweeping") this.sweep(agent, group);
