@@ -70,7 +70,7 @@ export class Visitor implements Client {
     const begun = Date.now();
     const [, body] = (await get(this.address, this.port)).split("\r\n\r\n");
     if (body) [this.answer, this.servedAt] = [body, begun];
-    await sleep(300);
+    await sleep(500);
   }
 }
 

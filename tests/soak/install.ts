@@ -26,7 +26,7 @@ export async function install(site: Site): Promise<void> {
     await machine.start();
     pollStatus(site, machine);
   }
-  for (const client of site.clients) site.repeat(150, () => client.step());
+  for (const client of site.clients) site.repeat(200, () => client.step());
 }
 
 /** Connects this process to the client network. */
@@ -60,7 +60,7 @@ function installCommands(site: Site, { node, directory }: Machine): void {
 
 function pollStatus(site: Site, machine: Machine): void {
   let previous = "";
-  site.repeat(700, async () => {
+  site.repeat(1000, async () => {
     machine.status = await machine.node.status();
     const { verdict = "nothing", problems = [] } = machine.status?.health ?? {};
     const line = [verdict, ...problems.map(({ id }) => id)].join(" ");

@@ -50,6 +50,12 @@ export class Machine {
     return this.pid !== undefined && textOf(`/proc/${this.pid}/stat`) === "";
   }
 
+  /** Returns the machine's IPv4 addresses. While the agent runs, this needs no child process. */
+  async addresses(): Promise<string[]> {
+    return textOf(`/proc/${this.pid}/net/fib_trie`).match(/[\d.]+(?=\s+\/32 host LOCAL)/g) ??
+      await this.#network.addresses(this.name);
+  }
+
   /** Starts the agent, unless it is running or the machine is off. */
   async start(): Promise<void> {
     await this.#stopping;

@@ -8,6 +8,9 @@ import type { Site } from "../site.ts";
 import type { CheckerFactory } from "../types.ts";
 import { becomes, sleep } from "../waiting.ts";
 
+/** The administrator does not act on a problem that ends within this many milliseconds. */
+const REACTION_TIME = 3000;
+
 type Work = (machine: Machine, site: Site) => Promise<boolean> | boolean;
 
 /** The manual steps that the administrator can do. A remedy with any other step is passed over. */
@@ -46,8 +49,15 @@ async function work(site: Site, { node, text }: Step): Promise<boolean> {
 
 async function runOn(site: Site, machine: Machine, command: string): Promise<Outcome> {
   if (command === "bascule status --json") {
-    const status = await machine.node.status();
-    return { code: status?.health ? 0 : 1, stdout: JSON.stringify(status), stderr: "" };
+    const health = (await machine.node.status())?.health;
+    const problems = health?.problems.filter(({ since }) =>
+      since === null || Date.now() - Date.parse(since) > REACTION_TIME
+    );
+    return {
+      code: health ? 0 : 1,
+      stdout: JSON.stringify({ health: { ...health, problems } }),
+      stderr: "",
+    };
   }
   site.report.count("commands of remedies");
   const [, verb] = /^systemctl (start|stop|restart) bascule$/.exec(command) ?? [];

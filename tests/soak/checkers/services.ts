@@ -41,7 +41,7 @@ export const addresses: CheckerFactory = (site, find) => ({
     let common = site.visitors.map(({ address }) => address);
     // The first server is asked twice, because an address may move between two requests.
     for (const server of [...site.servers, site.servers[0]!]) {
-      const held = await site.cluster.network.addresses(server.name);
+      const held = await server.addresses();
       common = common.filter((address) => server.isOn && held.includes(address));
       if (common.length === 0 || site.maySplit) return;
     }

@@ -21,7 +21,7 @@ function outage(cause: (machine: Machine, site: Site) => Promise<unknown>): Acti
 
 /** Acts as a power switch that handles one request at a time. Returns the key `fence`. */
 function powerSwitch(site: Site): string {
-  site.repeat(100, async () => {
+  site.repeat(200, async () => {
     for (const server of site.servers) {
       const by = textOf(`${server.directory}/fence`).trim();
       if (by === "") continue;

@@ -13,7 +13,7 @@ const QUERIES = ["status", "explain", "events --all", "report", "volume status",
 export const monitoring: Feature = {
   configure(site) {
     let turn = 0;
-    site.repeat(1000, async () => {
+    site.repeat(2000, async () => {
       const { name } = site.machines[++turn % site.machines.length]!;
       const page = PAGES[turn % PAGES.length];
       const response = await get(site.cluster.network.address(name, 0), 8080, page);
