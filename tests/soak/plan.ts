@@ -50,7 +50,7 @@ export function drawPlan(
     (only.length === 0 || only.includes(name)) && !(endsAgent && keepAgents) &&
     (mayPartition || !partitions)
   ).map(([name]) => name);
-  const lasting = random.pick([0, 0, 2, 3]);
+  const lasting = random.pick([0, 0, 2, 3, 4]);
   const length = names.length === 0 ? 0 : 6 + random.below(10);
   const entries = Array.from({ length }, (_, index): Entry => ({
     action: random.pick(names),

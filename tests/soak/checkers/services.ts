@@ -54,10 +54,15 @@ export const addresses: CheckerFactory = (site, find) => ({
   },
 });
 
+/** The verdict DOWN excuses only the groups that it names, or one group would hide all others. */
 function claimsService(status: StatusDocument | null, group: string): boolean {
-  const { verdict = "DOWN", problems = [] } = status?.health ?? {};
-  return verdict !== "DOWN" &&
-    !problems.some(({ code, subject }) => code === "group-stopped" && subject.name === group);
+  if (status?.health === undefined) return false;
+  const { verdict, problems } = status.health;
+  // The clients of the shared volume use the attachments of the instances.
+  const concerns = (name: string) => name === group || group === "@pool" && /^all\b/.test(name);
+  return !problems.some(({ code, subject, stops = [] }) =>
+    code === "group-stopped" ? concerns(subject.name) : verdict === "DOWN" && stops.some(concerns)
+  );
 }
 
 /** While a node's verdict is not DOWN, every client is served within the stated delay. */
@@ -73,7 +78,9 @@ export const verdict: CheckerFactory = (site, find) => {
           }
           const time = Date.now() - Math.max(client.servedAt, excusedAt.get(key)!);
           if (time <= site.limits.delay) continue;
-          find(`${client.name} was not served for ${time} ms, but ${name} did not report DOWN`);
+          find(
+            `${client.name} was not served for ${time} ms, but ${name} did not report it as DOWN`,
+          );
         }
       }
     },
