@@ -287,6 +287,7 @@ function volumeStatus(
     peers: report.peers,
     frozen: report.frozen,
     ...(report.full && { full: true }),
+    ...(report.unresponsive && { unresponsive: true }),
     memory: report.memory,
     ...(report.standAlone !== undefined && { standAlone: report.standAlone }),
     ...(report.split !== undefined && { split: report.split }),

@@ -157,6 +157,7 @@ const TABLE = {
   ),
   "disk-file-lost": critical("The backing file of an open replica was deleted or replaced."),
   "disk-full": critical("The disk of a replica is full, so writes are suspended."),
+  "disk-unresponsive": critical("The disk of a replica has completed no request for 10 s."),
   "disk-changed": warning(
     "The disk of a replica was used outside bascule. The problem is critical if no unchanged " +
       "replica is up to date.",

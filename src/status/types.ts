@@ -285,6 +285,8 @@ export interface VolumeStatus {
   readonly frozen?: boolean;
   /** Writes wait for room on the disk here. */
   readonly full?: true;
+  /** Requests are waiting for a disk that has completed none for 10 s. */
+  readonly unresponsive?: true;
   /** Bytes that the replica here holds; without one, as in the configuration. */
   readonly size?: number;
   /** It is to hold more: what is still to come, and what stands against it. */

@@ -24,6 +24,14 @@ const ETIMEDOUT = 110;
  */
 const LAST_CHANCE = 0.1;
 
+/** A disk that completes no request for this many milliseconds is reported. */
+export const LONG_SILENCE = 10_000;
+
+/** Whether requests are waiting for a disk that does not respond. */
+export function isUnresponsive({ silentFor, hung }: VolumeContext): boolean {
+  return silentFor >= LONG_SILENCE && !hung;
+}
+
 /** What waits for the disk, and who can stand in for it. */
 export interface HungDiskParts {
   readonly table: OpTable;
@@ -46,7 +54,9 @@ export function judgeSilence(
 ): void {
   const { init: { diskTimeout }, role, failure, hung, detach } = context;
   const lastChance = LAST_CHANCE * diskTimeout;
+  const wasUnresponsive = isUnresponsive(context);
   context.silentFor = milliseconds;
+  if (isUnresponsive(context) !== wasUnresponsive) context.changed = true;
   if (milliseconds < diskTimeout - lastChance) context.hangsAlone = Infinity;
   else if (role !== "Primary" || hung) return;
   else if (failure !== null) {
@@ -61,7 +71,7 @@ export function judgeSilence(
 
 function giveUp(context: VolumeContext, parts: HungDiskParts): void {
   parts.walks.stop();
-  context.hung = true;
+  context.hung = context.changed = true;
   context.fail(`no I/O has completed for ${Math.round(context.silentFor / 1000)} s`, ETIMEDOUT);
   for (const op of parts.table.ops) {
     if (op.state === OpState.Running && !op.localDone) waitNoLonger(parts, op);

@@ -5,6 +5,7 @@ import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { BLOCK_BYTES } from "./disk/layout.ts";
 import { wroteAlone } from "./history/own_writes.ts";
+import { isUnresponsive } from "./hung_disk.ts";
 import type { ActivityLog } from "./requests/activity_log.ts";
 import type { WritePath } from "./requests/write.ts";
 import type { Resizing } from "./size/resizing.ts";
@@ -80,6 +81,7 @@ export function volumeReport(
     ...(context.failure !== null && { failure: context.failure }),
     ...(context.cacheLost && { cacheLost: true }),
     ...(writes.full && { full: true }),
+    ...(isUnresponsive(context) && { unresponsive: true }),
     frozen: primary && !context.serving,
     throughPeer: primary && context.detach !== Detach.No && !context.detachFailed &&
       source.hopeful,

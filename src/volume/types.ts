@@ -167,6 +167,8 @@ export interface VolumeReport extends ReplicaReport {
   readonly cacheLost?: boolean;
   /** Writes wait for room on the disk. */
   readonly full?: true;
+  /** Requests are waiting for a disk that has completed none for 10 s. */
+  readonly unresponsive?: true;
   /** The own disk has failed and clients are, or will soon be, served from the peer's. */
   readonly throughPeer: boolean;
   readonly peers: readonly PeerReport[];

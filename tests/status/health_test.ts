@@ -59,6 +59,7 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DEGRADED disk-failed:data:node1", volume({ failure: "I/O error" })],
   ["DEGRADED disk-file-lost:data:node1", volume({ fileLost: "/d was deleted" })],
   ["DOWN disk-full:data:node1", volume({ full: true })],
+  ["DOWN disk-unresponsive:data:node1", volume({ unresponsive: true })],
   ["DOWN volume-frozen:data", volume({ frozen: true })],
   ["DEGRADED volume-cannot-grow:data:node1", volume({ growth: { size: 1, problem: "no room" } })],
   ["DEGRADED replication-down:data", volume(peer({ why: "refused" }))],

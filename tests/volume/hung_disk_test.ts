@@ -34,6 +34,20 @@ function wake(pair: Pair): void {
   pair.settle(100);
 }
 
+Deno.test("a hung disk is reported for as long as requests wait for it", () => {
+  // Breaks when the verdict claims that a group is serving although its clients wait for a disk.
+  const pair = hanging(0);
+  const [alpha] = pair.world.nodes;
+  pair.world.request(0, Write, 2);
+  const reports = [9000, 10_000, 0, 10_000].map((silence) => {
+    alpha.volume!.silent(silence);
+    return alpha.report!.unresponsive;
+  });
+  assert.deepEqual(reports, [undefined, true, undefined, true]);
+  timeOut(pair);
+  assert.equal(alpha.report!.unresponsive, undefined);
+});
+
 Deno.test("a Primary whose disk hangs goes on through its peer, also with what was under way", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha, beta] = pair.world.nodes;

@@ -1,11 +1,10 @@
 /** Distinguishes a hung disk from a slow one. */
 import { ioCounters } from "../disk/block_device.ts";
+import { LONG_SILENCE } from "../../volume/hung_disk.ts";
 import { Silence } from "../../volume/silence.ts";
 import type { DiskIo } from "./disk_io.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** A disk that does nothing for so long is told of; one that owes an answer for so long is slow. */
-const LONG = 10_000;
 /** It is looked at once a second; milliseconds that one look may count for. */
 const MOST_BETWEEN = 2000;
 
@@ -32,7 +31,7 @@ export class DiskWatch {
 
   /** It owes an answer for long, and works all the while. */
   get slow(): boolean {
-    return this.#owedFor >= LONG && this.#silent < LONG;
+    return this.#owedFor >= LONG_SILENCE && this.#silent < LONG_SILENCE;
   }
 
   /** Now and then. Gives for how long it has owed answers and done nothing, milliseconds. */
@@ -42,7 +41,7 @@ export class DiskWatch {
     this.#owedFor = owes ? now - owesSince : 0;
     const signs = this.#disk.answers + (owes ? this.#counters() : 0);
     this.#silent = this.#silence.look(now, owes, signs);
-    const told = this.#silent >= LONG;
+    const told = this.#silent >= LONG_SILENCE;
     if (told !== this.#told) this.#tell(told);
     return this.#silent;
   }
@@ -51,7 +50,9 @@ export class DiskWatch {
     this.#told = silent;
     if (!silent) return this.#note("info", "disk-answers", `${this.#path} is responding again`);
     const text =
-      `${this.#path} has not completed any I/O for ${LONG / 1000} s, so requests that need ` +
+      `${this.#path} has not completed any I/O for ${
+        LONG_SILENCE / 1000
+      } s, so requests that need ` +
       "it are waiting. Check the kernel log";
     this.#note("warning", "disk-silent", text);
   }

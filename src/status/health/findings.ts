@@ -58,12 +58,14 @@ export function forHeartbeat(findings: readonly Finding[]): Finding[] {
   );
 }
 
-function diskFindings({ name, failure, fileLost, full, split, discard }: VolumeStatus): Finding[] {
+function diskFindings(volume: VolumeStatus): Finding[] {
+  const { name, failure, fileLost, full, unresponsive, split, discard } = volume;
   const blocks = split?.blocks == null ? "all blocks" : `up to ${count(split.blocks, "block")}`;
   return [
     ...(failure === undefined ? [] : [found("disk-failed", name, failure)]),
     ...(fileLost === undefined ? [] : [found("disk-file-lost", name, fileLost)]),
     ...(full ? [found("disk-full", name)] : []),
+    ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
       found("split-brain", name, discard ? DISCARDED : `${blocks} may differ (${split.reason})`),
     ]),

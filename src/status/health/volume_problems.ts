@@ -283,12 +283,29 @@ function suspensions(survey: Survey, volume: VolumeStatus): Problem[] {
       stops: group?.owner === node ? stops : [],
     })
   );
+  const hung = survey.reports("disk-unresponsive", name).map(({ node }) => {
+    // An active node whose own disk has failed depends on the disk of its peer.
+    const isNeeded = group?.owner === node || volume.upToDate.includes(node);
+    return problem("disk-unresponsive", "volume", name, {
+      at: node,
+      summary: `The disk of volume ${name} on ${node} is not responding`,
+      consequence: isNeeded ? "Clients are waiting" : `${node} cannot take over`,
+      remedies: [
+        remedy(
+          "Repair the disk",
+          manual(node, "Check the kernel log, the disk controller and the cable"),
+        ),
+      ],
+      stops: isNeeded ? stops : [],
+    });
+  });
   // A group that is not active has a problem of its own, which includes its volumes.
   // A former active node that has not learned of the failover has no clients.
   const frozen = survey.reports("volume-frozen", name)
     .filter(({ node }) => isActive && node === group?.owner);
   return [
     ...full,
+    ...hung,
     ...frozen.map(({ node }) =>
       problem("volume-frozen", "volume", name, {
         summary: `I/O on volume ${name} is frozen on ${node}`,
