@@ -13,7 +13,7 @@ toolTest(
       FailingDisk.with(rig, "pread", async (disk) => {
         // Twice `timeout` after the session began a mark goes to the superblock. Should the disk be silent by
         // then, the thread leaves its writes to others, and is not stopped.
-        const times = { diskTimeout: 4000, timeout: 120_000 };
+        const times = { diskTimeout: 12_000, timeout: 120_000 };
         const pair = await Pair.start(rig, { diskA: disk.path, ...times });
         await pair.promote(pair.a);
         await pair.connected();
@@ -27,7 +27,8 @@ toolTest(
           disk.cache = 4 * MIB;
           disk.silent = true;
           const writes = writePieces(client, 0, 200).then(() => answered = true, () => {});
-          await pair.a.until("it is given up", () => pair.a.fatal !== null, 30_000);
+          await pair.a.until("it is given up", () => pair.a.fatal !== null, 40_000);
+          assert.ok(pair.a.report.unresponsive, "the hung disk was reported in the meantime");
           assert.match(pair.a.fatal!, /is blocked in the kernel/);
           assert.equal(answered, false);
           // When the kernel lets it go it ends, and answers nobody.

@@ -102,6 +102,8 @@ export class DiskIo {
    * nothing before it is flushed: a disk that hangs may serve clients from there for ever.
    */
   answers = 0;
+  /** How many of the `answers` were reads. */
+  readAnswers = 0;
   #canDiscard = true;
   #canZero = true;
 
@@ -197,6 +199,12 @@ export class DiskIo {
     return since;
   }
 
+  /** Whether an operation other than a read is pending. */
+  get owesWrite(): boolean {
+    return this.#others.size > 0 ||
+      this.#made.some(({ since, kind }) => since < Infinity && kind !== RequestKind.Read);
+  }
+
   /** The disk has failed: what it still has of the buffers may come back late, or never. */
   lose(): void {
     for (const { since, pool, buffer } of this.#made) {
@@ -222,6 +230,7 @@ export class DiskIo {
   finish(operation: DiskOperation, errno: number): void {
     const { tag, pool } = operation;
     if (operation.proves) this.answers++;
+    if (operation.proves && operation.kind === RequestKind.Read) this.readAnswers++;
     if (errno !== 0 && operation.kind !== RequestKind.Read) this.#places.sectors?.abandon();
     this.#free.push(operation);
     if (pool === this.#meta) this.#startWaitingMeta();

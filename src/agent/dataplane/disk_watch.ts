@@ -18,6 +18,9 @@ export class DiskWatch {
   readonly #silence = new Silence(MOST_BETWEEN);
   /** What the device has done, by the kernel's count: a long flush is one answer and much work. */
   readonly #counters: () => number;
+  /** A frozen file system or a full thin pool completes reads while all writes hang. */
+  readonly #writeSilence = new Silence(MOST_BETWEEN);
+  readonly #writeCounters: () => number;
   #owedFor = 0;
   #silent = 0;
   #told = false;
@@ -27,6 +30,7 @@ export class DiskWatch {
     this.#path = path;
     this.#note = note;
     this.#counters = ioCounters(path);
+    this.#writeCounters = ioCounters(path, { withReads: false });
   }
 
   /** It owes an answer for long, and works all the while. */
@@ -36,11 +40,15 @@ export class DiskWatch {
 
   /** Now and then. Gives for how long it has owed answers and done nothing, milliseconds. */
   look(now: number): number {
-    const { owesSince } = this.#disk;
+    const { owesSince, owesWrite, answers, readAnswers } = this.#disk;
     const owes = owesSince < Infinity;
     this.#owedFor = owes ? now - owesSince : 0;
-    const signs = this.#disk.answers + (owes ? this.#counters() : 0);
-    this.#silent = this.#silence.look(now, owes, signs);
+    const signs = answers + (owes ? this.#counters() : 0);
+    const writeSigns = answers - readAnswers + (owesWrite ? this.#writeCounters() : 0);
+    this.#silent = Math.max(
+      this.#silence.look(now, owes, signs),
+      this.#writeSilence.look(now, owesWrite, writeSigns),
+    );
     const told = this.#silent >= LONG_SILENCE;
     if (told !== this.#told) this.#tell(told);
     return this.#silent;

@@ -30,13 +30,16 @@ export function diskIdentity(path: string): DiskIdentity {
  * Tells how many operations the device under a disk has carried out, for whomever; always 0 where the
  * kernel does not say.
  */
-export function ioCounters(path: string): () => number {
+export function ioCounters(path: string, { withReads = true } = {}): () => number {
   const { isFile, dev, rdev } = Deno.statSync(path);
   const directory = sysfsDirectory(isFile ? deviceUnder(path, dev) : rdev ?? 0);
   return () => {
     const fields = (readAttribute(directory, "stat") ?? "").split(/\s+/).map(Number);
     // Reads, writes, discards, flushes.
-    return [0, 4, 11, 15].reduce((sum, field) => sum + (fields[field] ?? 0), 0);
+    return [0, 4, 11, 15].slice(withReads ? 0 : 1).reduce(
+      (sum, field) => sum + (fields[field] ?? 0),
+      0,
+    );
   };
 }
 

@@ -50,6 +50,7 @@ import type { SharedThreads } from "./shared_threads.ts";
 import { startOwnThread } from "./thread.ts";
 import { attachmentSettings, type AttachmentStatus } from "../../../attachment/types.ts";
 import { StallWatch } from "../../../attachment/stall_watch.ts";
+import { BlockedThread } from "./blocked_thread.ts";
 import type { Roster } from "../../../cluster/protocol/shared.ts";
 import { afterRunning } from "../../../os/process/running_time.ts";
 
@@ -119,6 +120,7 @@ export class VolumeWorker {
   readonly #stats = new IoStats();
   readonly #ended = Promise.withResolvers<void>();
   readonly #silence = new Silence(2 * LOOK);
+  readonly #blocked = new BlockedThread(LOOK, (report) => this.onReport(report));
   readonly #stall: StallWatch | undefined;
   /** How long the kernel may hold the Worker's thread, milliseconds. */
   readonly #patience: number;
@@ -142,7 +144,10 @@ export class VolumeWorker {
     this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
     this.#store = init.store;
-    this.#stall = init.sharing && new StallWatch(init.sharing, this);
+    this.#stall = init.sharing && new StallWatch(init.sharing, {
+      onReport: (report) => this.#blocked.onReport(report),
+      onNote: (note) => this.onNote(note),
+    });
     const hear = (message: WorkerMessage) => this.#message(message);
     this.#abandon = options.threads?.start(init, hear) ??
       startOwnThread(init, hear, options.moduleUrl);
@@ -257,7 +262,7 @@ export class VolumeWorker {
         const { role, peers } = message.report;
         this.#replaceable = role === "Primary" && peers.some(({ disk }) => disk === "UpToDate");
         if (this.#stall) this.#stall.report = message.report;
-        return this.onReport(message.report);
+        return this.#blocked.onReport(message.report);
       }
       case "ask":
         return this.onAsk(message.ask);
@@ -282,6 +287,7 @@ export class VolumeWorker {
    */
   #look(): void {
     this.#stall?.check(this.#stats.signs);
+    this.#blocked.check(boottimeMs(), this.#stats.signs);
     const still = this.#silence.look(boottimeMs(), this.#replaceable, this.#stats.signs);
     if (still >= this.#patience) {
       this.#fatal("the I/O thread is blocked in the kernel, probably because the disk hangs");
