@@ -96,7 +96,9 @@ const TABLE = {
   "link-down": warning("A heartbeat link is down between nodes that are online."),
   "link-lossy": warning("A heartbeat link keeps losing packets."),
   "link-mtu": warning("Only short packets arrive over a heartbeat link."),
-  "ping-failed": warning("A node cannot reach a ping target."),
+  "ping-failed": warning(
+    "A node cannot reach a ping target. The problem is critical if nothing answers an active node.",
+  ),
   "check-failing": warning("A named check fails on a node."),
   "config-invalid": warning("The configuration file of a node has an error."),
   "config-not-applied": warning(

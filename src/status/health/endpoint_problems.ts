@@ -1,7 +1,7 @@
 /** The problems that only requests from outside reveal: a group runs, but serves no clients. */
 import type { Problem } from "../health_types.ts";
 import { listed, manual, problem, remedy, run } from "./problem.ts";
-import type { Survey } from "./survey.ts";
+import { reachesNothing, type Survey } from "./survey.ts";
 
 /** Returns the problems of the endpoints whose groups none of the `others` already reports as down. */
 export function endpointProblems(survey: Survey, others: readonly Problem[]): Problem[] {
@@ -9,14 +9,18 @@ export function endpointProblems(survey: Survey, others: readonly Problem[]): Pr
     const { name, owner, endpoint } = group;
     if (endpoint === undefined || owner === null || !survey.isServing(group)) return [];
     if (others.some(({ stops }) => stops?.includes(name))) return [];
-    const { url, address, port, state, observers, blind, failure } = endpoint;
+    const { url, address, port, state, blind, failure } = endpoint;
+    // The failed requests of a node that is cut off prove nothing about the service.
+    const observers = endpoint.observers.filter((node) =>
+      state !== "down" || node === owner || !reachesNothing(survey, node, group)
+    );
     const path = (nodes: readonly string[]) =>
       manual(
         owner,
         `Check that the service listens on port ${port} of ${address}, and that ` +
           `the network and the firewall let ${listed(nodes)} reach it`,
       );
-    if (state === "down") {
+    if (state === "down" && observers.length > 0) {
       return [problem("endpoint-down", "group", name, {
         summary: `Group ${name} is running on ${owner}, but requests to ${url} from ` +
           `${listed(observers)} fail: ${failure}`,

@@ -7,7 +7,7 @@
  */
 import { place } from "../../config/ties/placement.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
-import { primaryGroups, type Survey, whyDisconnected } from "./survey.ts";
+import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
 
 /** Whether an objection only depends on where other groups run, and so changes when they move. */
@@ -135,6 +135,9 @@ class Aftermath {
     if (!this.#node(node)) return "is unreachable";
     const disconnected = whyDisconnected(this.#alive, node, group.name);
     if (disconnected !== null) return disconnected;
+    if (reachesNothing(this.#survey, node, group)) {
+      return "reaches no ping target and no node on the client network";
+    }
     const behind = this.#survey.volumesOf(group).find(({ name }) => !this.#holds(name, node));
     if (behind !== undefined) return `has no up-to-date replica of volume ${behind.name}`;
     const lacks = group.unready?.[node];

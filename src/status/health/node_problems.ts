@@ -2,7 +2,7 @@
 import type { NodeStatus } from "../types.ts";
 import { listed, manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
-import type { Report, Survey } from "./survey.ts";
+import { reachesNothing, type Report, type Survey } from "./survey.ts";
 import type { Problem } from "../health_types.ts";
 
 /**
@@ -18,6 +18,7 @@ export function nodeProblems(survey: Survey): Problem[] {
   return [
     ...(document.maintenance ? [maintenance(survey)] : []),
     ...online.flatMap((node) => [...roleProblems(survey, node), ...hostProblems(node)]),
+    ...online.flatMap((node) => failingPings(survey, node)),
     ...online.flatMap((node) => failingChecks(survey, node)),
     ...survey.reports("state-directory").map(stateDirectory),
     ...survey.reports("watchdog-resetting").map(({ node }) =>
@@ -97,7 +98,7 @@ function roleProblems({ document }: Survey, { name, state, voter, config }: Node
   return found;
 }
 
-function hostProblems({ name, stopping, unfit, voteTime = 0, reach = {} }: NodeStatus): Problem[] {
+function hostProblems({ name, stopping, unfit, voteTime = 0 }: NodeStatus): Problem[] {
   const found: Problem[] = [];
   if (stopping) {
     found.push(problem("node-stopping", "node", name, {
@@ -122,15 +123,26 @@ function hostProblems({ name, stopping, unfit, voteTime = 0, reach = {} }: NodeS
       )],
     }));
   }
-  const lost = Object.keys(reach).filter((target) => !reach[target]);
-  if (lost.length > 0) {
-    found.push(problem("ping-failed", "node", name, {
-      summary: `${name} cannot ping ${listed(lost)}`,
-      consequence: "Groups prefer a node that reaches more of their ping targets",
-      remedies: [remedy("Repair the network", manual(name, `Check the route to ${listed(lost)}`))],
-    }));
-  }
   return found;
+}
+
+function failingPings(survey: Survey, { name, reach = {} }: NodeStatus): Problem[] {
+  const lost = Object.keys(reach).filter((target) => !reach[target]);
+  if (lost.length === 0) return [];
+  const stops = survey.document.groups.filter((group) =>
+    group.owner === name && survey.isActive(group) && reachesNothing(survey, name, group) &&
+    !(group.endpoint?.state === "up" && !group.endpoint.observers.includes(name))
+  ).map((group) => group.name);
+  return [problem("ping-failed", "node", name, {
+    summary: `${name} cannot ping ${listed(lost)}`,
+    consequence: stops.length === 0
+      ? "Groups prefer a node that reaches more of their ping targets"
+      : `No node answers on the client network either, so clients probably cannot reach ${
+        listed(stops)
+      }`,
+    ...(stops.length > 0 && { severity: "critical", stops }),
+    remedies: [remedy("Repair the network", manual(name, `Check the route to ${listed(lost)}`))],
+  })];
 }
 
 function failingChecks({ document }: Survey, node: NodeStatus): Problem[] {

@@ -218,3 +218,15 @@ export function whyDisconnected(
   const faults = nodes.find(({ name }) => name === node)?.interfaceFaults;
   return faults && describeFaults(disconnections(faults, [group])) || null;
 }
+
+/**
+ * Whether nothing answers a node on the client network of a group: neither a ping target nor another
+ * node. Two nodes have no other way to tell which of them is cut off.
+ */
+export function reachesNothing({ online }: Survey, node: string, group: GroupStatus): boolean {
+  const pings = group.candidates?.find((each) => each.node === node);
+  if (pings?.reaches !== 0 || pings.of === 0) return false;
+  if (online.length === 1) return group.resources.some(({ kind }) => kind === "ip");
+  const faults = online.find(({ name }) => name === node)?.interfaceFaults ?? [];
+  return faults.some(({ groups }) => groups.includes(group.name));
+}
