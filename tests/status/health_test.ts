@@ -317,3 +317,11 @@ Deno.test("a group is not down because its former active node still has it suspe
 Deno.test("a takeover names the node that takes the group, not the one that had it", () => {
   assert.match(first(group({ state: "taking", owner: "node2" })).summary, /taken over by node1/);
 });
+
+Deno.test("a group is down if its active node can use neither replica", () => {
+  // Breaks when maintenance mode keeps a group without a disk, and it still counts as serving.
+  const failed = { failure: "I/O error", upToDate: ["node2"] };
+  assert.match(ids(volume(failed)), /^DEGRADED disk-failed/);
+  assert.match(ids({ ...volume(failed), ...node({ node2: OFF }) }), /^DOWN disk-failed/);
+  assert.match(ids(volume({ ...failed, ...peer({ why: "timeout" }) })), /^DOWN disk-failed/);
+});

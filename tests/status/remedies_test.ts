@@ -18,7 +18,8 @@ Deno.test("a replica whose disk has not failed is never to be recreated", () => 
   for (const [failure, repair] of causes) {
     assert.equal(ids(volume({ failure })), "DEGRADED replica-unavailable:data:node1");
     assert.match(advice(volume({ failure })), repair);
-    assert.deepEqual(commands(volume({ failure })), [""]);
+    assert.doesNotMatch(commands(volume({ failure })).join(), /bascule volume/);
+    assert.equal(commands(volume({ failure }))[0], "");
   }
 });
 
@@ -51,4 +52,10 @@ Deno.test("a problem never shows the id of a replica", () => {
   const { consequence } = first(volume({ upToDate: ["node1", "5f3a"] }));
   assert.match(consequence, /unavailable replica of node2/);
   assert.doesNotMatch(consequence, /5f3a/);
+});
+
+Deno.test("a disk that the agent itself may have locked has a remedy that releases it", () => {
+  // Breaks when no printed remedy restores a replica with direct I/O after its disk has hung.
+  const failure = "/dev/sdb is in use by another process or another volume";
+  assert.deepEqual(commands(volume({ failure })), ["", "node1: systemctl restart bascule"]);
 });

@@ -14,7 +14,7 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
   const { name } = volume;
   const causes = [
     ...failedDisks(survey, volume).map((each) =>
-      unavailable(each) ?? diskFailed(survey, volume, each)
+      unavailable(survey, volume, each) ?? diskFailed(survey, volume, each)
     ),
     ...changedDisks(survey, volume),
     ...splitBrain(survey, volume),
@@ -68,18 +68,40 @@ function goodPeer(survey: Survey, volume: VolumeStatus, node: string): string | 
   return survey.replicasOf(volume).find((each) => each !== node && survey.isInSync(volume, each));
 }
 
+/** In maintenance mode, a node without a disk keeps its group even if it cannot reach the peer's. */
+function strandedGroups(survey: Survey, volume: VolumeStatus, node: string): string[] {
+  const group = survey.groupOf(volume);
+  const isCutOff = goodPeer(survey, volume, node) === undefined ||
+    survey.reports("replication-down", volume.name).length > 0;
+  return group?.owner === node && survey.isActive(group) && isCutOff ? [group.name] : [];
+}
+
 /** A replica whose data is intact must never get the remedy that recreates it. */
-function unavailable({ name, node, detail }: Report): Problem | undefined {
+function unavailable(
+  survey: Survey,
+  volume: VolumeStatus,
+  { name, node, detail }: Report,
+): Problem | undefined {
   const repair = replicaRepair(detail);
   return repair === undefined ? undefined : problem("replica-unavailable", "volume", name, {
     at: node,
     summary: `The replica of volume ${name} on ${node} cannot be opened: ${detail}`,
     consequence: `The volume is not replicated to ${node}, and its group cannot run there`,
+    stops: strandedGroups(survey, volume, node),
     remedies: [
       remedy(
         "Remove the cause. The agent then opens the replica automatically",
         manual(node, repair),
       ),
+      // The agent keeps its own lock on a disk that it gave up while direct I/O was pending.
+      ...(detail.includes(" is in use by another process")
+        ? [
+          remedy(
+            "If the disk hung and responds again, release the agent's own lock",
+            restart(node),
+          ),
+        ]
+        : []),
     ],
   });
 }
@@ -105,6 +127,7 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
     consequence: peer === undefined
       ? "No reachable replica is known to have all writes"
       : `Only ${peer} has the data, and no group with this volume can fail over to ${node}`,
+    stops: strandedGroups(survey, volume, node),
     remedies: peer !== undefined
       ? [rebuild]
       : upToDate.length > 0
