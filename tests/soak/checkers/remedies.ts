@@ -1,6 +1,6 @@
 /** Checks that the printed remedies alone restore OK after the faults have ended. */
 import assert from "node:assert/strict";
-import type { Step } from "../../../src/status/health_types.ts";
+import type { Problem, Step } from "../../../src/status/health_types.ts";
 import type { Outcome } from "../../e2e/network.ts";
 import { type Administrator, repair } from "../../e2e/situations/repair.ts";
 import type { Machine } from "../machine.ts";
@@ -11,7 +11,7 @@ import { becomes, sleep } from "../waiting.ts";
 /** The administrator does not act on a problem that ends within this many milliseconds. */
 const REACTION_TIME = 3000;
 
-type Work = (machine: Machine, site: Site) => Promise<boolean> | boolean;
+type Work = (machine: Machine, site: Site, subject: string) => Promise<boolean> | boolean;
 
 /** The manual steps that the administrator can do. A remedy with any other step is passed over. */
 const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
@@ -22,13 +22,11 @@ const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
   [/^(Check|Fix|Free|Remove the cause|Reconnect|Repair)/, () => true],
 ];
 
-/** Problems are handled in their order, so the step concerns the node's first failed disk. */
-async function replaceDisk({ node, name, disk }: Machine): Promise<boolean> {
-  const problem = (await node.status())?.health?.problems.find(({ code, id }) =>
-    code === "disk-failed" && id.endsWith(`:${name}`)
-  );
-  if (!problem?.remedies[0]?.steps[0]?.text.startsWith("Replace the disk")) return false;
-  await Deno.remove(`${disk}/${problem.subject.name}.img`).catch(() => {});
+async function replaceDisk({ node, disk }: Machine, _site: Site, volume: string): Promise<boolean> {
+  // The agent may have opened the old disk again during the previous step.
+  const replica = (await node.status())?.volumes.find(({ name }) => name === volume);
+  if (replica?.failure === undefined) return false;
+  await Deno.remove(`${disk}/${volume}.img`).catch(() => {});
   return true;
 }
 
@@ -40,25 +38,14 @@ async function deleteSnapshots(machine: Machine, site: Site): Promise<boolean> {
   return true;
 }
 
-async function work(site: Site, { node, text }: Step): Promise<boolean> {
+async function work(site: Site, { subject }: Problem, { node, text }: Step): Promise<boolean> {
   const [, perform] = MANUAL_WORK.find(([pattern]) => pattern.test(text)) ?? [];
-  const isDone = await perform?.(site.machine(node), site) ?? false;
+  const isDone = await perform?.(site.machine(node), site, subject.name) ?? false;
   if (isDone) site.report.log(`manual work on ${node}: ${text}`);
   return isDone;
 }
 
 async function runOn(site: Site, machine: Machine, command: string): Promise<Outcome> {
-  if (command === "bascule status --json") {
-    const health = (await machine.node.status())?.health;
-    const problems = health?.problems.filter(({ since }) =>
-      since === null || Date.now() - Date.parse(since) > REACTION_TIME
-    );
-    return {
-      code: health ? 0 : 1,
-      stdout: JSON.stringify({ health: { ...health, problems } }),
-      stderr: "",
-    };
-  }
   site.report.count("commands of remedies");
   const [, verb] = /^systemctl (start|stop|restart) bascule$/.exec(command) ?? [];
   if (verb === undefined) return await site.run(machine, command);
@@ -70,17 +57,36 @@ async function runOn(site: Site, machine: Machine, command: string): Promise<Out
   return { code: 0, stdout: "", stderr: "" };
 }
 
-function administrator(site: Site, { status }: Machine): Administrator {
-  const split = status?.health?.problems.find(({ code }) => code === "split-brain");
+/** Returns an administrator who sees only one problem, so that a refused remedy blocks no other. */
+function administrator(site: Site, problem: Problem): Administrator {
+  const stdout = JSON.stringify({ health: { verdict: "OK", problems: [problem] } });
+  const mayDiscard = site.maySplit && problem.code === "split-brain";
   return {
-    run: (node, command) => runOn(site, site.machine(node), command),
-    work: (step) => work(site, step),
-    mayLose: site.maySplit ? split?.remedies[0]?.destroys ?? undefined : undefined,
+    run: async (node, command) =>
+      command === "bascule status --json"
+        ? { code: 0, stdout, stderr: "" }
+        : await runOn(site, site.machine(node), command),
+    work: (step) => work(site, problem, step),
+    mayLose: mayDiscard ? problem.remedies[0]?.destroys ?? undefined : undefined,
     async until(what, probe) {
       const limit = Math.min(site.settings.deadtime, site.limits.repair);
       assert.ok(await becomes(limit, async () => await probe() || await sleep(800)), what);
     },
   };
+}
+
+/** Tries to resolve each problem that a node reports. */
+async function attendTo(site: Site, { name, node, status }: Machine): Promise<void> {
+  for (const { id, since, remedies } of status?.health?.problems ?? []) {
+    if (remedies.length === 0 || Date.now() - Date.parse(since ?? "") < REACTION_TIME) continue;
+    // An earlier remedy may have resolved or changed the problem.
+    const problem = (await node.status())?.health?.problems.find((each) => each.id === id);
+    if (problem === undefined) continue;
+    await repair(administrator(site, problem), name).catch((error) => {
+      if (!(error instanceof assert.AssertionError)) throw error;
+      site.report.log(`the remedy for ${id} was refused`);
+    });
+  }
 }
 
 /** Whether every node reports OK, and every client has been served after the time `since`. */
@@ -96,12 +102,7 @@ export async function followRemedies(site: Site): Promise<boolean> {
   if (!machines.some(({ pid }) => pid)) await runOn(site, machines[0]!, "systemctl start bascule");
   const isRepaired = await becomes(site.limits.repair, async () => {
     const since = Date.now();
-    for (const machine of machines.filter(({ status }) => status !== null)) {
-      // A remedy can become obsolete while it is followed. The administrator then looks again.
-      await repair(administrator(site, machine), machine.name).catch((error) => {
-        if (!(error instanceof assert.AssertionError)) throw error;
-      });
-    }
+    for (const machine of machines) await attendTo(site, machine);
     // The last fault may take a deadtime to show.
     return await becomes(1500, () => isHealthy(site, since)) &&
       !await becomes(deadtime, () => !isHealthy(site, since));
@@ -118,6 +119,7 @@ export async function followRemedies(site: Site): Promise<boolean> {
 export const remedies: CheckerFactory = (site) => ({
   async sabotage() {
     for (const server of site.servers) await server.plug(0, false);
+    await becomes(site.limits.repair, () => !isHealthy(site, 0));
     site.limits.repair = 0;
     await followRemedies(site);
   },

@@ -16,7 +16,9 @@ const holdsDisk = ({ server }: Turn) => [`disk of ${server.name}`];
 export const volumes: Feature = {
   configure(site) {
     site.clients.push(new Writer("job", "queue", toml.sockets(site, "queue")));
-    return toml.volume(site, "queue", 'encrypt = true\nio = "direct"\non_io_error = "hand-over"');
+    // With direct I/O, the remedy for a disk that has hung is a restart of the agent.
+    const io = site.settings.keepAgents ? "buffered" : "direct";
+    return toml.volume(site, "queue", `encrypt = true\nio = "${io}"\non_io_error = "hand-over"`);
   },
   actions: {
     "disk-errors": {
