@@ -10,6 +10,8 @@ import { becomes, sleep } from "../waiting.ts";
 
 /** The administrator does not act on a problem that ends within this many milliseconds. */
 const REACTION_TIME = 3000;
+/** A remedy is repeated if its problem still exists after this many milliseconds. */
+const RETRY_TIME = 10_000;
 
 type Work = (machine: Machine, site: Site, subject: string) => Promise<boolean> | boolean;
 
@@ -75,10 +77,15 @@ function administrator(site: Site, problem: Problem): Administrator {
   };
 }
 
-/** Tries to resolve each problem that a node reports. */
-async function attendTo(site: Site, { name, node, status }: Machine): Promise<void> {
+/** Tries to resolve each problem that a node reports. `triedAt` gives each remedy time to work. */
+async function attendTo(
+  site: Site,
+  { name, node, status }: Machine,
+  triedAt: Map<string, number>,
+): Promise<void> {
   for (const { id, since, remedies } of status?.health?.problems ?? []) {
     if (remedies.length === 0 || Date.now() - Date.parse(since ?? "") < REACTION_TIME) continue;
+    if (Date.now() - (triedAt.get(id) ?? 0) < RETRY_TIME) continue;
     // An earlier remedy may have resolved or changed the problem.
     const problem = (await node.status())?.health?.problems.find((each) => each.id === id);
     if (problem === undefined) continue;
@@ -86,6 +93,7 @@ async function attendTo(site: Site, { name, node, status }: Machine): Promise<vo
       if (!(error instanceof assert.AssertionError)) throw error;
       site.report.log(`the remedy for ${id} was refused`);
     });
+    triedAt.set(id, Date.now());
   }
 }
 
@@ -100,9 +108,10 @@ export async function followRemedies(site: Site): Promise<boolean> {
   const { machines, settings: { deadtime } } = site;
   // Without any agent, the only advice is that of `bascule status` to start one.
   if (!machines.some(({ pid }) => pid)) await runOn(site, machines[0]!, "systemctl start bascule");
+  const triedAt = new Map<string, number>();
   const isRepaired = await becomes(site.limits.repair, async () => {
     const since = Date.now();
-    for (const machine of machines) await attendTo(site, machine);
+    for (const machine of machines) await attendTo(site, machine, triedAt);
     // The last fault may take a deadtime to show.
     return await becomes(1500, () => isHealthy(site, since)) &&
       !await becomes(deadtime, () => !isHealthy(site, since));
