@@ -132,8 +132,8 @@ async function failover({ alpha, beta }: Cluster, prometheus: Prometheus): Promi
 async function dashboard(prometheus: Prometheus): Promise<void> {
   const scraped = (await prometheus.history('{__name__=~"bascule_.*"}'))
     .map(({ metric }) => metric.__name__!.replace(/^bascule_|_(bucket|sum|count)$/g, ""));
-  // This cluster has no shared volume. The test of shared volumes reads their metrics.
-  const expected = Object.keys(METRICS).filter((name) => !name.startsWith("attachment_"));
+  // This cluster has no shared volume and no endpoint. Their own tests read those metrics.
+  const expected = Object.keys(METRICS).filter((name) => !/^(attachment|endpoint)_/.test(name));
   assert.deepEqual([...new Set(scraped)].sort(), expected.sort());
   for (const { title, query, legend } of QUERIES) {
     const found = await prometheus.history(query);

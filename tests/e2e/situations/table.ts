@@ -107,7 +107,13 @@ async function blockReplication({ network }: Cluster, verb: "add" | "del"): Prom
   }
 }
 
-const PARTITION = ["failover", "problem node-unreachable:alpha", "problem node-unreachable:beta"];
+const NO_CARRIER = "client-network-down:alpha:eth0";
+const PARTITION = [
+  "failover",
+  `problem ${NO_CARRIER}`,
+  "problem node-unreachable:alpha",
+  "problem node-unreachable:beta",
+];
 
 async function splitBrain(cluster: Cluster, inbox: Inbox): Promise<void> {
   const { alpha, beta, network } = cluster;
@@ -126,6 +132,7 @@ const SPLIT_BRAIN = {
   reports: { "beta alpha": ["DEGRADED", "split-brain:data"] },
   notifies: [
     ...PARTITION,
+    `resolved ${NO_CARRIER}`,
     "resolved node-unreachable:alpha",
     "resolved node-unreachable:beta",
     "problem split-brain:data",
@@ -162,10 +169,15 @@ export const SITUATIONS: readonly Situation[] = [{
   cause: ({ network }) => network.plug("alpha", false),
   reports: {
     "beta witness": ["DEGRADED", "node-unreachable:alpha"],
-    "alpha": ["DOWN", "no-quorum:e2e"],
+    "alpha": ["DOWN", "no-quorum:e2e", NO_CARRIER],
   },
   // The test's sendmail works even on the isolated node.
-  notifies: ["failover", "problem node-unreachable:alpha", "problem no-quorum:e2e"],
+  notifies: [
+    "failover",
+    `problem ${NO_CARRIER}`,
+    "problem node-unreachable:alpha",
+    "problem no-quorum:e2e",
+  ],
   work: plugIn("alpha"),
 }, {
   name: "the service fails on both nodes",
