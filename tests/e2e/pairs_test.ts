@@ -241,22 +241,22 @@ e2eTest(
   "survivor: a serial cable tells that the peer lives when every network is cut, and nothing parts",
   ["python3"],
   () =>
-    withCluster({ pair: "survivor" }, async (cluster) => {
+    withCluster({ pair: "survivor", group: ['on_network_loss = "report"'] }, async (cluster) => {
       // Breaks when the two servers' own line carries too little for a lease, or is not heard.
       const { alpha, beta, network } = cluster;
       const cable = await SerialCable.lay();
       try {
         const last = ({ name }: Node) => `"udp://${network.address(name, 1)}:6940"]`;
-        cluster.reconfigure(...[alpha, beta].map((node, end) =>
-          [last(node), `${last(node).slice(0, -1)}, "serial:${cable.ends[end]}"]`] as const
-        ));
+        cluster.reconfigure(
+          ...[alpha, beta].map((node, end) =>
+            [last(node), `${last(node).slice(0, -1)}, "serial:${cable.ends[end]}"]`] as const
+          ),
+        );
         await cluster.start();
         const epoch = await cluster.epoch(alpha);
         await network.plug("alpha", false);
         await cluster.until("beta hears alpha over the cable alone", async () => {
-          const seen = (await beta.status())?.nodes.find(({ name }) =>
-            name === "alpha"
-          );
+          const seen = (await beta.status())?.nodes.find(({ name }) => name === "alpha");
           return seen?.state === "online" &&
             seen.links.map(({ up }) => up).join() === "false,false,true";
         });
