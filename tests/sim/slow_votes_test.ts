@@ -79,7 +79,8 @@ function startsAfterStall(seed: number, at: number, faults: readonly TimedFault[
     };
   };
   const options = { ...PLAIN, keepalive: 200, deadtime: 1000, duration: END, guards: true };
-  assert.throws(() => simulate({ ...options, seed, layout }, { faults, prepare }), over);
+  const { violation } = simulate({ ...options, seed, layout }, { faults, prepare });
+  assert.ok(violation?.includes(over.message), String(violation));
   assert.equal(starts.size, 8);
   return [...starts.values()];
 }
