@@ -13,7 +13,7 @@ export interface ConfigStatus {
   readonly file: string | null;
   /** What is wrong with the file, if something is. */
   readonly problem: string | null;
-  /** How file and running configuration differ, one line each, by what it takes to bring it into force. */
+  /** The differences between the file and the running configuration, grouped by how they are applied. */
   readonly live: readonly string[];
   readonly restart: readonly string[];
   readonly refused: readonly string[];

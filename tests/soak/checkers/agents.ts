@@ -7,7 +7,7 @@ import { type Machine, signal } from "../machine.ts";
 import { STACK_TRACE } from "../site.ts";
 import type { CheckerFactory } from "../types.ts";
 
-/** No agent exits by itself. One that does is started again, as systemd would do. */
+/** No agent may exit unexpectedly. An agent that does is restarted, as systemd would do. */
 export const crashes: CheckerFactory = (site, find) => ({
   async watch() {
     for (const machine of site.machines.filter(({ hasCrashed }) => hasCrashed)) {
