@@ -57,12 +57,17 @@ async function showsLogs(cluster: Cluster): Promise<void> {
   assert.match(wrong.stderr, /web has no resource chaty\. Specify one of .*process:chatty/);
 }
 
-async function refusesRotation({ alpha, network }: Cluster, ssh: string): Promise<void> {
+async function refusesRotation(cluster: Cluster, ssh: string): Promise<void> {
+  const { alpha, witness, network } = cluster;
   const files = "find */etc -type f -exec md5sum {} + | sort";
   const before = await sh(network.directory, `chmod 644 witness/etc/key; ${files}`);
   const { code, stderr } = await alpha.bascule("config", "rotate-key", ssh);
   assert.equal(code, 1);
   assert.match(stderr, /^witness: .*"chmod 600"\nNo key was changed/);
+  await cluster.until(
+    "the witness reports its key file",
+    () => witness.journal().some(({ rule }) => rule === "keys-refused"),
+  );
   assert.equal(await sh(network.directory, `chmod 600 witness/etc/key; ${files}`), before);
 }
 
@@ -70,6 +75,7 @@ async function rotates(cluster: Cluster, ssh: string): Promise<void> {
   const { alpha, beta, nodes, network } = cluster;
   const epoch = await cluster.epoch(alpha);
   const [ledger, nbd] = [new Ledger(), await alpha.nbd()];
+  const logged = nodes.map((node) => node.journal().length);
   let isOver = false;
   const rotation = beta.bascule("config", "rotate-key", ssh).finally(() => isOver = true);
   while (!isOver) await ledger.writeAll(nbd, blocks(0, 8));
@@ -84,7 +90,9 @@ async function rotates(cluster: Cluster, ssh: string): Promise<void> {
   assert.equal(await cluster.epoch(alpha), epoch);
   const troubles = ["peer-dead", "frames-refused", "keys-refused"];
   assert.deepEqual(
-    nodes.flatMap((node) => node.journal()).filter(({ rule }) => troubles.includes(rule)),
+    nodes.flatMap((node, at) => node.journal().slice(logged[at])).filter(({ rule }) =>
+      troubles.includes(rule)
+    ),
     [],
   );
   for (const what of ["disconnect", "connect"]) await must(beta.command("volume", what, "data"));
