@@ -74,6 +74,8 @@ e2eTest("a client is served after a pulled cable, and the outages are measured",
     assert.match(metricsText((await alpha.status())!), /endpoint_availability_ratio\S+ 0\.\d/);
     assert.doesNotMatch(await must(witness.command("drill", "web", "--yes")), /not be measured/);
 
-    for (const node of ["alpha", "beta"]) await network.plug(node, false, [0]);
+    await must(network.on("alpha", ["ip", "link", "set", "eth0", "down"]));
+    await allReport(cluster, "DEGRADED", "client-network-down:alpha:eth0");
+    await network.plug("beta", false, [0]);
     await allReport(cluster, "DOWN", "client-network-down:beta:eth0");
   }));

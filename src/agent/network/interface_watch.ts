@@ -1,7 +1,7 @@
 /** Finds the interfaces of this node's virtual IP addresses, and follows their carriers. */
 import type { ClientInterface } from "../../cluster/protocol/client_network.ts";
 import type { Config, IpResource, ResourceConfig } from "../../config/types.ts";
-import { hasCarrier } from "../../os/net/carrier.ts";
+import { Carriers } from "../../os/net/carrier.ts";
 import { findInterfaceFor, listAddresses, listInterfaces } from "../../os/net/netlink.ts";
 import { LinkChanges } from "../../os/net/netlink_socket.ts";
 import { addressOfAgent, addressOfScript } from "../../resource/guard/script_address.ts";
@@ -23,6 +23,7 @@ export class InterfaceWatch {
   #linkHosts: (string | null)[] = [];
   /** By address: its last interface, because network managers remove addresses with the carrier. */
   readonly #lastSeen = new Map<string, string>();
+  readonly #carriers = new Carriers();
   #changes: LinkChanges | undefined;
   #polledAt = -Infinity;
   #scannedAt = -Infinity;
@@ -86,14 +87,17 @@ export class InterfaceWatch {
         (typeof named === "object" ? named[this.#node] : named) ?? locate(address, prefix),
     );
     const ofLinks = this.#linkHosts.map((host) => host && locate(host));
-    // An earlier resource of the group may create an interface or bring it up. If none does, the
-    // address fails with an error of its own.
-    return fixed.filter((on) => users.has(on.name) && on.up && !on.loopback).map((on) => ({
-      name: on.name,
-      hasCarrier: hasCarrier(on, all),
-      links: ofLinks.flatMap((name, link) => name === on.name ? [link] : []),
-      groups: [...new Set(users.get(on.name)!.map(({ group }) => group))],
-    }));
+    return [...users].flatMap(([name, addresses]) => {
+      const on = fixed.find((each) => each.name === name);
+      if (name === undefined || on?.loopback) return [];
+      const links = ofLinks.flatMap((each, link) => each === name ? [link] : []);
+      // An earlier resource of the group may create an interface or bring it up, unless the node
+      // itself uses it. If none does, the address fails with an error of its own.
+      const isOwn = links.length > 0 || own.some((each) => each.interfaceIndex === on?.index);
+      if (!on?.up && !isOwn) return [];
+      const hasCarrier = on !== undefined && this.#carriers.has(on, all);
+      return [{ name, hasCarrier, links, groups: [...new Set(addresses.map((it) => it.group))] }];
+    });
   }
 }
 

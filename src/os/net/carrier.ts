@@ -6,28 +6,37 @@ import type { NetworkInterface } from "./netlink.ts";
 
 /** The kinds of bridge ports that lead to local guests, or to nowhere. */
 const LOCAL_PORTS = ["tun", "dummy"];
+/** A veth leads to a local container, unless it is named as the network card of a container is. */
+const CONTAINER_UPLINK = /^(eth|host)\d+$/;
 /** The kinds of interfaces that send everything through their parent. */
 const STACKED = ["vlan", "macvlan", "macvtap", "ipvlan", "macsec"];
 
-/** Whether an interface, which is one of `all`, and the interfaces below it have a carrier. */
-export function hasCarrier(on: NetworkInterface, all: readonly NetworkInterface[]): boolean {
-  // A tunnel gets its carrier from a program, which may be part of the group itself.
-  if (on.loopback || on.kind === "tun") return true;
-  const below = uplinksOf(on, all);
-  // A bridge that only connects local guests has no cable to lose.
-  if (below.length === 0) return on.running || on.kind === "bridge";
-  return on.running && below.some((each) => hasCarrier(each, all));
-}
+/** Judges carriers. It remembers the bridges' uplinks, so that it notices when one is removed. */
+export class Carriers {
+  /** The names of the bridges that have had a port other than those of local guests. */
+  readonly #cabled = new Set<string>();
 
-function uplinksOf(
-  { index, kind = "", parent }: NetworkInterface,
-  all: readonly NetworkInterface[],
-): NetworkInterface[] {
-  if (STACKED.includes(kind)) return all.filter((each) => each.index === parent);
-  const ports = all.filter((each) =>
-    each.master === index && !LOCAL_PORTS.includes(each.kind ?? "")
-  );
-  // A veth leads to a local container, unless the node itself runs in a container.
-  const cabled = ports.filter((each) => each.kind !== "veth");
-  return cabled.length > 0 ? cabled : ports;
+  /** Whether an interface, which is one of `all`, and the interfaces below it have a carrier. */
+  has(on: NetworkInterface, all: readonly NetworkInterface[]): boolean {
+    if (!on.up) return false;
+    // A tunnel gets its carrier from a program, which may be part of the group itself.
+    if (on.loopback || on.kind === "tun") return true;
+    const below = this.#uplinksOf(on, all);
+    if (below.length > 0) return on.running && below.some((each) => this.has(each, all));
+    // A bridge that only connects local guests has no cable to lose.
+    return on.kind === "bridge" ? !this.#cabled.has(on.name) : on.running;
+  }
+
+  #uplinksOf(
+    { name, index, kind = "", parent }: NetworkInterface,
+    all: readonly NetworkInterface[],
+  ): NetworkInterface[] {
+    if (STACKED.includes(kind)) return all.filter((each) => each.index === parent);
+    const ports = all.filter((each) =>
+      each.master === index && !LOCAL_PORTS.includes(each.kind ?? "")
+    );
+    const cables = ports.filter((each) => each.kind !== "veth" || CONTAINER_UPLINK.test(each.name));
+    if (cables.length > 0) this.#cabled.add(name);
+    return this.#cabled.has(name) ? cables : ports;
+  }
 }

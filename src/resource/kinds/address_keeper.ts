@@ -19,7 +19,7 @@ import {
   takeAddress,
 } from "../service_address.ts";
 import type { VirtualMac } from "../virtual_mac.ts";
-import { hasCarrier } from "../../os/net/carrier.ts";
+import { Carriers } from "../../os/net/carrier.ts";
 
 /** Renewals within one lifetime: three may be missed. */
 const RENEWALS = 4;
@@ -48,6 +48,7 @@ export function nextAnnouncement(
 
 /** Keeper of one address; it holds it between `hold` and `drop`. */
 export class AddressKeeper {
+  readonly #carriers = new Carriers();
   readonly #kept: AnnouncedAddress;
   readonly #lifetime: number;
   readonly #mayServe: () => boolean;
@@ -202,7 +203,7 @@ export class AddressKeeper {
     const { on } = this.#kept;
     const all = listInterfaces();
     const now = all.find(({ index }) => index === on.index) ?? on;
-    return { ...now, running: hasCarrier(now, all) };
+    return { ...now, running: this.#carriers.has(now, all) };
   }
 
   #clearTimers(): void {
