@@ -1,4 +1,4 @@
-/** The key `endpoint` of a group. */
+/** The keys that name addresses through which a group is tested: `endpoint` and `ping`. */
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 
@@ -31,4 +31,15 @@ Deno.test("an endpoint that would not test the group is refused", () => {
   assert.match(read("http://me:secret@192.0.2.3/"), /must not contain a user/);
   assert.match(read("http://shop.example/", '"systemd:shop"'), /not resolved/);
   assert.match(read("http://127.0.0.1/", '"systemd:shop"'), /other nodes cannot request/);
+});
+
+Deno.test("a group's own virtual IP address is reported as a useless ping target", () => {
+  const nodes = [1, 2, 9].map((n) => `[nodes.n${n}]\nlinks = ["udp://192.0.2.${n}:6940"]\n`);
+  const group = '[groups.web]\nping = ["192.0.2.3"]\nresources = ["ip:192.0.2.3/24"]\n';
+  const { config, problems } = parseConfig(
+    `[cluster]\nname = "t"\n${nodes.join("")}${group}`,
+    "/t",
+  );
+  assert.ok(config, "earlier versions accept the file");
+  assert.match(problems.map(({ message }) => message).join(), /ping the gateway instead/);
 });

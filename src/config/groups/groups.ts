@@ -55,7 +55,9 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
   const everywhere = new Set<string>();
   for (const [name, entry] of groups?.entries ?? []) {
     const group = readGroup(name, entry, context, ties, everywhere);
-    if (group !== undefined) good.push(group);
+    if (group === undefined) continue;
+    good.push(group);
+    checkPingTargets(group, entry, context);
   }
   for (const [name, { at }] of context.volumes.declared) {
     if (context.claims.owner(`volume ${name}`) === undefined) {
@@ -71,6 +73,17 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
     withInstances(tied, everywhere),
     (volume) => context.volumes.declared.get(volume)!.shared!,
   );
+}
+
+function checkPingTargets(group: GroupConfig, { at }: TomlEntry, { problems }: GroupContext): void {
+  for (const each of group.resources) {
+    if (each.kind !== "ip" || !group.ping.includes(each.address)) continue;
+    problems.warning(
+      at,
+      `the ping target ${each.address} is this group's own virtual IP address, which its active ` +
+        "node reaches even without a network; ping the gateway instead",
+    );
+  }
 }
 
 function readGroup(
