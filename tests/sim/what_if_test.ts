@@ -92,6 +92,11 @@ Deno.test("the loss of the active node's client network is an outage until the g
   }
 });
 
+Deno.test("healing all paths also reconnects the cables that were pulled", () => {
+  const { outages } = play(annotated(), [["unplug", "node1@5s"], ["heal", "all@5500ms"]], 12_000);
+  assert.deepEqual(outages.map(({ after }) => after), ["node1"]);
+});
+
 Deno.test("the loss of the witness, or of a link that no client needs, causes no outage", () => {
   for (const words of ["node2-*/0@5s", "witness-*@5s", "node1>node2/1@5s"]) {
     const { outages, lines } = play(annotated(), [["cut", words]], 30_000);

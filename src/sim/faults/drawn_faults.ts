@@ -235,11 +235,19 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   cable: ({ node, world, chance, during }) => {
     const nodes = chance.is(0.3) ? world.machines.map(({ name }) => name) : [node];
     const keepsCarrier = chance.is(0.4);
-    return nodes.map((node) =>
-      keepsCarrier
-        ? { fault: "cut", routes: [`${node}-*/0`], for: during(0.1, 8) }
-        : { fault: "readings", node, unplugged: true, for: during(0.1, 8) }
-    );
+    const carriesReplication = chance.is(0.4) && world.config.volumes.length > 0;
+    return nodes.flatMap((node): Fault[] => {
+      const length = during(0.1, 8);
+      const cut = (path: string): Fault => ({
+        fault: "cut",
+        routes: [`${node}-*/${path}`],
+        for: length,
+      });
+      return [
+        keepsCarrier ? cut("0") : { fault: "readings", node, unplugged: true, for: length },
+        ...(carriesReplication ? [cut("r")] : []),
+      ];
+    });
   },
   unfit: ({ node, during }) => [{ fault: "readings", node, unfit: true, for: during() }],
   unready: ({ node, during }) => [{ fault: "readings", node, unready: true, for: during() }],

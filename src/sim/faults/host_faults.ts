@@ -55,3 +55,10 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
     }
   }
 }
+
+/** Restores the carrier of every machine whose client cables were pulled. */
+export function plugAll({ machines }: World): void {
+  for (const { sensors } of machines) {
+    if (sensors.readings.unplugged) sensors.set({ unplugged: false });
+  }
+}

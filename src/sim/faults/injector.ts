@@ -14,7 +14,7 @@ import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";
 import { describeFault, type Duration, type Fault, type TimedFault, type Undo } from "./faults.ts";
 import { chooseReplica, copyFile, refusalOfPush, restartForFile, settleSizes } from "./files.ts";
-import { harmHost } from "./host_faults.ts";
+import { harmHost, plugAll } from "./host_faults.ts";
 import { protocolInForce, startAll, startAllWhenStopped } from "./late_starts.ts";
 import { isFound, originalOf, othersRemember } from "./memories.ts";
 import { disturb } from "./network_faults.ts";
@@ -164,7 +164,9 @@ export class Injector {
       case "cut":
       case "narrow":
       case "weather":
+        return disturb(this.#world.network, fault, this.#undo);
       case "heal":
+        if (fault.routes.length === 0) plugAll(this.#world);
         return disturb(this.#world.network, fault, this.#undo);
       case "reset":
         return machine.agent?.volumes.get(fault.volume)?.plane?.resetConnection(deadtime);
