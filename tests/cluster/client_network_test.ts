@@ -4,6 +4,7 @@ import { DEADTIME, type Shape } from "./configs.ts";
 import { execute, logged, MODES, started } from "./operator.ts";
 import { places, settled, tied } from "./tied_world.ts";
 import type { World } from "./world.ts";
+import { FailoverObserver } from "../../src/status/failovers/observer.ts";
 
 /** The link on the client network. Replication uses link 0. */
 const LINK = 1;
@@ -13,22 +14,23 @@ const GATEWAY = "192.0.2.254";
 /** A switch, to which each node is connected, connected without effect, or not connected. */
 class Switch {
   readonly #lost = new Set<string>();
+  link = LINK;
 
   constructor(readonly world: World, readonly groups = world.config.groups.map((it) => it.name)) {
     for (const node of world.nodes.keys()) this.set(node, "up");
   }
 
   set(node: string, port: "up" | "blocked" | "unplugged"): void {
-    const { world, groups } = this;
+    const { world, groups, link } = this;
     if (port === "up") this.#lost.delete(node);
     else this.#lost.add(node);
     world.heal();
     for (const lost of this.#lost) {
       for (const other of world.nodes.keys()) {
-        world.cuts.add(`${lost}>${other}#${LINK}`).add(`${other}>${lost}#${LINK}`);
+        world.cuts.add(`${lost}>${other}#${link}`).add(`${other}>${lost}#${link}`);
       }
     }
-    const eth0 = { name: "eth0", hasCarrier: port !== "unplugged", links: [LINK], groups };
+    const eth0 = { name: "eth0", hasCarrier: port !== "unplugged", links: [link], groups };
     if (node !== "w") world.event(node, { type: "interfaces", interfaces: [eth0] });
   }
 }
@@ -200,4 +202,108 @@ Deno.test("a candidate of an earlier version, which reports no faults, is not ta
   new Switch(world).set("a", "unplugged");
   world.run(LONG);
   assert.equal(logged(world, "stop"), 0);
+});
+
+/** Returns a cluster that replicates over the client network. The simulator checks every write. */
+function replicatingCluster(config = tied({})) {
+  const world = settled(config);
+  const ports = new Switch(world, ["web"]);
+  ports.link = 0;
+  for (const node of world.nodes.keys()) ports.set(node, "up");
+  return { world, ports };
+}
+
+function reachGateway(world: World, nodes: string): void {
+  for (const node of "ab") {
+    world.event(node, { type: "reach", targets: { [GATEWAY]: nodes.includes(node) } });
+  }
+}
+
+Deno.test("a group fails over if the lost cable also carries replication", () => {
+  for (const shape of Object.values(MODES)) {
+    for (const timeout of [DEADTIME, 2 * DEADTIME]) {
+      for (const port of ["unplugged", "blocked"] as const) {
+        const config = tied({}, { ...shape, ping: [GATEWAY] });
+        const volumes = config.volumes.map((each) => ({ ...each, timeout }));
+        const { world, ports } = replicatingCluster({ ...config, volumes });
+        reachGateway(world, "ab");
+        ports.set("a", port);
+        world.run(3000);
+        reachGateway(world, "b");
+        const needsPings = port === "blocked" && world.nodes.size === 2;
+        movesTo(world, "b", needsPings ? LONG : DEADTIME);
+        const { text } = world.node("b").notes.findLast(({ rule }) => rule === "running")!;
+        assert.match(text, /^Failover: .* because a (has no carrier|is cut off)/);
+        ports.set("a", "up");
+        reachGateway(world, "ab");
+        world.run(5 * DEADTIME);
+        assert.equal(logged(world, "start"), 2);
+        assert.equal(execute(world, "b", { type: "move", group: "web", to: "a" }), null);
+      }
+    }
+  }
+});
+
+Deno.test("a group without replication also leaves with its partner, or after a failure", () => {
+  const pair = replicatingCluster(tied({ app: { togetherWith: ["web"] } }));
+  pair.ports.set("a", "unplugged");
+  assert.equal(places(pair.world), "b b");
+  const { world, ports } = replicatingCluster();
+  ports.set("a", "unplugged");
+  world.event("a", { type: "failed", group: "web", reason: "the address is gone" });
+  movesTo(world, "b", 4 * DEADTIME);
+});
+
+Deno.test("writes continue on the active node if no other node is better connected", () => {
+  for (const shape of Object.values(MODES)) {
+    for (
+      const [nodes, port] of [["b", "unplugged"], ["b", "blocked"], ["ab", "unplugged"]] as const
+    ) {
+      const { world, ports } = replicatingCluster(tied({}, shape));
+      for (const node of nodes) ports.set(node, port);
+      world.until("the volume is degraded", () => logged(world, "shrink") > 0, 3 * DEADTIME);
+      assert.equal(logged(world, "network-lost"), 0);
+    }
+  }
+});
+
+Deno.test("a lost cable never discards the writes of an asynchronous volume", () => {
+  const config = tied({});
+  const volumes = config.volumes.map((each) => ({ ...each, protocol: "A" as const }));
+  const { world, ports } = replicatingCluster({ ...config, volumes });
+  ports.set("a", "unplugged");
+  assert.equal(places(world), "a");
+});
+
+Deno.test("a short flap moves nothing, even if a firewall has long blocked the heartbeats", () => {
+  const { world, ports } = cluster(MODES.survivor);
+  for (const [port, length] of [["blocked", LONG], ["unplugged", 1400], ["up", 500]] as const) {
+    ports.set("a", port);
+    world.run(length);
+  }
+  assert.equal(logged(world, "stop"), 0);
+  assert.equal(logged(world, "interface-up"), logged(world, "interface-down"));
+});
+
+Deno.test("the downtime of a network failover is counted from the fault", () => {
+  for (const port of ["unplugged", "blocked", "up"] as const) {
+    for (const node of "abw") {
+      const { world, ports } = cluster({ ping: [GATEWAY] });
+      const observer = new FailoverObserver();
+      world.watch = () => void observer.observe(world.node(node).state!, 0);
+      reachGateway(world, "ab");
+      world.run(DEADTIME);
+      const began = world.now;
+      ports.set("a", port);
+      if (port === "up") {
+        world.run(3 * world.config.cluster.pingInterval);
+        reachGateway(world, "b");
+      }
+      movesTo(world, "b", LONG);
+      const outage = world.now - began;
+      world.run(DEADTIME);
+      const { downMs } = observer.record([]).recent[0]!;
+      assert.ok(Math.abs(downMs! - outage) < 500, `${port} ${node}: ${downMs}, not ${outage}`);
+    }
+  }
 });

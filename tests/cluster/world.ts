@@ -57,7 +57,8 @@ export class World extends Conditions {
     world.fences = new ScriptedFences(world, this);
     world.registers = new RegisterWatch(config.nodes.length, mode === "survivor");
     for (const name of ["data", ...config.volumes.map(({ name }) => name)]) {
-      world.histories.set(name, new History(loses));
+      const isAsynchronous = config.volumes.some((it) => it.name === name && it.protocol === "A");
+      world.histories.set(name, new History(isAsynchronous ? "takeover" : loses));
     }
     world.onNote = (who, note) => this.node(who).notes.push(note);
     world.checkOneOwner = () => this.#checkOneOwner();

@@ -238,35 +238,44 @@ e2eTest(
 );
 
 e2eTest(
-  "survivor: a serial cable tells that the peer lives when every network is cut, and nothing parts",
+  "survivor: with only a serial link left, the group moves to the connected node without a split",
   ["python3"],
   () =>
-    withCluster({ pair: "survivor", group: ['on_network_loss = "report"'] }, async (cluster) => {
+    withCluster({ pair: "survivor" }, async (cluster) => {
       // Breaks when the two servers' own line carries too little for a lease, or is not heard.
       const { alpha, beta, network } = cluster;
       const cable = await SerialCable.lay();
       try {
         const last = ({ name }: Node) => `"udp://${network.address(name, 1)}:6940"]`;
-        cluster.reconfigure(
-          ...[alpha, beta].map((node, end) =>
-            [last(node), `${last(node).slice(0, -1)}, "serial:${cable.ends[end]}"]`] as const
-          ),
-        );
+        cluster.reconfigure(...[alpha, beta].map((node, end) =>
+          [last(node), `${last(node).slice(0, -1)}, "serial:${cable.ends[end]}"]`] as const
+        ));
         await cluster.start();
-        const epoch = await cluster.epoch(alpha);
+        const ledger = new Ledger();
+        const before = await alpha.nbd();
+        await ledger.writeAll(before, blocks(0, 8));
+        const load = ledger.load(before, blocks(0, 8));
         await network.plug("alpha", false);
-        await cluster.until("beta hears alpha over the cable alone", async () => {
-          const seen = (await beta.status())?.nodes.find(({ name }) => name === "alpha");
-          return seen?.state === "online" &&
-            seen.links.map(({ up }) => up).join() === "false,false,true";
+        await cluster.until("beta runs the group", async () => {
+          const group = await beta.group();
+          return group?.owner === "beta" && group.state === "running";
         });
-        // A peer that is silent for so long has been replaced twice.
+        before.close();
+        await load;
+        const [epoch, after] = [await cluster.epoch(beta), await beta.nbd()];
+        await ledger.verify(after).finally(() =>
+          after.close()
+        );
+        const seen = (await beta.status())!.nodes.find(({ name }) => name === "alpha")!;
+        assert.equal(seen.links.map(({ up }) => up).join(), "false,false,true");
+        // Without the serial link, alpha would take the group in this time.
         await heartbeatsFor(cluster, beta, 3 * DEADTIME);
-        assert.equal((await alpha.group())?.state, "running");
-        assert.equal((await beta.group())?.owner, "alpha");
-        assert.equal(await cluster.epoch(beta), epoch);
+        assert.equal((await beta.group())?.state, "running");
+        assert.equal((await alpha.group())?.owner, "beta");
+        assert.equal(await cluster.epoch(alpha), epoch);
         await network.plug("alpha", true);
-        await cluster.waitInSync(alpha);
+        await cluster.waitInSync(beta);
+        assert.ok(await cluster.sameData());
       } finally {
         await cable.remove();
       }

@@ -9,6 +9,7 @@ const CHECK_WORLDS: Finder = { seeds: 300, theme: "checks" };
 const INSTANCE_WORLDS: Finder = { seeds: 600, theme: "instances" };
 const CABLE_WORLDS: Finder = { seeds: 100, theme: "cables" };
 const CHECKS: Finder = { seeds: 1, test: "tests/cluster/checks_test.ts" };
+const CABLES: Finder = { seeds: 1, test: "tests/cluster/client_network_test.ts" };
 const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
 
 const DECIDE = "ownership/decide.ts";
@@ -55,7 +56,28 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     'fault = "no-carrier"',
     'fault = "silent"',
   ],
-  ["an-isolated-owner-stays", CABLE_WORLDS, INTERFACES, "= isIsolated ?", "= false ?"],
+  ["an-isolated-owner-stays", CABLE_WORLDS, INTERFACES, "= outage.isAlone ||", "= false ||"],
+  [
+    "a-disconnected-owner-shrinks",
+    CABLES,
+    "groups/in_sync_set.ts",
+    "delaysShrink(state, group, request)",
+    "false",
+  ],
+  [
+    "a-disconnected-owner-retakes",
+    CABLES,
+    DECIDE,
+    "DISCONNECTED_WAIT = 10",
+    "DISCONNECTED_WAIT = 0",
+  ],
+  [
+    "asynchronous-writes-are-discarded",
+    CABLES,
+    "groups/lost_replication.ts",
+    'protocol === "A"',
+    "!protocol",
+  ],
 ];
 
 /** In order of their numbers. */

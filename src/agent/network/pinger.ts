@@ -7,9 +7,8 @@
  */
 import type { Config } from "../../config/types.ts";
 import { EchoSocket, familyOf } from "../../os/net/ping.ts";
+import { PING_MISSES } from "../../cluster/protocol/client_network.ts";
 
-/** Requests in a row without an answer after which a target does not answer. */
-const MISSES = 3;
 const NUMBERS = 2 ** 32;
 
 interface Target {
@@ -62,7 +61,7 @@ export class Pinger {
 
   /** Reaches a verdict on every target within so many milliseconds; Infinity ends the hurry. */
   hurry(within: number): void {
-    this.#hurriedInterval = within / (MISSES + 2);
+    this.#hurriedInterval = within / (PING_MISSES + 2);
     this.#schedule();
   }
 
@@ -89,14 +88,14 @@ export class Pinger {
       const socket = this.#socket(target.family);
       // A machine that may not ask measures nothing, and must not be taken for one without a network.
       if (socket === null) continue;
-      if (target.unanswered >= MISSES) target.answers = false;
+      if (target.unanswered >= PING_MISSES) target.answers = false;
       target.unanswered++;
       const number = this.#next;
       this.#next = (this.#next + 1) % NUMBERS;
       this.#asked.set(number, target);
       socket.send(target.host, number);
     }
-    const kept = MISSES * Math.max(1, this.#targets.length);
+    const kept = PING_MISSES * Math.max(1, this.#targets.length);
     for (const number of this.#asked.keys()) {
       if (this.#asked.size <= kept) break;
       this.#asked.delete(number);

@@ -45,13 +45,16 @@ function describe(state: ClusterState, group: Group): string | null {
     return failover(`${from} stopped responding`);
   }
   if (before?.failed) return failover(`it failed on ${from}: ${failureText(before.failed)}`);
+  const lost = whyLessConnected(facts, from, node);
   if (record.owner !== null) {
     if (peer!.incarnation > record.owner.incarnation) {
       return failover(`the agent on ${from} restarted`);
     }
     const failed = group.volumes.find(({ name }) => before?.replicas[name]?.disk === "Diskless");
     return failover(
-      failed ? `the disk of volume ${failed.name} on ${from} failed` : `${from} lost its lease`,
+      failed
+        ? `the disk of volume ${failed.name} on ${from} failed`
+        : lost ?? `${from} lost its lease`,
     );
   }
   if (before?.standby) return `Switchover: ${moved} because ${from} is in standby mode`;
@@ -59,7 +62,6 @@ function describe(state: ClusterState, group: Group): string | null {
     return `Switchover: ${moved} because the agent on ${from} was stopped`;
   }
   if (record.wanted === node) return `Switchover: ${moved} at an administrator's request`;
-  const lost = whyLessConnected(facts, from, node);
   if (lost !== null) return failover(lost);
   if (before?.rating.failed) return failover(`check ${before.rating.failed} failed on ${from}`);
   if (own && before && own.rating.penalty < before.rating.penalty) {

@@ -16,6 +16,7 @@ import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record_changes.ts";
 import { seconds } from "../protocol/wording.ts";
+import { delaysShrink } from "./lost_replication.ts";
 
 /** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */
 export function requestMember(
@@ -102,6 +103,7 @@ function changeFor(
     note(state, "error", "shrink", text, { replicaId, reason }, { group: group.config.name });
     return null;
   }
+  if (delaysShrink(state, group, request)) return "wait";
   say(`Volume ${volume} is degraded: the replica on ${node} is out of sync (${reason})`);
   return shrinkChange(state, group, record, volume, replicaId);
 }

@@ -7,11 +7,13 @@ import {
   describeFaults,
   disconnections,
   type InterfaceFault,
+  PING_MISSES,
   type StatedNetwork,
 } from "../protocol/client_network.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import { reachOf } from "./calm.ts";
+import { createOutage } from "../state/network_state.ts";
 
 /** The ports of a switch that has rebooted may begin to forward this many milliseconds apart. */
 export function recoveryTime({ timing }: ClusterState): number {
@@ -48,15 +50,17 @@ export function driveInterfaces(state: ClusterState): void {
   const found: InterfaceFault[] = [];
   for (const each of interfaces) {
     const { name, links, groups } = each;
-    const before = outages.get(name)?.fault;
+    const { fault: before, isLogged } = outages.get(name) ?? {};
     const fault = judge(state, each);
     if (fault !== undefined) found.push({ name, links, groups, fault });
     if (fault === before) continue;
     state.urgent = true;
     if (fault === undefined) {
+      if (!isLogged) continue;
       const text = `Interface ${name} of ${node} no longer shows a fault`;
       note(state, "info", "interface-up", text, { interface: name }, { node });
     } else if (fault !== "silent") {
+      outages.get(name)!.isLogged = true;
       const text = `Node ${node} ${describeFaults(found.slice(-1))}, so clients cannot reach it`;
       note(state, "warning", "interface-down", text, { interface: name }, { node });
     }
@@ -64,24 +68,41 @@ export function driveInterfaces(state: ClusterState): void {
   faults.set(node, found);
 }
 
+/** Whether an interface is silent, and the evidence that would make it isolated is still due. */
+export function awaitsVerdict(state: ClusterState, own: ClientInterface): boolean {
+  const outage = state.network.outages.get(own.name);
+  if (outage?.fault !== "silent") return false;
+  const pings = comparePings(state, own);
+  if (pings === "better" || pings === "worse") return pings === "worse";
+  const silence = state.now - outage.silentSince!;
+  return pings === "equal" && silence < (PING_MISSES + 1) * state.config.cluster.pingInterval ||
+    othersCommunicate(state, own);
+}
+
 function judge(state: ClusterState, own: ClientInterface): InterfaceFault["fault"] | undefined {
   const { network: { outages }, now, timing: { deadtime, keepalive } } = state;
   const isSilent = exchangesNothing(state, own);
   if (own.hasCarrier && !isSilent) return void outages.delete(own.name);
   // Links are declared down one deadtime after they have failed.
-  const since = isSilent ? now - deadtime : now;
-  const outage = outages.get(own.name) ??
-    { fault: "silent", since, silentSince: null, sharedAt: -Infinity };
+  const outage = outages.get(own.name) ?? createOutage(now - deadtime);
   outages.set(own.name, outage);
+  const pings = comparePings(state, own);
   outage.silentSince = isSilent ? outage.silentSince ?? now : null;
+  outage.pingsWorseSince = pings === "worse" ? outage.pingsWorseSince ?? now : null;
   if (!othersCommunicate(state, own)) outage.sharedAt = now;
-  if (!own.hasCarrier) return outage.fault = "no-carrier";
+  if (!own.hasCarrier) {
+    // Silence proves nothing, so it does not count toward the length of a flap.
+    if (outage.fault === "silent") outage.since = now;
+    outage.isAlone = false;
+    return outage.fault = "no-carrier";
+  }
   // When a whole network fails, the other nodes need a moment to notice and report it.
   const isAlone = now - outage.silentSince! >= Math.max(1000, 3 * keepalive - deadtime / 2) &&
     now - outage.sharedAt >= recoveryTime(state);
   // The verdict outlasts its evidence, or the loss of the witness would invite the groups back.
-  const isIsolated = (isAlone || outage.fault === "isolated") && !pingsBetter(state, own);
-  return outage.fault = isIsolated ? "isolated" : "silent";
+  outage.isAlone = (isAlone || outage.isAlone) && pings !== "better";
+  const isUnanswered = now - (outage.pingsWorseSince ?? now) >= state.config.cluster.pingSettle;
+  return outage.fault = outage.isAlone || isUnanswered ? "isolated" : "silent";
 }
 
 function reachablePeers({ membership }: ClusterState): Peer[] {
@@ -129,12 +150,22 @@ function othersCommunicate(state: ClusterState, { links }: ClientInterface): boo
   );
 }
 
-/** If only this node reaches the gateway, the other nodes are the ones that are cut off. */
-function pingsBetter(state: ClusterState, { groups }: ClientInterface): boolean {
-  return groups.some((name) => {
+/**
+ * Compares this node's ping results with those of the other candidates, because a gateway shows which
+ * side of a cut has the clients. `worse`: only they reach a target. Null: there are no targets.
+ */
+function comparePings(
+  state: ClusterState,
+  { groups }: ClientInterface,
+): "better" | "worse" | "equal" | null {
+  const results = groups.flatMap((name) => {
     const { ping = [], candidates = [] } = state.groups.get(name)?.config ?? {};
+    if (ping.length === 0) return [];
     const others = reachablePeers(state).filter(({ node }) => candidates.includes(node))
       .map(({ heartbeat }) => reachOf(ping, heartbeat?.reach ?? {}) ?? 0);
-    return (reachOf(ping, state.reach) ?? 0) > Math.max(0, ...others);
+    return [{ own: reachOf(ping, state.reach), best: Math.max(0, ...others) }];
   });
+  if (results.some(({ own, best }) => (own ?? 0) > best)) return "better";
+  if (results.some(({ own, best }) => own === 0 && best > 0)) return "worse";
+  return results.length > 0 ? "equal" : null;
 }

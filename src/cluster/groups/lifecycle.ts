@@ -49,6 +49,7 @@ import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
 import { startUnderMark } from "./under_mark.ts";
 import { ratingOf } from "../../config/ties/check_results.ts";
+import { endWithoutReplication } from "./lost_replication.ts";
 
 /** Brings a group forward as far as what is known allows. */
 export function driveGroup(state: ClusterState, group: Group): void {
@@ -59,6 +60,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   clearFailure(state, group);
   warmUpAhead(state, group);
   endWithoutDisk(state, group);
+  endWithoutReplication(state, group);
   endHold(state, group);
   watchNodes(state, group);
   updateLease(state, group);

@@ -30,6 +30,12 @@ import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
 
+/**
+ * A node that clients cannot reach waits this many more deadtimes. Its take would serve nobody,
+ * and could remove the better node's replica from the in-sync set.
+ */
+const DISCONNECTED_WAIT = 10;
+
 const IN_MAINTENANCE = none(
   "maintenance",
   "The cluster is in maintenance mode, so no group is started, stopped or moved",
@@ -289,7 +295,8 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
     );
   }
   const forPart = parts.length > 0;
-  const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0);
+  const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0) +
+    (whyLessConnected(input, self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0);
   if (input.waitedFor < patience) {
     const waits = rank === 0
       ? wait(

@@ -1,5 +1,8 @@
 /** What nodes report about the networks through which clients reach the virtual IP addresses. */
 
+/** A ping target is unreachable after this many unanswered requests in a row. */
+export const PING_MISSES = 3;
+
 /** A local network interface that carries virtual IP addresses, or would after a failover. */
 export interface ClientInterface {
   readonly name: string;
@@ -12,7 +15,8 @@ export interface ClientInterface {
 
 /**
  * `isolated`: the interface exchanges no heartbeats, although the other nodes reach each other on
- * its network. `silent`: it exchanges none, but the fault may just as well be elsewhere.
+ * its network, or only they reach a ping target. `silent`: it exchanges none,
+ * but the fault may just as well be elsewhere.
  */
 export const INTERFACE_FAULTS = ["no-carrier", "isolated", "silent"] as const;
 

@@ -5,11 +5,30 @@ import type { EndpointReports } from "../protocol/endpoint_reports.ts";
 /** The uninterrupted period during which a local interface has had one fault or another. */
 export interface InterfaceOutage {
   fault: InterfaceFault["fault"];
-  readonly since: number;
+  since: number;
   /** Since when its heartbeat links have been down, or null if they are not. */
   silentSince: number | null;
   /** The last time at which the other nodes did not reach each other on its network either. */
   sharedAt: number;
+  /** The heartbeats of the other nodes have shown that only this node is cut off. */
+  isAlone: boolean;
+  /** Since when only other nodes have reached a ping target, or null if that is not so. */
+  pingsWorseSince: number | null;
+  /** The event log has reported the outage, and must therefore report its end. */
+  isLogged: boolean;
+}
+
+/** Returns an outage about which nothing is known except its beginning. */
+export function createOutage(since: number): InterfaceOutage {
+  return {
+    fault: "silent",
+    since,
+    silentSince: null,
+    sharedAt: -Infinity,
+    isAlone: false,
+    pingsWorseSince: null,
+    isLogged: false,
+  };
 }
 
 /** The client networks. */

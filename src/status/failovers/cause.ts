@@ -19,6 +19,8 @@ export interface Cause {
   readonly kind: MoveKind;
   readonly text: string;
   readonly weight: number;
+  /** Clients may have lost the group before it stopped. */
+  readonly isNetwork?: boolean;
 }
 
 /** The weight of a failure that explains a move completely. */
@@ -31,6 +33,10 @@ export const CERTAIN = 5;
 export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause {
   const failover = (weight: number, text: string): Cause => ({ kind: "failover", text, weight });
   const planned = (weight: number, text: string): Cause => ({ kind: "switchover", text, weight });
+  const network = (weight: number, text: string) => ({
+    ...failover(weight, text),
+    isNetwork: true,
+  });
   const { node } = from;
   const record = knownGroup(state, group);
   const facts = gatherFacts(state, group);
@@ -38,6 +44,9 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
   const peer = state.membership.peers.get(node);
   const disk = group.volumes.find(({ name }) => before?.replicas[name]?.disk === "Diskless");
   const diskText = disk && `the disk of volume ${disk.name} on ${node} failed`;
+  const to = record?.owner?.node ?? node;
+  const lost = (to === node ? group.config.candidates : [to])
+    .map((other) => whyLessConnected(facts, node, other)).find(Boolean);
   if (before?.alive && before.failed) {
     return failover(CERTAIN, `it failed on ${node}: ${failureText(before.failed)}`);
   }
@@ -48,24 +57,23 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
     if (peer !== undefined && peer.incarnation > from.incarnation) {
       return failover(CERTAIN, `the agent on ${node} restarted`);
     }
+    if (lost && !diskText) return network(4, lost);
     return diskText ? failover(CERTAIN, diskText) : failover(4, `${node} lost its lease`);
   }
   if (before?.standby) return planned(3, `${node} is in standby mode`);
   if ((peer === undefined ? state.phase : peer.heartbeat?.phase) === "stopping") {
     return planned(3, `the agent on ${node} was stopped`);
   }
-  const to = record?.owner?.node ?? node;
   if (to !== node && record?.wanted === to) return planned(3, "an administrator requested it");
   if (diskText) return failover(2, diskText);
-  const lost = whyLessConnected(facts, node, to);
-  if (lost !== null) return failover(3, lost);
+  if (lost && to !== node) return network(3, lost);
   if (before?.rating.failed) return failover(2, `check ${before.rating.failed} failed on ${node}`);
   if ((factsOf(facts, to)?.rating.penalty ?? 0) < (before?.rating.penalty ?? 0)) {
     return failover(2, `a check failed on ${node}`);
   }
   if (to === node) return planned(0, `${node} released it`);
   if ((factsOf(facts, to)?.reaches ?? 0) > (before?.reaches ?? Infinity)) {
-    return failover(2, `${to} reaches more ping targets`);
+    return network(2, `${to} reaches more ping targets`);
   }
   if (riskOf(facts, node) > riskOf(facts, to)) return planned(2, `${node} is on battery`);
   return group.config.prefer[0] === to

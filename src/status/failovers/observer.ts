@@ -13,6 +13,7 @@ import type { Group } from "../../cluster/state/group_state.ts";
 import { formatDowntime } from "../amounts.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
+import { followReachability, type Unreachable } from "./unreachable.ts";
 
 /** The number of moves that the record lists individually. */
 const RECENT = 20;
@@ -23,6 +24,7 @@ interface Trace {
   readonly from: Tenure;
   /** When the serving node last gave a sign of life. */
   readonly heardAt: number;
+  readonly unreachable: Unreachable | null;
   /** When the group stopped serving, or null while it serves. */
   downSince: number | null;
   cause: Cause | null;
@@ -57,7 +59,16 @@ export class FailoverObserver {
       }
       if (to !== null) {
         const heardAt = state.membership.peers.get(to.node)?.lastHeard ?? state.now;
-        this.#traces.set(name, { from: to, heardAt, downSince: null, cause: null, blind: false });
+        const before = trace?.from.node === to.node ? trace.unreachable : null;
+        const unreachable = followReachability(state, group, to.node, before);
+        this.#traces.set(name, {
+          from: to,
+          heardAt,
+          unreachable,
+          downSince: null,
+          cause: null,
+          blind: false,
+        });
       } else if (knownGroup(state, group)?.stopped) this.#traces.delete(name);
     }
     return moves;
@@ -126,15 +137,16 @@ function followOutage(state: ClusterState, group: Group, trace: Trace, blind: bo
 function moveOf(
   { self, now, config }: ClusterState,
   group: string,
-  { from: { node: from }, downSince, cause, blind }: Trace,
+  { from: { node: from }, unreachable, downSince, cause, blind }: Trace,
   { node: to, epoch }: Tenure,
   wallTime: number,
 ): Move | null {
   if (blind && self.node !== from && self.node !== to) return null;
   // In a pair, the loss of quorum is the failure of the peer. Otherwise it hides when that happened.
   const isSurvivor = self.node === to && config.cluster.quorum !== "majority";
-  const downMs = blind && !isSurvivor ? null : Math.round(now - downSince!);
-  const { kind, text: because } = cause!;
+  const { kind, text: because, isNetwork } = cause!;
+  const since = isNetwork && unreachable ? unreachable.since : downSince!;
+  const downMs = blind && !isSurvivor ? null : Math.round(now - since);
   const text = `Group ${group} moved from ${from} to ${to} because ${because}` +
     (downMs === null ? "" : `; down for ${formatDowntime(downMs)}`);
   const at = new Date(wallTime).toISOString();

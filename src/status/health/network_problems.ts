@@ -15,14 +15,19 @@ export function networkProblems(survey: Survey): Problem[] {
           !endpoint.observers.includes(node))
       ).map(({ name }) => name);
       if (fault.fault !== "silent") return [disconnected(node, fault, active)];
-      return active.length === 0 ? [] : [uncertain(node, fault, active)];
+      const isExplained = survey.online.some((other) =>
+        other.interfaceFaults?.some((each) =>
+          each.fault === "isolated" && each.links.some((link) => fault.links.includes(link))
+        )
+      );
+      return active.length === 0 || isExplained ? [] : [uncertain(node, fault, active)];
     })
   );
 }
 
 function disconnected(node: string, fault: InterfaceFault, active: readonly string[]): Problem {
   const parts = fault.fault === "no-carrier"
-    ? "the cable and the switch port"
+    ? "the cable, the switch port and the configuration"
     : "the switch, the VLAN and the firewall";
   return problem("client-network-down", "node", node, {
     at: fault.name,

@@ -1,0 +1,42 @@
+/** Dates the moment at which clients lost a group that continued to run. */
+import { reachOf } from "../../cluster/groups/calm.ts";
+import { PING_MISSES } from "../../cluster/protocol/client_network.ts";
+import type { ClusterState } from "../../cluster/state/cluster_state.ts";
+import type { Group } from "../../cluster/state/group_state.ts";
+
+/** The strongest sign that clients cannot reach the active node, and when its cause began. */
+export interface Unreachable {
+  readonly sign: "carrier" | "heartbeats" | "pings";
+  readonly since: number;
+}
+
+/** Continues the previous observation of the node that serves a group. Null: there is no sign. */
+export function followReachability(
+  state: ClusterState,
+  group: Group,
+  node: string,
+  before: Unreachable | null,
+): Unreachable | null {
+  const sign = signOf(state, group, node);
+  if (sign === null) return null;
+  if (sign === before?.sign) return before;
+  const { deadtime, pingInterval } = state.config.cluster;
+  const detection = { carrier: 0, heartbeats: deadtime, pings: PING_MISSES * pingInterval }[sign];
+  return { sign, since: state.now - detection };
+}
+
+function signOf(state: ClusterState, { config }: Group, node: string): Unreachable["sign"] | null {
+  const faults = state.network.faults.get(node)?.filter((it) => it.groups.includes(config.name));
+  if (faults?.some(({ fault }) => fault === "no-carrier")) return "carrier";
+  const reaches = (each: string) =>
+    reachOf(
+      config.ping,
+      each === state.self.node
+        ? state.reach
+        : state.membership.peers.get(each)?.heartbeat?.reach ?? {},
+    );
+  if (config.ping.length > 0 && reaches(node) === 0 && config.candidates.some(reaches)) {
+    return "pings";
+  }
+  return faults?.length ? "heartbeats" : null;
+}
