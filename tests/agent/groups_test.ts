@@ -189,3 +189,39 @@ Deno.test("a volume that waits for a silent replica is not stopped by force", as
   groups.close();
   await Deno.remove(dir, { recursive: true });
 });
+
+Deno.test("the active node stops a service that began at boot before it gives up its group", async () => {
+  // Breaks when a node reboots in maintenance mode, its agent is stopped, and the peer takes over.
+  const dir = await Deno.makeTempDir();
+  const base = configOf(edited());
+  const resource: CommandResource = {
+    kind: "command",
+    id: "command:web",
+    ...TIMES,
+    start: ["/bin/true"],
+    stop: ["/bin/rm", `${dir}/runs`],
+    status: ["/bin/sh", "-c", `test -e ${dir}/runs || exit 3`],
+  };
+  const config = {
+    ...base,
+    paths: { state: dir, runtime: dir },
+    groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
+  };
+  const groups = new Groups(config, "a", { ...NOTHING, note() {}, event() {} });
+  const survivesWith = async (owner: { node: string } | null) => {
+    groups.record("web", { version: 1, epoch: 1, owner, volumes: {} } as GroupRecord);
+    await groups.enforceLeases(true);
+    return [...Deno.readDirSync(dir)].some(({ name }) => name === "runs");
+  };
+  try {
+    await Deno.writeTextFile(`${dir}/runs`, "");
+    groups.hold(true);
+    await groups.sweep();
+    assert.equal(await survivesWith(null), true);
+    assert.equal(await survivesWith({ node: "b" }), true);
+    assert.equal(await survivesWith({ node: "a" }), false);
+  } finally {
+    groups.close();
+    await Deno.remove(dir, { recursive: true });
+  }
+});

@@ -220,7 +220,11 @@ export class Groups {
     const groups = [...this.#managed.values()];
     for (const { guard } of groups) guard?.hold(this.#held && !on);
     if (!on) return;
-    await Promise.all(groups.map(({ leftovers }) => leftovers.stopSurvivors()));
+    await Promise.all(
+      groups.map((each) =>
+        each.leftovers.stopSurvivors(() => each.known?.owner?.node === this.#node)
+      ),
+    );
     this.#ports.event({ type: "leasesEnforced" });
   }
 

@@ -136,11 +136,14 @@ export class Leftovers {
     if (this.#unswept) void this.#sweepAll();
   }
 
-  /** Stops the resources that have outlived a previous agent process, even in maintenance mode. */
-  async stopSurvivors(): Promise<void> {
+  /**
+   * Stops the resources that have outlived a previous agent process, even in maintenance mode. The
+   * group's active node also stops those that no guard knows, such as a service that the boot started.
+   */
+  async stopSurvivors(isActiveNode: () => boolean): Promise<void> {
     this.giveUp("the agent is shutting down, or maintenance mode is ending");
     while (this.#sweeping !== null) await this.#sweeping;
-    if (this.isUnmonitored) await this.#sweepAll(() => false);
+    if (this.isUnmonitored || this.#unswept && isActiveNode()) await this.#sweepAll(() => false);
   }
 
   /** Not while the group runs here, or an operator works: then it is looked at later. */
