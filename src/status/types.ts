@@ -76,7 +76,7 @@ export interface StatusDocument {
   /** How often the agent on this node has crashed in the last 24 hours; absent: never. */
   readonly crashes?: number;
   /** The notification channels on which no node can deliver; absent: none. */
-  readonly failedChannels?: readonly string[];
+  readonly failedChannels?: readonly { name: string; nodes: readonly string[] }[];
   readonly hooks?: readonly HookStatus[];
   /**
    * Datagrams that came to the heartbeat links since the start and were no frames of this cluster, and

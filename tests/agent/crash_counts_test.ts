@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
+import type { Note } from "../../src/cluster/protocol/messages.ts";
 
 const DAY = 24 * 3600_000;
 
@@ -40,4 +41,19 @@ Deno.test("a resource's restarts are recent until a cleanup or the next day", ()
   assert.deepEqual([seen(3), seen(DAY)], [[3, 3], [3, 2]]);
   counts.clear("web");
   assert.deepEqual(seen(3), [3, 0]);
+});
+
+Deno.test("the restart of a service that was stopped in maintenance mode is no crash", () => {
+  // Breaks when the third maintenance of a day raises an alarm that lasts for 24 hours.
+  const crashesAfter = (...rules: Note["rule"][]) => {
+    const counts = new RestartCounts();
+    for (const rule of rules) {
+      counts.count({ level: "info", rule, group: "web", text: "", known: { resource: "s" } }, 0);
+    }
+    return counts.describe("web", { id: "s", kind: "process", state: "running" }, 0).recentRestarts;
+  };
+  assert.equal(crashesAfter("failed-held", "restart"), 0);
+  for (const end of ["restart", "resource-back", "resource-start"] as const) {
+    assert.equal(crashesAfter("failed-held", end, "restart"), 1);
+  }
 });

@@ -221,7 +221,9 @@ Deno.test("a channel has failed only while no node can deliver on it", () => {
     }
     bench.see(NODES, problem(`problem-${bench.now}`));
     bench.run(60_000);
-    return NODES.flatMap((node) => bench.host(node).notifier!.failedChannels);
+    return NODES.flatMap((node) => bench.host(node).notifier!.failedChannels).map(({ name }) =>
+      name
+    );
   };
   assert.deepEqual(failedWith("a", "b"), []);
   assert.deepEqual(failedWith(...NODES), ["mail", "mail", "mail"]);

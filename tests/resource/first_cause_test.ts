@@ -29,3 +29,26 @@ Deno.test("a health check without an answer is shown until the next one succeeds
   assert.deepEqual(perform(1000, "tick", { caveat }), { state: "running", ...caveat });
   assert.deepEqual(perform(2000, "tick"), { state: "running" });
 });
+
+Deno.test("a resource whose checks keep failing is in doubt before it reaches its fall", () => {
+  // Breaks when the verdict is OK for as long as a generous `fall` tolerates a dead service.
+  const script = new Script(resource("command", "web", { monitorInterval: 1000, fall: 9 })).up();
+  const doubts = ["refused", "refused", undefined].map((failure) => {
+    script.pass(1000);
+    script.ends("web:monitor", failure);
+    return script.status("web").doubt;
+  });
+  assert.deepEqual(doubts, [undefined, "health check failed (2 of 9): refused", undefined]);
+});
+
+Deno.test("a resource that is repaired in maintenance mode is no longer the cause", () => {
+  // Breaks when the status blames a running service for the failure of another one.
+  const script = new Script(resource("command", "db", { monitorInterval: 1000 }), WEB).up();
+  script.event({ type: "hold", on: true });
+  script.died("db");
+  script.died("web");
+  script.pass(1000);
+  script.ends("db:monitor");
+  assert.deepEqual(script.status("db"), { state: "running" });
+  assert.equal(script.status("web").failure, "exited with 1");
+});

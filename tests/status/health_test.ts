@@ -55,6 +55,10 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DEGRADED agent-unstable:node1", { crashes: 3 }],
   ["DEGRADED resource-unstable:web:node1:process:s", resource({ recentRestarts: 3 })],
   ["DEGRADED link-lossy:0", node({ node2: { links: [{ ...LINK, frequentLoss: 0.6 }] } })],
+  [
+    "OK",
+    node({ node2: { links: [{ ...LINK, address: "serial:/dev/ttyS0", frequentLoss: 0.4 }] } }),
+  ],
   ["DEGRADED split-brain:data", volume({ split: SPLIT, standAlone: "diverged" })],
   ["DEGRADED disk-failed:data:node1", volume({ failure: "I/O error" })],
   ["DEGRADED disk-file-lost:data:node1", volume({ fileLost: "/d was deleted" })],
@@ -93,7 +97,7 @@ const SHARED: readonly (readonly [string, Change])[] = [
     "DEGRADED key-removed:node2",
     { ...node({ node2: OFF }), removedKeys: [{ node: "node2", key: 1, refused: true }] },
   ],
-  ["DEGRADED channel-failed:web:pager", { failedChannels: ["pager"] }],
+  ["DEGRADED channel-failed:web:pager", { failedChannels: [{ name: "pager", nodes: ["node1"] }] }],
   ["DEGRADED maintenance:web", { maintenance: true }],
   ["DEGRADED node-standby:node2", node({ node2: { state: "standby" } })],
   ["DEGRADED node-joining:witness", node({ witness: { voter: false } })],
@@ -324,4 +328,32 @@ Deno.test("a group is down if its active node can use neither replica", () => {
   assert.match(ids(volume(failed)), /^DEGRADED disk-failed/);
   assert.match(ids({ ...volume(failed), ...node({ node2: OFF }) }), /^DOWN disk-failed/);
   assert.match(ids(volume({ ...failed, ...peer({ why: "timeout" }) })), /^DOWN disk-failed/);
+});
+
+Deno.test("an outage reaches the other nodes although a heartbeat has too many findings", () => {
+  // Breaks when the witness reports DEGRADED, because lesser findings have used up the room.
+  const lesser = Array(20).fill({ code: "resource-unknown", name: "other", detail: "" });
+  const outages = [
+    resource({ state: "starting" }),
+    resource({ state: "starting", failure: "exited" }),
+    volume({ frozen: true }),
+  ];
+  for (const outage of outages) {
+    const findings = forHeartbeat([...lesser, ...findingsOf({ ...WELL, ...outage })]);
+    assert.match(ids({ node: "witness", ...node({ node1: { findings } }) }), /^DOWN/);
+  }
+});
+
+Deno.test("a failed channel is tested on a node that may use it", () => {
+  // Breaks when the command of the remedy skips the channel and succeeds.
+  const testedOn = (...nodes: string[]) =>
+    first({ failedChannels: [{ name: "pager", nodes }] }).remedies[0]!.steps[0]!.node;
+  assert.deepEqual([testedOn("witness", "node1"), testedOn("witness")], ["node1", "witness"]);
+});
+
+Deno.test("the check of a group fails while systemd restarts its unit", () => {
+  // Breaks when a load balancer gets status 200 for a group whose verdict is DOWN.
+  const passes = (caveat: object) => groupHealth(resource(caveat).groups[0]!, "node1").well;
+  assert.equal(passes({ failure: "systemd is restarting it" }), false);
+  assert.equal(passes({ doubt: "systemd does not answer" }), true);
 });

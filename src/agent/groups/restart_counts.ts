@@ -11,12 +11,18 @@ import { recentCrashes } from "../../status/health/crashes.ts";
 export class RestartCounts {
   readonly #counts = new Map<string, number>();
   readonly #times = new Map<string, readonly number[]>();
+  /** The resources that went down in maintenance mode, where that is an administrator's work. */
+  readonly #maintained = new Set<string>();
 
   /** Counts an event of a group's runner if it reports a restart, and returns the event. */
   count(note: Note, now = boottimeMs()): Note {
-    if (note.rule !== "restart") return note;
+    const { rule } = note;
     const key = `${note.group} ${note.known.resource}`;
+    if (rule === "failed-held") this.#maintained.add(key);
+    if (rule === "resource-back" || rule === "resource-start") this.#maintained.delete(key);
+    if (rule !== "restart") return note;
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
+    if (this.#maintained.delete(key)) return note;
     this.#times.set(key, recentCrashes([...this.#times.get(key) ?? [], now], now));
     return note;
   }

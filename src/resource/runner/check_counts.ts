@@ -22,6 +22,7 @@ export function countSuccess(slot: Slot, resource: number, orders: Orders, cavea
   if (slot.state !== "failed") return;
   slot.state = "running";
   slot.pending = null;
+  slot.cause = null;
   orders.note("info", "resource-back", resource, `${slot.config.id} is running again`);
 }
 
@@ -36,8 +37,10 @@ export function countFailure(
   if (slot.awaited > 0) slot.awaited = rise;
   if (slot.state === "failed") return false;
   if (++slot.failures >= fall || hard) return true;
-  const text = `${id}: health check failed (${slot.failures} of ${fall}): ${why}`;
-  orders.note("info", "check-failed", resource, text);
+  const doubt = `health check failed (${slot.failures} of ${fall}): ${why}`;
+  // A single failure must not change the verdict, because `fall` exists to tolerate it.
+  if (slot.failures > 1) slot.caveat = { ...slot.caveat, doubt };
+  orders.note("info", "check-failed", resource, `${id}: ${doubt}`);
   return false;
 }
 

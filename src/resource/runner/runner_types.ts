@@ -131,7 +131,7 @@ export interface Slot {
   upSince: number | null;
   /** Its first failure since all resources of the group last ran. */
   cause: string | null;
-  /** From the last successful health check since its start. */
+  /** From the latest health checks since its start. */
   caveat: Caveat | undefined;
   /** Went down while the group was suspended. */
   pending: string | null;

@@ -14,6 +14,18 @@ import { restartKind } from "../../config/changes/self_restart.ts";
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
 export const MOST_SENT = 12;
 const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
+/** The findings that mean that clients are not served. Other findings must not displace them. */
+const OUTAGES: ReadonlySet<string> = new Set<Code>([
+  "group-frozen",
+  "group-interrupted",
+  "group-in-transition",
+  "disk-full",
+  "disk-unresponsive",
+  "volume-frozen",
+  "primary-blocked",
+  "attachment-unresponsive",
+  "attachment-disconnected",
+]);
 
 function found(code: Code, name: string, detail = ""): Finding {
   return { code, name, detail };
@@ -50,7 +62,9 @@ export function findingsOf(document: StatusDocument): Finding[] {
 
 /** Shortens findings so that they fit into a heartbeat. */
 export function forHeartbeat(findings: readonly Finding[]): Finding[] {
-  const sent = findings.slice(0, MOST_SENT);
+  // The other half of the room remains for the causes, such as a failed disk.
+  const outages = findings.filter(({ code }) => OUTAGES.has(code)).slice(0, MOST_SENT / 2);
+  const sent = [...new Set([...outages, ...findings])].slice(0, MOST_SENT);
   const texts = sent.filter(({ detail }) => detail.length > 40).length;
   const room = Math.min(DETAIL_CHARACTERS.each, Math.floor(DETAIL_CHARACTERS.all / texts));
   return sent.map((each) =>
@@ -195,8 +209,11 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
     );
     const down = links.filter((link) => !up || !link.up).map(({ name }) => name);
     const narrow = links.filter((link) => link.narrow).map(({ name }) => name);
-    const lossy = links.flatMap(({ name, frequentLoss }) =>
-      frequentLoss === undefined ? [] : `${name}=${Math.round(100 * frequentLoss)}`
+    // A healthy serial link skips the heartbeats that are due while its line is busy.
+    const lossy = links.flatMap(({ name, address, frequentLoss }) =>
+      frequentLoss === undefined || address.startsWith("serial:")
+        ? []
+        : `${name}=${Math.round(100 * frequentLoss)}`
     );
     return [
       ...(down.length > 0 ? [found("link-down", String(index), down.join(" "))] : []),

@@ -75,14 +75,17 @@ function lossyLink(survey: Survey, index: number, reports: readonly Report[]): P
 /** A node without quorum is probably cut off from the recipient too, while the others deliver. */
 function failedChannels({ document }: Survey): Problem[] {
   const { failedChannels = [], cluster, node, quorum } = document;
-  return (quorum.have ? failedChannels : []).map((channel) =>
+  return (quorum.have ? failedChannels : []).map(({ name: channel, nodes }) =>
     problem("channel-failed", "cluster", cluster, {
       at: channel,
       summary: `No node can deliver notifications on channel ${channel}`,
       consequence: "Its recipients are not informed of problems",
       remedies: [remedy(
         "Repair the channel. The waiting messages are then sent automatically",
-        manual(node, `Fix the cause that "bascule notify test ${channel}" shows`),
+        manual(
+          nodes.includes(node) ? node : nodes[0]!,
+          `Fix the cause that "bascule notify test ${channel}" shows`,
+        ),
       )],
     })
   );

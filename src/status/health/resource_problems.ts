@@ -38,13 +38,15 @@ function endMaintenance(node: string): Remedy {
   );
 }
 
-/** Returns a problem if health checks of the group have ended without an answer. */
+/** Returns a problem if health checks of the group have no answer or keep failing. */
 export function unknownResources(survey: Survey, { name }: GroupStatus): Problem[] {
   return survey.reports("resource-unknown", name).slice(0, 1).map(({ node, detail }) =>
     problem("resource-unknown", "group", name, {
       summary: `A resource of group ${name} is not known to be running on ${node}: ${detail}`,
-      consequence: "Clients may not be served, and the agent does not restart the resource",
-      remedies: [remedy("Restore the health check", manual(node, `Remove the cause (${detail})`))],
+      consequence: "Clients may not be served, and the agent has not restarted the resource",
+      remedies: [
+        remedy("Make the health check pass", manual(node, `Remove the cause (${detail})`)),
+      ],
     })
   );
 }

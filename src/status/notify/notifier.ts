@@ -138,9 +138,9 @@ export class Notifier {
    * The channels on which each node has had a chance to fail since the last delivered message. The
    * ledger is shared, so all nodes agree. A single message that is always rejected does not count.
    */
-  get failedChannels(): string[] {
+  get failedChannels(): { name: string; nodes: readonly string[] }[] {
     const { channels, nodes } = this.settings;
-    return channels.map(({ name }) => name).filter((name) => {
+    return channels.map(({ name, nodes }) => ({ name, nodes })).filter(({ name }) => {
       const items = this.ledger.items.filter(({ turns }) => Object.hasOwn(turns, name));
       const done = items.filter(({ turns }) => turns[name]!.done);
       const delivered = Math.max(...done.map(({ born }) => born));

@@ -40,10 +40,14 @@ export function groupHealth(
     return { well: false, text: `${name} is ${state}${where}${why}` };
   }
   const broken = resources.find((resource) => resource.state !== "running");
-  return broken === undefined ? { well: true, text: `${name} is running on ${node}` } : {
-    well: false,
-    text: `${name} is active on ${node}, but the state of ${broken.id} is ${broken.state}`,
-  };
+  // A unit that systemd is restarting keeps the state "running".
+  const failed = resources.find(({ failure }) => failure !== undefined);
+  const fault = broken
+    ? `the state of ${broken.id} is ${broken.state}`
+    : failed && `${failed.id} has failed (${failed.failure})`;
+  return fault === undefined
+    ? { well: true, text: `${name} is running on ${node}` }
+    : { well: false, text: `${name} is active on ${node}, but ${fault}` };
 }
 
 /** Does every replica of these volumes hold every write, so that any of their nodes may be lost? */
