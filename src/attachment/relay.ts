@@ -43,10 +43,12 @@ export class Relay {
   #lease = { epoch: 0, until: 0 };
   #problem: string | undefined;
   #now = 0;
+  /** The time without pauses of this thread, for which the Primary is not to blame. */
+  #running = 0;
   #dialAt = 0;
   #pause = FIRST_PAUSE;
   #pingAt = 0;
-  /** When the connection was begun or last delivered anything. */
+  /** When the connection was begun or last delivered anything, in running time. */
   #heardAt = 0;
   /** For how long a running Primary has answered neither a request nor a PING. */
   #unreachedFor = 0;
@@ -79,12 +81,12 @@ export class Relay {
   /** Sets the time in milliseconds, and the lease of the group. */
   tick(now: number, lease: { readonly epoch: number; readonly until: number }): void {
     const { ticket, mustReach } = this.#assignment;
-    // Time in which this thread did not run is not the fault of the Primary.
     const passed = Math.min(now - this.#now, 2 * this.#settings.pingInterval);
     this.#unreachedFor = mustReach ? this.#unreachedFor + passed : 0;
     this.#now = now;
+    this.#running += passed;
     this.#lease = lease;
-    if (ticket !== null && !this.#hasLease && this.#link === "up") this.#heardAt = now;
+    if (ticket !== null && !this.#hasLease && this.#link === "up") this.#heardAt = this.#running;
   }
 
   /** Carries out an order of the main thread. */
@@ -119,7 +121,7 @@ export class Relay {
   connected(): void {
     this.#link = "up";
     this.#problem = "the Primary has not admitted the node yet";
-    this.#heardAt = this.#now;
+    this.#heardAt = this.#running;
     this.#pingAt = this.#now + this.#settings.pingInterval;
     this.#io.sendControl({ type: "ATTACH", ticket: this.#assignment.ticket });
   }
@@ -150,7 +152,8 @@ export class Relay {
           this.#note("attached", `is attached to the Primary on ${primary!.node}`);
         }
         this.#attached = message;
-        this.#heardAt = this.#pingAt = this.#now;
+        this.#heardAt = this.#running;
+        this.#pingAt = this.#now;
         return;
       case "EVICTED":
         return this.#fail("evicted");
@@ -224,10 +227,10 @@ export class Relay {
     if (this.#link === "down") {
       if (now < this.#dialAt) return;
       this.#link = "dialing";
-      this.#heardAt = now;
+      this.#heardAt = this.#running;
       return this.#io.dial(primary!.node);
     }
-    if (now - this.#heardAt >= this.#settings.redialAfter) {
+    if (this.#running - this.#heardAt >= this.#settings.redialAfter) {
       return this.disconnected(`${primary!.node} is not responding`);
     }
     if (this.#link !== "up" || now < this.#pingAt || ticket !== null && !this.#hasLease) return;
@@ -238,7 +241,7 @@ export class Relay {
 
   #answered(isValid: boolean): void {
     if (!isValid) return this.disconnected("the Primary sent an unexpected message");
-    this.#heardAt = this.#now;
+    this.#heardAt = this.#running;
     this.#unreachedFor = 0;
     this.#pause = FIRST_PAUSE;
   }

@@ -1,5 +1,6 @@
 /** Carries requests to a receiver, which is in this process or behind a process such as ssh. */
 import { setTimeout as pause } from "node:timers/promises";
+import { watchPauses } from "../os/process/running_time.ts";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
 import { BackupError, BusyError } from "./patch.ts";
@@ -120,6 +121,7 @@ export async function receive(
   output: WritableStream<Uint8Array>,
   patience = PATIENCE,
 ): Promise<void> {
+  using _pauses = watchPauses();
   const [reader, writer] = [new MessageReader(input, patience), output.getWriter()];
   try {
     await writer.write(encode(GREETING));

@@ -2,6 +2,7 @@
  * The messages between a backup command and its receiver. Each has the length of its JSON (4 bytes,
  * big-endian), the length of its data (4 bytes), the JSON and the data.
  */
+import { afterRunning } from "../os/process/running_time.ts";
 import { concat, encode, uint32 } from "../wire/link_messages.ts";
 import { BackupError } from "./patch.ts";
 
@@ -69,9 +70,8 @@ export class MessageReader {
     if (patience === undefined) return (await this.#reader.read()).value;
     const { promise, reject } = Promise.withResolvers<never>();
     const giveUp = () => reject(new BackupError(`the sender was silent for ${patience / 1000} s`));
-    const timer = setTimeout(giveUp, patience);
-    return (await Promise.race([this.#reader.read(), promise]).finally(() => clearTimeout(timer)))
-      .value;
+    const cancel = afterRunning(patience, giveUp);
+    return (await Promise.race([this.#reader.read(), promise]).finally(cancel)).value;
   }
 
   async #take(length: number): Promise<Uint8Array | null> {

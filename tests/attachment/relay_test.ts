@@ -123,3 +123,16 @@ Deno.test("a close waits for requests unless it is forced", () => {
   assert.deepEqual(bench.news.slice(1), [{ type: "closed", id: 3 }]);
   assert.deepEqual(bench.answers, [[1, ESHUTDOWN]]);
 });
+
+Deno.test("a silent Primary ends the connection, but a pause of the relay does not", () => {
+  const { relay } = new Bench(1);
+  const stateAt = (now: number) => {
+    relay.tick(now, { epoch: 1, until: Infinity });
+    relay.turn();
+    return relay.status?.state;
+  };
+  const { redialAfter, pingInterval } = SETTINGS;
+  assert.equal(stateAt(10 * redialAfter), "attached");
+  for (let now = 10 * redialAfter; now < 11 * redialAfter; now += pingInterval) stateAt(now);
+  assert.equal(relay.status?.state, "connecting");
+});

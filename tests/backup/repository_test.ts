@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
+import { standStill } from "../os/stand_still.ts";
 import { randomBytes } from "node:crypto";
 import { BusyError, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
@@ -187,6 +189,17 @@ test("a receiver whose sender has fallen silent releases the repository", async 
   );
   await using repository = await Repository.open(transport(root), "data", "repair");
   assert.deepEqual(await repository.list(), []);
+});
+
+test("a receiver does not take its own pause for the silence of the sender", async (root) => {
+  const pull = async (stream: ReadableStreamDefaultController<Uint8Array>) => {
+    await setTimeout(0);
+    standStill(700);
+    await setTimeout(1);
+    stream.close();
+  };
+  const input = new ReadableStream({ pull }, { highWaterMark: 0 });
+  await receive(new BackupReceiver(root), input, new WritableStream(), 650);
 });
 
 test("a repository refuses a second writer, invalid names and unknown content", async (root) => {

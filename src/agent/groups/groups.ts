@@ -192,6 +192,7 @@ export class Groups {
     const ends = running.map((managed) => new Promise<void>((end) => managed.stopped = end));
     for (const { runner } of running) runner.suspend();
     stop(false);
+    // This counts real time, because another node takes over even if this one is paused.
     const timer = setTimeout(() => stop(true), this.#deadtime);
     await Promise.all(ends);
     clearTimeout(timer);

@@ -27,7 +27,7 @@ import { Mounting } from "./mounting.ts";
 import { pause } from "../process/process_group.ts";
 import { question } from "../process/question.ts";
 import { patienceWith, whileWorking } from "./while_working.ts";
-import { runningMs } from "../../os/process/running_time.ts";
+import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 
 /** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
 const BUSY_PATIENCE = 2_000;
@@ -280,8 +280,8 @@ export class MountKind implements ResourceKind {
     if (fails) await this.#timed("disconnecting its device", device!.fail());
     const limit = new AbortController();
     // Any other device may stand on a frozen volume, and cannot be failed from here.
-    const timer = isFrozen && device === undefined
-      ? setTimeout(() => limit.abort("it is frozen"), FROZEN_PATIENCE)
+    const cancel = isFrozen && device === undefined
+      ? afterRunning(FROZEN_PATIENCE, () => limit.abort("it is frozen"))
       : undefined;
     const patience = AbortSignal.any([signal, limit.signal]);
     try {
@@ -294,7 +294,7 @@ export class MountKind implements ResourceKind {
       }
       if (!isFrozen) await this.#timed("sync", this.#sync(patience));
     } finally {
-      clearTimeout(timer);
+      cancel?.();
     }
     return await this.#timed("umount --lazy", this.#detach());
   }

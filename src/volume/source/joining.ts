@@ -33,8 +33,8 @@ export interface JoiningLink {
   readonly peerId: string;
   readonly syncing: boolean;
   readonly walks: Walks;
-  /** When the last session was lost, or the role began. */
-  readonly downSince: number;
+  /** The running time since the last session was lost, or since the role began. */
+  readonly downFor: number;
   /** Sends a control frame. */
   say(message: ControlMessage): void;
   /** Ends the session: what is to be copied is decided anew in the next one. */
@@ -204,7 +204,7 @@ export class Joining {
     const present = link.streaming && !stuck ? link.peerId : "";
     const missing = others.find((one) => one !== present);
     if (missing === undefined) return;
-    if (now - link.downSince < init.timeout / GRACE_PART) return;
+    if (link.downFor < init.timeout / GRACE_PART) return;
     if (!this.#awaited()) return;
     this.giveUp(
       missing,

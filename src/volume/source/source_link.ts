@@ -76,8 +76,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return this.#session;
   }
 
-  get downSince(): number {
-    return this.#downSince;
+  get downFor(): number {
+    return this.#context.running - this.#downSince;
   }
 
   get streaming(): boolean {
@@ -98,7 +98,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** A session stands, or was lost a moment ago. */
   get hopeful(): boolean {
-    return this.streaming || this.#context.now - this.#downSince < 2 * this.#context.init.timeout;
+    return this.streaming || this.downFor < 2 * this.#context.init.timeout;
   }
 
   sayDetach(): void {
@@ -131,7 +131,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   begin(): void {
     this.#meeting.begin();
     this.#context.parting.settle();
-    this.#downSince = this.#context.now;
+    this.#downSince = this.#context.running;
     this.#redial.begin();
     this.#joining.begin();
     this.#dial();
@@ -372,7 +372,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     if (!wasUp) return;
     const isMember = context.upToDate.includes(this.peerId);
     this.#redial.lost(this.#table.unansweredSince, isMember);
-    this.#downSince = context.now;
+    this.#downSince = context.running;
     context.changed = true;
     const text = `replication from ${context.node} to ${context.peerNode} stopped: ${why}`;
     context.note("warning", "session-lost", text, this.known());
