@@ -27,7 +27,6 @@ import { reapInherited } from "../os/process/process_end.ts";
 import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
-import { writeRunHistory } from "./state/run_history.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
@@ -94,8 +93,8 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     warnOfRisks(options, note);
     service.ready();
     if (program.stops || signal.aborted) stop();
-    const outcome = await state.crashes.during(agent.ended);
-    writeRunHistory(config.paths.runtime, null);
+    const outcome = await agent.ended;
+    state.crashes.end();
     if (outcome === "parked") {
       // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
       await Promise.race([close("left"), pause(HASTE)]);

@@ -4,17 +4,18 @@ import { CrashRecord } from "../../src/agent/state/crash_record.ts";
 import type { Note } from "../../src/cluster/protocol/messages.ts";
 
 const DAY = 24 * 3600_000;
+const RUN = { startedAt: 5, crashes: 2, withdrawnUntil: 0 };
 
-Deno.test("an agent's crashes count until a cleanup, a reboot or the next day", async () => {
+Deno.test("an agent's crashes count until a cleanup, a reboot or the next day", () => {
   const directory = Deno.makeTempDirSync();
   let [boot, now] = ["first", 0];
   const start = () => {
     const record = new CrashRecord(directory, boot, () => now);
-    void record.during(new Promise(() => {}));
+    record.begin(() => RUN);
     return record;
   };
   try {
-    await new CrashRecord(directory, boot, () => now).during(Promise.resolve());
+    start().end();
     assert.deepEqual([start().status, start().status], [{}, { crashes: 1 }]);
     start().clear();
     assert.deepEqual([start().status, start().status], [{ crashes: 1 }, { crashes: 2 }]);
@@ -22,6 +23,31 @@ Deno.test("an agent's crashes count until a cleanup, a reboot or the next day", 
     assert.deepEqual(start().status, { crashes: 1 });
     boot = "second";
     assert.deepEqual(start().status, {});
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
+
+Deno.test("the history of runs survives a cleanup, but no clean exit, reboot or damage", () => {
+  const directory = Deno.makeTempDirSync();
+  const start = (expected: typeof RUN | null, boot = "first") => {
+    const record = new CrashRecord(directory, boot, () => 0);
+    record.begin((crashed) => {
+      assert.deepEqual(crashed, expected);
+      return RUN;
+    });
+    return record;
+  };
+  try {
+    start(null).clear();
+    start(RUN).end();
+    start(null);
+    start(null, "second");
+    for (const damaged of [{}, { times: [], run: {} }, { times: "", run: RUN }]) {
+      const text = JSON.stringify({ boot: "first", ...damaged });
+      Deno.writeTextFileSync(`${directory}/crashes.json`, text);
+      start(null);
+    }
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }

@@ -14,7 +14,7 @@ import { inDirectory } from "../agent_error.ts";
 import { raiseIncarnation } from "./incarnation.ts";
 import { KnownFiles } from "./known_files.ts";
 import { readHold } from "./hold_file.ts";
-import { readRunHistory, writeRunHistory } from "./run_history.ts";
+import type { CrashRecord } from "./crash_record.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
 
@@ -23,6 +23,7 @@ export interface RecoveryInit {
   readonly config: Config;
   readonly node: NodeConfig;
   readonly voter: VoterStoreOpening;
+  readonly crashes: CrashRecord;
   readonly note: (note: Note) => void;
 }
 
@@ -32,10 +33,11 @@ export interface RecoveryInit {
  * @throws {AgentError} if the incarnation cannot be raised
  */
 export function recoverState(
-  { config, node: { name: node }, voter: { store, records, lost, torn }, note }: RecoveryInit,
+  { config, node: { name: node }, voter, crashes, note }: RecoveryInit,
   seenVotes: SeenVotesFile,
   left: Readonly<Record<string, number>> = {},
 ): ClusterState {
+  const { store, records, lost, torn } = voter;
   if (lost) {
     const text =
       `The voter state of ${node} is unusable: ${lost.reason}. ${node} cannot vote until the ` +
@@ -45,7 +47,7 @@ export function recoverState(
   if (torn !== undefined) {
     note({ level: "warning", rule: "voter-log-torn", node, text: torn, known: {} });
   }
-  const { state, runtime } = config.paths;
+  const { state } = config.paths;
   const cluster = createCluster({
     config,
     node,
@@ -63,6 +65,6 @@ export function recoverState(
     left,
     files: new KnownFiles(state).read(),
   });
-  writeRunHistory(runtime, countRun(cluster, readRunHistory(runtime)));
+  crashes.begin((crashed) => countRun(cluster, crashed));
   return cluster;
 }
