@@ -209,7 +209,7 @@ class VolumeMachine implements Volume {
       resizing: this.#resizing,
       writes: this.#writes,
     };
-    context.onFailure = () => this.#diskFailed();
+    context.onFailure = () => this.#roles.diskFailed();
     io.layer?.bind(layerPort(context, this.#parts));
     this.#roles.open(metadata);
   }
@@ -385,11 +385,6 @@ class VolumeMachine implements Volume {
       repair: () => source.repair(),
       refresh: (offset, length) => this.#requests.refresh(offset, length),
     };
-  }
-
-  #diskFailed(): void {
-    if (this.#context.role === "Secondary") this.#target.close();
-    else if (!this.#roles.ending) this.#detachment.begin();
   }
 
   #check(peer: number): void {

@@ -14,9 +14,10 @@ import { holdFailure } from "./maintenance.ts";
  * this node does, once its disk is open again.
  */
 export function endWithoutDisk(state: ClusterState, group: Group): void {
-  if (group.phase !== "running" || state.restart === "parked") return;
+  if (group.forced || state.restart === "parked") return;
   const volume = group.volumes.find((each) =>
-    (group.part?.includes(each.name) ?? true) && isLost(state, each)
+    (group.part?.includes(each.name) ?? true) && isLost(state, each) &&
+    waitsFor(state, group, each)
   );
   if (volume === undefined) return;
   const { name } = group.config;
@@ -24,7 +25,7 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
     `volume ${volume.name} has no working disk on ${state.self.node} and cannot use the other ` +
     "replica";
   if (state.maintenance) {
-    if (group.heldFailure === null) holdFailure(state, group, reason);
+    if (group.heldFailure === null && group.phase === "running") holdFailure(state, group, reason);
     return;
   }
   const known = { epoch: group.epoch, volume: volume.name };
@@ -32,6 +33,17 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
     group: name,
   });
   endByForce(state, group);
+}
+
+/** Whether the resources of the group may be waiting for a lost volume. */
+function waitsFor(state: ClusterState, { phase }: Group, volume: VolumeConfig): boolean {
+  const { role, replicaId } = state.replicas.get(volume.name)!;
+  const hasThread = replicaId !== "";
+  // A thread that ends in the promotion fails the start, which bans the node and keeps the cause.
+  if (phase === "starting") return hasThread;
+  // After the demotion, the group needs no disk to be released.
+  if (phase === "stopping") return role === "Primary" || !hasThread;
+  return phase === "running";
 }
 
 function isLost(state: ClusterState, volume: VolumeConfig): boolean {

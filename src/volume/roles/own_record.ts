@@ -1,7 +1,8 @@
-/** Applies a record of a Primary's own epoch, which may change the in-sync set and its generation. */
+/** Applies a Primary's own record, which may change the epoch, the in-sync set and its generation. */
 import type { VolumeContext } from "../context.ts";
 import { sameList } from "../history/learned.ts";
 import { adoption } from "../history/own_writes.ts";
+import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { SourceLink } from "../source/source_link.ts";
 import type { VolumeOrder } from "../types.ts";
@@ -10,6 +11,7 @@ import type { VolumeOrder } from "../types.ts";
 export type RecordOrder = Extract<VolumeOrder, { type: "record" }>;
 
 interface Parts {
+  readonly log: ActivityLog;
   readonly requests: Requests;
   readonly source: SourceLink;
 }
@@ -66,4 +68,46 @@ function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
     upToDate: upToDate.join(" "),
   });
   parts.source.recordChanged();
+}
+
+/**
+ * This run took its own group again: it served under the mark of an earlier run's epoch, and goes on
+ * in the new one. Nobody else could have served in between, so nothing stops; a session of the old
+ * epoch ends, and what a GROW of it had begun cannot be chosen any more.
+ */
+export function moveOn(
+  context: VolumeContext,
+  parts: Parts,
+  order: RecordOrder,
+  done: () => void,
+): void {
+  const { superblock, init, replicaId } = context;
+  const { source, requests, log } = parts;
+  const { epoch, version, record } = order;
+  const own = superblock.value;
+  const alone = record.upToDate.length === 1 && record.upToDate[0] === replicaId;
+  source.replaced();
+  superblock.update({
+    epoch,
+    ...adoption(context, record.generation),
+    pending: own.pending === record.generation ? null : own.pending,
+    upToDate: record.upToDate,
+    sole: alone ? { epoch, bootId: init.bootId } : null,
+  }, () => {
+    source.stop();
+    context.epoch = epoch;
+    context.resumed = false;
+    context.version = version;
+    context.upToDate = record.upToDate;
+    context.stepJoin({ type: "ended" });
+    context.changed = true;
+    context.countMembers();
+    const text = `${context.node} remains Primary in a new epoch`;
+    context.note("info", "moved-on", text, { epoch, version });
+    // What the replica answered in the old epoch may have gone with its power since.
+    log.spillAll();
+    if (context.hasPeer) source.begin();
+    requests.review();
+    done();
+  });
 }

@@ -21,7 +21,7 @@ import type { TargetLink } from "../target/target_link.ts";
 import type { VolumeOrder } from "../types.ts";
 import { mint } from "./announced_take.ts";
 import { openReplica } from "./opening.ts";
-import { followOwnRecord, type RecordOrder } from "./own_record.ts";
+import { followOwnRecord, moveOn, type RecordOrder } from "./own_record.ts";
 
 /** The parts that a change of role concerns. */
 export interface RoleParts {
@@ -49,6 +49,8 @@ export class Roles {
   /** Whether the last demotion was clean. */
   #lastClean = true;
   #closed = false;
+  /** The steps of demotions that are waiting in the task queue. */
+  #queuedSteps = 0;
 
   /** Of one volume. */
   constructor(context: VolumeContext, parts: RoleParts) {
@@ -85,12 +87,14 @@ export class Roles {
       return;
     }
     if (order.type === "demote" && order.forced) context.draining = context.role === "Primary";
+    if (order.type === "demote") this.#queuedSteps++;
     context.tasks.add((done) => {
       switch (order.type) {
         case "promote":
           this.#promote(underNewestRecord(context, order), done);
           return;
         case "demote":
+          this.#queuedSteps--;
           this.#demote(order.forced, done);
           return;
         case "record":
@@ -106,6 +110,13 @@ export class Roles {
           this.#close(done);
       }
     });
+  }
+
+  /** Handles the failure of the local disk, which has dropped all tasks. */
+  diskFailed(): void {
+    if (this.#context.role === "Secondary") this.#parts.target.close();
+    // A dropped demotion would never finish. Without a detachment, the cluster repeats it by force.
+    else if (!this.#ending && this.#queuedSteps === 0) this.#parts.detachment.begin();
   }
 
   /** Ends an own role as Primary by force, from within a task. */
@@ -125,7 +136,9 @@ export class Roles {
         context.io.ask({ type: "demoted", epoch: context.epoch, clean: true });
         return;
       }
+      this.#queuedSteps++;
       context.tasks.add((done) => {
+        this.#queuedSteps--;
         if (this.#flushing && context.role === "Primary") this.#finishClean(done);
         else done();
       });
@@ -345,7 +358,7 @@ export class Roles {
         return followOwnRecord(context, this.#parts, order, done);
       }
       if (order.mine && order.epoch > context.epoch && this.#servesAlone) {
-        this.#moveOn(order, done);
+        moveOn(context, this.#parts, order, done);
         return;
       } else if (order.epoch >= context.epoch) {
         context.version = order.version;
@@ -376,44 +389,6 @@ export class Roles {
   get #servesAlone(): boolean {
     const { superblock, epoch, isOnlyMember } = this.#context;
     return superblock.value.sole?.epoch === epoch && isOnlyMember;
-  }
-
-  /**
-   * This run took its own group again: it served under the mark of an earlier run's epoch, and goes on
-   * in the new one. Nobody else could have served in between, so nothing stops; a session of the old
-   * epoch ends, and what a GROW of it had begun cannot be chosen any more.
-   */
-  #moveOn(order: RecordOrder, done: () => void): void {
-    const context = this.#context;
-    const { superblock, init, replicaId } = context;
-    const { source, requests, log } = this.#parts;
-    const { epoch, version, record } = order;
-    const own = superblock.value;
-    const alone = record.upToDate.length === 1 && record.upToDate[0] === replicaId;
-    source.replaced();
-    superblock.update({
-      epoch,
-      ...adoption(context, record.generation),
-      pending: own.pending === record.generation ? null : own.pending,
-      upToDate: record.upToDate,
-      sole: alone ? { epoch, bootId: init.bootId } : null,
-    }, () => {
-      source.stop();
-      context.epoch = epoch;
-      context.resumed = false;
-      context.version = version;
-      context.upToDate = record.upToDate;
-      context.stepJoin({ type: "ended" });
-      context.changed = true;
-      context.countMembers();
-      const text = `${context.node} remains Primary in a new epoch`;
-      context.note("info", "moved-on", text, { epoch, version });
-      // What the replica answered in the old epoch may have gone with its power since.
-      log.spillAll();
-      if (context.hasPeer) source.begin();
-      requests.review();
-      done();
-    });
   }
 
   #close(done: () => void): void {
