@@ -37,6 +37,21 @@ for (const [mode, shape] of Object.entries(MODES)) {
     }
   });
 
+  Deno.test(`${mode}: an agent that crashes at each start of a group resyncs it to the peer`, () => {
+    // Breaks when every run starts the whole group, so that the peer never becomes up to date.
+    const world = serving(shape);
+    const hasMoved = () => world.owner() === "b";
+    const starts = () => {
+      const { phase, part } = world.node("a").state!.groups.get("web")!;
+      return phase === "starting" && part === null;
+    };
+    for (let crash = 0; crash < 12 && !hasMoved(); crash++) {
+      crashOnce(world, 0);
+      for (let ms = 0; ms < 10 * DEADTIME && !starts() && !hasMoved(); ms++) world.run(1);
+    }
+    assert.ok(hasMoved(), world.story());
+  });
+
   Deno.test(`${mode}: a passive node in a crash loop keeps voting`, () => {
     const world = serving(shape);
     crashFor(world, 5 * DEADTIME, 400, "b");

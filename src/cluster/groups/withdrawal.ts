@@ -8,7 +8,7 @@ import { acceptedCluster, acceptedGroup } from "../register/own_voter.ts";
 import { HOLD } from "../register/windows.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { banAtStart } from "./adoption.ts";
+import { banAtStart, handleCrashLoop } from "./adoption.ts";
 
 /** Crashes before a withdrawal. The ban of `adoption.ts` comes first, because it costs no vote. */
 const CRASHES = 6;
@@ -27,7 +27,15 @@ export interface RunHistory {
 export function countRun(state: ClusterState, last: RunHistory | null): RunHistory {
   const { now: startedAt, timing, config: { cluster }, self } = state;
   const crashes = last !== null && startedAt - last.startedAt < SHORT_RUN ? last.crashes + 1 : 0;
-  const blocked = [...state.groups.values()].filter((group) => couldFailOver(state, group));
+  const held = [...state.groups.values()].filter((group) => hasSuccessor(state, group));
+  const blocked = held.filter((group) => isReplicated(state, group));
+  // A banned node starts only the volumes, and releases the group after their resync. Most runs are
+  // not banned, because they give the only service if the peer is down.
+  if (crashes > 0 && crashes % CRASHES === 0) {
+    for (const group of held) {
+      if (!blocked.includes(group)) handleCrashLoop(state, group.config.name, crashes);
+    }
+  }
   const turns = cluster.quorum === "fencing" ? 4 * cluster.fenceDelay : 0;
   const withdrawnUntil = crashes >= CRASHES && blocked.length > 0
     ? startedAt + HOLD + 3 * timing.deadtime + turns
@@ -41,13 +49,17 @@ export function countRun(state: ClusterState, last: RunHistory | null): RunHisto
   return { startedAt, crashes: 0, withdrawnUntil };
 }
 
-/** Whether another node might start the group if this one were down, by the local voter's records. */
-function couldFailOver({ acceptor, self: { node } }: ClusterState, group: Group): boolean {
+/** Whether another node with the data might take over from this one, by the local voter's records. */
+function hasSuccessor({ acceptor, self: { node } }: ClusterState, group: Group): boolean {
   const [cluster, record] = [acceptedCluster(acceptor), acceptedGroup(acceptor, group.register)];
   if (!cluster || cluster.maintenance || cluster.solo === node) return false;
   if (!record || record.stopped || (record.owner?.node ?? node) !== node) return false;
   const { candidates } = group.config;
   return candidates.includes(node) &&
-    candidates.some((other) => other !== node && !cluster.standby.includes(other)) &&
-    Object.values(record.volumes).every(({ upToDate }) => upToDate.length > 1);
+    candidates.some((other) => other !== node && !cluster.standby.includes(other));
+}
+
+function isReplicated({ acceptor }: ClusterState, group: Group): boolean {
+  const { volumes } = acceptedGroup(acceptor, group.register)!;
+  return Object.values(volumes).every(({ upToDate }) => upToDate.length > 1);
 }
