@@ -56,11 +56,16 @@ export function backOff(
   const most = Math.min(deadtime, keepalive * register.failures);
   // An agent that stops waits for what it reads, and an owner may write once a keepalive meanwhile.
   // A solo peer raises its ballots unseen, and the pair has no failover until this node has read.
-  const catchesUp = attempt.rival === knownCluster(state)?.solo;
+  const catchesUp = attempt.rival === knownCluster(state)?.solo || isBecomingJoint(state);
   const pause = change !== null || state.phase === "stopping" || catchesUp
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
     : nextBetween(state.random, keepalive / 2, Math.max(most, 2 * keepalive));
   return hasPrecedence(state, register, attempt) ? pause : pause + timeForRival(state, attempt);
+}
+
+/** Whether this node cannot fence its peer before its reads of the groups' registers have succeeded. */
+function isBecomingJoint({ config, pair }: ClusterState): boolean {
+  return config.cluster.quorum === "fencing" && !pair.joint && pair.togetherSince !== null;
 }
 
 /**
