@@ -18,6 +18,8 @@ import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts
 import { ResourceLogs } from "../status/resource_logs.ts";
 import { afterShutdown } from "./after_shutdown.ts";
 import { Agent } from "./agent.ts";
+import { blockedExitNote, releaseUnit } from "./blocked_stop.ts";
+import { hasBlockedThread } from "../os/process/blocked_exit.ts";
 import { inDirectory } from "./agent_error.ts";
 import { type End, Notifications } from "./notify/notifications.ts";
 import { ConsoleReport, writeConsole } from "./power/console_report.ts";
@@ -71,8 +73,6 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     tell(manager, "STOPPING=1");
     agent?.stop();
   };
-  const reread = () => void agent?.readFile();
-  const signals = ["SIGTERM", "SIGINT"] as const;
   const service = keepAlive(manager, () => agent?.getsOn ?? true);
   const report = consoleReport(manager);
   const waiting = (text: string) => {
@@ -82,10 +82,9 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const { signal } = stopping;
   const outage = { node: node.name, runtime: config.paths.runtime, signal, note, waiting };
   let end: End = "failed";
+  let isBlocked = false;
   try {
-    for (const signal of signals) Deno.addSignalListener(signal, stop);
-    Deno.addSignalListener("SIGHUP", reread);
-    admitSignals();
+    using _signals = handleSignals(stop, () => void agent?.readFile());
     if (!await awaitPowerAtBoot(config.power, outage)) return;
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
     agent.health.subscribe((_health, document) => state.alerts.observe(document));
@@ -104,19 +103,32 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     }
     end = agent.leavesSomething ? "left" : "in order";
     agent = null;
+    isBlocked = await hasBlockedThread();
+    if (isBlocked) note(blockedExitNote(node.name));
     if (typeof outcome === "object") {
       // The notifier would otherwise keep reporting the last state that the agent saw.
       void state.alerts.close(end);
-      if (!await afterBattery(outcome, outage)) return;
+      // With a blocked thread, execve(2) would not return, so systemd has to start the next agent.
+      if (!await afterBattery(outcome, outage) || isBlocked) return;
       await close(end);
       program.become(signal.aborted);
     } else if (outcome !== "stopped") await afterShutdown(outcome, node.name);
   } finally {
     service.close();
-    for (const signal of signals) Deno.removeSignalListener(signal, stop);
-    Deno.removeSignalListener("SIGHUP", reread);
     await close(end);
+    if (isBlocked) await releaseUnit(manager);
   }
+}
+
+function handleSignals(stop: () => void, reread: () => void): Disposable {
+  const handlers = [["SIGTERM", stop], ["SIGINT", stop], ["SIGHUP", reread]] as const;
+  for (const [signal, handler] of handlers) Deno.addSignalListener(signal, handler);
+  admitSignals();
+  return {
+    [Symbol.dispose]() {
+      for (const [signal, handler] of handlers) Deno.removeSignalListener(signal, handler);
+    },
+  };
 }
 
 function hangText(node: string): string {

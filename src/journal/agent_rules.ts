@@ -5,6 +5,10 @@ import { type Explanation, news, now, soon } from "./explanation.ts";
 export const AGENT_RULES = {
   "agent-started": news("The agent has started."),
   "agent-ended": news("The agent has shut down cleanly."),
+  "exit-blocked": soon(
+    "The agent has stopped, but the kernel keeps its process until a disk or a snapshot store responds.",
+    "Repair the device, or reboot the node.",
+  ),
   "agent-failed": now(
     "The agent cannot continue. It stops the node's groups and exits.",
     "Fix the cause that the message reports. systemd restarts the agent.",

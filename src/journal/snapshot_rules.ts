@@ -18,10 +18,6 @@ export const SNAPSHOT_RULES = {
     "A command that runs before or after a snapshot has failed, or the freeze has.",
     "Check that the application has resumed its work, and correct the command.",
   ),
-  "snapshot-store-hung": soon(
-    "The agent is stopping, but the kernel keeps its process until a snapshot store responds.",
-    "Repair the store's device, or reboot the node.",
-  ),
   "snapshot-export": soon(
     "The socket for reading snapshots is not available. The snapshots are still maintained.",
     "Remove the cause that the message reports, and run `bascule restart`.",

@@ -149,8 +149,7 @@ if (FULL) {
           await cluster.waitInSync(beta);
           Deno.kill(beta.pid, "SIGTERM");
           await cluster.waitForOwner(alpha);
-          await cluster.until("the agent has stopped", () => beta.log.includes("agent-ended"));
-          assert.match(beta.log, /snapshot-store-hung/);
+          await cluster.until("the agent has stopped", () => beta.log.includes("exit-blocked"));
           assert.ok(await cluster.sameData());
         } finally {
           await run(["fsfreeze", "-u", mount]);

@@ -47,13 +47,12 @@ export async function restartInPlace(
   parts: RestartParts,
   disconnect: boolean,
 ): Promise<string | null> {
-  const wrong = againstFile(parts) ?? await againstProgram(parts);
+  const wrong = againstFile(parts) ?? await againstProgram(parts) ?? againstStores(parts);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   if (parts.volumes.snapshots.isBusy) {
     return "the agent was not restarted, because a snapshot is being taken. Try again";
   }
   const refusal = (disconnect ? null : againstClients(parts)) ?? againstGroups(parts) ??
-    againstStores(parts) ??
     await parts.hold();
   if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
   parts.groups.close();
@@ -93,7 +92,9 @@ function againstClients({ state, volumes }: RestartParts): string | null {
 /** The kernel would not execute the new program before the store has responded. */
 function againstStores({ state, volumes }: RestartParts): string | null {
   const hung = state.config.volumes.find(({ name }) => volumes.report(name)?.store?.hung);
-  return hung === undefined ? null : `the snapshot store of volume ${hung.name} is not responding`;
+  return hung === undefined
+    ? null
+    : `the snapshot store of volume ${hung.name} is not responding. Repair its disk first`;
 }
 
 function againstGroups({ groups, file, state }: RestartParts): string | null {

@@ -126,14 +126,6 @@ export class Snapshots {
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
     for (const schedule of this.#copies) schedule.close();
-    // Linux keeps a process until its pending disk requests have ended, even after SIGKILL.
-    for (const volume of this.#settings.keys()) {
-      if (!this.#volumes.report(volume)?.store?.hung) continue;
-      const text =
-        `the snapshot store on ${this.#node} is not responding, so process ${Deno.pid} ` +
-        `will remain after the agent has stopped. Repair the store's device, or reboot ${this.#node}`;
-      this.#log("snapshot-store-hung", volume, text);
-    }
   }
 
   #scheduleCopies(volume: string, timing: Timing): void {

@@ -36,6 +36,7 @@ import {
   recordSlot,
   writeLog,
 } from "../../wire/voter_log.ts";
+import { lockAfterExit } from "../../os/process/blocked_exit.ts";
 import { AgentError } from "../agent_error.ts";
 
 const LOG = "voter.log";
@@ -127,9 +128,13 @@ export class VoterStore {
     const lock = Deno.openSync(`${dir}/${LOCK}`, { create: true, write: true, mode: 0o600 });
     try {
       if (!lock.tryLockSync(true)) {
+        const left = lockAfterExit(`${dir}/${LOCK}`, lock.statSync());
         throw new AgentError(
-          `${dir}/${LOCK} is locked by another process. Only one agent can use a state ` +
-            "directory. Stop the other agent, or select a different directory with --state-dir",
+          left !== null
+            ? `${left}. No agent can start until that disk or snapshot store responds. ` +
+              "Repair the device, or reboot the node"
+            : `${dir}/${LOCK} is locked by another process. Only one agent can use a state ` +
+              "directory. Stop the other agent, or select a different directory with --state-dir",
         );
       }
       const { rewriteAbove = REWRITE_ABOVE, foreign = () => null } = options;

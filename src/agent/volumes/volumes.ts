@@ -273,6 +273,7 @@ export class Volumes {
       if (managed.timer !== null) clearTimeout(managed.timer);
       await managed.device?.close();
       await managed.worker?.close();
+      this.#operations.lost(managed.config.name, "the agent stopped before the command finished");
     }));
     this.#threads?.close();
     this.#sockets.close();

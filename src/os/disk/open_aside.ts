@@ -1,6 +1,7 @@
 /** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
 import { setTimeout } from "node:timers/promises";
 import { cString } from "../libc.ts";
+import { lockAfterExit } from "../process/blocked_exit.ts";
 import { openFlags } from "./files.ts";
 
 const LOCK_EXCLUSIVE_NOW = 6;
@@ -37,9 +38,14 @@ export async function openAside(path: string, retries: number): Promise<OpenedDi
       const isMissing = error instanceof Deno.errors.NotFound;
       return { problem: isMissing ? `${path} does not exist` : (error as Error).message };
     }
-    if (left === 0) return { problem: `${path} is in use by another process, or is mounted` };
+    if (left === 0) return { problem: await whyBusy(path) };
     await setTimeout(RETRY_INTERVAL);
   }
+}
+
+async function whyBusy(path: string): Promise<string> {
+  const left = await Deno.stat(path).then((file) => lockAfterExit(path, file), () => null);
+  return left ?? `${path} is in use by another process, or is mounted`;
 }
 
 /** Closes a descriptor that {@linkcode openAside} returned. */

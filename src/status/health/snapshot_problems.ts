@@ -16,17 +16,23 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
         at: node,
         summary: `The snapshot store of volume ${name} on ${node} cannot be used: ${detail}`,
         consequence: `${node} has no snapshots of the volume and cannot take any`,
-        remedies: [
-          remedy(
-            "If the store is missing or not initialized, create it",
-            run(node, "Create the store", `bascule volume create ${name} --store`),
+        remedies: detail.includes(" is locked by process ")
+          ? [remedy(
+            "Open the store again when its disk responds",
+            manual(node, "Repair the disk of the store"),
             restart(node),
-          ),
-          remedy(
-            "If the store was slow or had I/O errors, the agent tries it again every 30 seconds",
-            manual(node, "Check the disk of the store"),
-          ),
-        ],
+          )]
+          : [
+            remedy(
+              "If the store is missing or not initialized, create it",
+              run(node, "Create the store", `bascule volume create ${name} --store`),
+              restart(node),
+            ),
+            remedy(
+              "If the store was slow or had I/O errors, the agent tries it again every 30 seconds",
+              manual(node, "Check the disk of the store"),
+            ),
+          ],
       })
     ),
     ...survey.reports("snapshot-store-filling", name).map(({ node }) =>

@@ -1,0 +1,39 @@
+/**
+ * Recognizes a process whose exit the kernel blocks. A thread that waits for a hung disk ignores even
+ * SIGKILL. Until the disk responds, its process cannot be reaped or execute another program, and keeps
+ * every descriptor and lock that it has not closed.
+ */
+import { setTimeout } from "node:timers/promises";
+import { statOf } from "./process.ts";
+
+/** A thread counts as blocked if it is in state D at so many checks, so many milliseconds apart. */
+const CHECKS = 5;
+const INTERVAL = 50;
+
+/** Whether a thread of this process is blocked in the kernel. */
+export async function hasBlockedThread(): Promise<boolean> {
+  let threads = Array.from(Deno.readDirSync("/proc/self/task"), ({ name }) => Number(name));
+  for (let check = 1;; check++) {
+    threads = threads.filter((thread) => statOf(thread)?.state === "D");
+    if (threads.length === 0 || check === CHECKS) return threads.length > 0;
+    await setTimeout(INTERVAL);
+  }
+}
+
+/** Explains the lock on a file if its holder has exited, and returns null otherwise. */
+export function lockAfterExit(path: string, { ino }: Deno.FileInfo): string | null {
+  const pid = lockHolders(ino).find((each) => statOf(each)?.state === "Z");
+  if (pid === undefined) return null;
+  return `${path} is locked by process ${pid}, which has exited but is still waiting for a disk`;
+}
+
+/** The device is not compared, because btrfs and overlayfs report a different one to stat(2). */
+function lockHolders(inode: number | null): number[] {
+  try {
+    const locks = Deno.readTextFileSync("/proc/locks").matchAll(/: FLOCK\D+(\d+) \w+:\w+:(\d+) /g);
+    return [...locks].filter((lock) => Number(lock[2]) === inode).map((lock) => Number(lock[1]));
+  } catch {
+    // A restricted /proc hides the list.
+    return [];
+  }
+}
