@@ -342,6 +342,7 @@ function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
   if (typeof value === "number" && key === "size") return formatSize(value);
   if (key === "export") return writtenExport(value as ExportConfig);
+  if (key === "endpoint") return (value as { url: string }).url;
   if (key === "links") return (value as NodeConfig["links"]).map(({ address }) => address);
   if (key !== "replicas") return value;
   return Object.fromEntries((value as readonly ReplicaConfig[]).map((replica) => {
@@ -377,7 +378,7 @@ const SECRETS = ["environment", "parameters"];
 function discreet(key: string, value: unknown): unknown {
   // Those of a mount may hold a password.
   if (key === "options") return "…";
-  if (key === "url" && typeof value === "string") return discreetUrl(value);
+  if (["url", "endpoint"].includes(key) && typeof value === "string") return discreetUrl(value);
   if (Array.isArray(value) && value.length > 1) {
     if (COMMAND_LINES.includes(key)) return [value[0], "…"];
     if (key === "args") return ["…"];

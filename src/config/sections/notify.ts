@@ -71,7 +71,9 @@ export function whyNoUrl(kind: WebhookChannel["kind"], written: string): string 
 
 /** Returns a URL without the parts that may be secret. */
 export function discreetUrl(url: string): string {
-  return `${URL.parse(url)?.origin ?? ""}/…`;
+  const parsed = URL.parse(url);
+  if (parsed?.protocol === "tcp:") return `tcp://${parsed.host}`;
+  return `${parsed?.origin ?? ""}/…`;
 }
 
 function readChannel(
