@@ -11,7 +11,7 @@ import { toHtml } from "../../src/status/web/tree.ts";
 import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
 import { type NodeReport, nodeReport, reportOf } from "../../src/status/web/node_report.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
-import { DOCUMENT, exchangeOf, HEALTHY } from "./fixtures.ts";
+import { DOCUMENT, ENDPOINT, exchangeOf, HEALTHY } from "./fixtures.ts";
 
 const REPORT = reportOf(DOCUMENT, 0);
 
@@ -114,4 +114,10 @@ Deno.test("a volume shows the snapshots, backups and off-site copy that a node r
     toHtml(volumeItem(dashboard, replicationOf(dashboard, volume))),
     /node2: 0 snapshots.*no backup yet, last attempt failed.*off-site copy is 30 s old/,
   );
+});
+
+Deno.test("the outages of an endpoint are shown in local time", () => {
+  const document = { ...HEALTHY, groups: [{ ...HEALTHY.groups[0]!, endpoint: ENDPOINT }] };
+  const html = toHtml(groupsByNode(dashboardOf(document, []), healthOf(document)));
+  assert.match(html, /Outage at \d\d:\d\d:\d\d: 2/);
 });

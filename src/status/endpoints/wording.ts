@@ -5,7 +5,11 @@ import type { EndpointStatus } from "./types.ts";
 const DAY = 86_400_000;
 
 /** Returns the state, the availability and the newest `listed` outages, each as one phrase. */
-export function endpointPhrases(endpoint: EndpointStatus, listed: number): string[] {
+export function endpointPhrases(
+  endpoint: EndpointStatus,
+  listed: number,
+  timeText = (at: string): string => at.replace(/\.\d+/, ""),
+): string[] {
   const { url, state, observers, availability, measuredMs, downMs, outageCount } = endpoint;
   const present = state === "unknown"
     ? `endpoint ${url} has no current result`
@@ -23,7 +27,7 @@ export function endpointPhrases(endpoint: EndpointStatus, listed: number): strin
     present,
     `availability ${percent} % in the ${period} measured (${lost})`,
     ...endpoint.outages.slice(0, listed).map(({ at, downMs, ongoing }) =>
-      `outage at ${at.replace(/\.\d+/, "")}: ${formatDowntime(downMs)}${ongoing ? " so far" : ""}`
+      `outage at ${timeText(at)}: ${formatDowntime(downMs)}${ongoing ? " so far" : ""}`
     ),
   ];
 }

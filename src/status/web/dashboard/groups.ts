@@ -5,7 +5,7 @@ import { sharedLinks } from "../../shared_links.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, resourcesOn, toneOf } from "./model.ts";
-import { ago, badge, quiet, section, spanText } from "./parts.ts";
+import { ago, badge, momentText, quiet, section, spanText } from "./parts.ts";
 import { endpointPhrases } from "../../endpoints/wording.ts";
 
 /** The section. Groups that have no active node come first. */
@@ -100,9 +100,9 @@ function groupItem(
       readiness.ready ? spare : `Cannot fail over: ${readiness.reason}`,
     ),
     move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
-    ...(group.endpoint ? endpointPhrases(group.endpoint, 5) : []).map((phrase) =>
-      quiet(phrase[0]!.toUpperCase() + phrase.slice(1))
-    ),
+    ...(group.endpoint
+      ? endpointPhrases(group.endpoint, 5, (at) => momentText(new Date(at), now))
+      : []).map((phrase) => quiet(phrase[0]!.toUpperCase() + phrase.slice(1))),
   );
 }
 
