@@ -63,6 +63,7 @@ Deno.test("a drill begins only where the cluster can stand it, and names every r
     ],
     [{ volumes: [{ ...VOLUME, connection: "SyncSource" }] }, {}, /^volume data is SyncSource$/],
     [{ volumes: [{ ...VOLUME, upToDate: ["a"] }] }, {}, /is degraded \(in sync: a\)/],
+    [{ volumes: [{ ...VOLUME, upToDate: ["edf7a1"] }] }, {}, /in sync: an unavailable replica/],
     // As a witness sees it.
     [
       { volumes: [{ ...VOLUME, role: "Unknown", disk: "Diskless", upToDate: [] }] },
@@ -154,4 +155,17 @@ Deno.test("a drill takes groups with colocation constraints along, and waits for
   assert.deepEqual(objections(withApp({}), web), []);
   assert.match(objections(withApp({ state: "failed" }), web).join(), /^app is failed/);
   assert.deepEqual(unsettled(withApp({ state: "starting" }), "web", "a"), ["app is starting"]);
+});
+
+Deno.test("an HTTP probe follows redirects, as in version 0.2.0", async () => {
+  // Breaks when the redirect of a proxy hides the downtime of the application behind it.
+  await using server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    ({ url }) =>
+      new Response(null, {
+        status: url.endsWith("/app") ? 503 : 302,
+        headers: { location: "/app" },
+      }),
+  );
+  assert.equal(await probeOf(`http://127.0.0.1:${server.addr.port}/`)(), false);
 });

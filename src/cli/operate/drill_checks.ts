@@ -118,10 +118,12 @@ function volumeObjections(
   if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} on ${node}`];
   const missing = peers.length + own - upToDate.length;
   if (missing <= 0) return [];
+  // The status has only the replica ID of a node that this agent has not heard from.
+  const names = [node, ...peers.map((peer) => peer.node)];
+  const inSync = upToDate.map((each) => names.includes(each) ? each : "an unavailable replica");
   return [
-    `volume ${name} is degraded (in sync: ${
-      upToDate.join(", ") || "no node"
-    }). Wait for the resync to finish`,
+    `volume ${name} is degraded (in sync: ${inSync.join(", ") || "no node"}). ` +
+    "Wait for the resync to finish",
   ];
 }
 

@@ -11,7 +11,7 @@ import type { EndpointConfig } from "../../config/endpoint_types.ts";
 
 /** Between two questions, in milliseconds. */
 const PERIOD = 10;
-/** The timeout of a request of `--probe`, in milliseconds. */
+/** The timeout of an HTTP request of `--probe`, in milliseconds. */
 const LIMIT = 500;
 /** The most requests in progress. It covers the longer connection timeout of an endpoint. */
 const MOST_PENDING = 100;
@@ -32,7 +32,7 @@ export function probeOf(text: string): Probe {
   const hostname = url?.hostname.replace(/^\[|\]$/g, "") ?? "";
   const port = Number(url?.port);
   if (url?.protocol === "tcp:" && hostname !== "" && port > 0) {
-    return () => askTcp({ hostname, port });
+    return endpointProbe({ url: url.href, address: hostname, port });
   }
   throw new CommandError(
     `${JSON.stringify(text)} is not a valid probe. Use tcp://ADDRESS:PORT, or an HTTP or HTTPS URL`,
@@ -45,15 +45,10 @@ export function endpointProbe(endpoint: EndpointConfig): Probe {
   return async () => await requestEndpoint(endpoint) === null;
 }
 
-async function askTcp(address: { readonly hostname: string; readonly port: number }) {
-  try {
-    (await Deno.connect({ ...address, signal: AbortSignal.timeout(LIMIT) })).close();
-    return true;
-  } catch {
-    return false;
-  }
-}
-
+/**
+ * Unlike an endpoint, an HTTP `--probe` acts as a complete client: it follows redirects, verifies
+ * certificates, and sends the user and the password of its URL.
+ */
 async function askHttp(url: URL): Promise<boolean> {
   // Each question is a new client: a connection that is kept would be broken by the move.
   using client = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
