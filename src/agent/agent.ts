@@ -264,7 +264,7 @@ export class Agent {
     const { problem } = this.#stateWatch;
     return {
       ...this.#reception.described(document),
-      groups: this.#endpoints.described(document.groups),
+      groups: this.#endpoints.described(document),
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),
       ...this.#fences.status,

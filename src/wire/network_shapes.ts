@@ -39,6 +39,7 @@ const report = object({
   failure: optional(phrase),
   local: optional(flag),
   spans: list(statedSpan),
+  anchor: optional(object({ node: name, id: count, age: count }, "drop")),
 }, "drop");
 
 /** The key `endpoints`. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { HistoryFile } from "../../src/agent/endpoints/history_file.ts";
 import { MOST_SPANS, WINDOW } from "../../src/status/endpoints/history.ts";
 import { EndpointObserver } from "../../src/status/endpoints/observer.ts";
+import { StartGrace } from "../../src/status/endpoints/start_grace.ts";
 import { endpoints } from "../../src/wire/network_shapes.ts";
 
 /** Three nodes whose clocks are days apart. */
@@ -69,16 +70,102 @@ Deno.test("a witness without a route causes no outage, even when it is the last 
 
 Deno.test("one failed request changes no verdict, and the time before the first success is not measured", () => {
   const failing = { a: "idle", b: "down", w: "down" } as const;
-  const nodes = new Nodes().run(30, failing);
+  const nodes = new Nodes();
+  nodes.all.get("b")!.isBlind = false;
+  nodes.run(30, failing);
   assert.deepEqual([nodes.on("a").state, nodes.on("a").availability], ["down", null]);
   assert.equal(nodes.run(5, WELL).run(1, failing).on("a").state, "up");
   assert.equal(nodes.run(5, WELL).on("a").downMs, 1000);
 });
 
-Deno.test("the history is limited in age and in size", () => {
-  const nodes = new Nodes();
-  for (let round = 0; round < MOST_SPANS; round++) nodes.run(1, { b: "down" }).run(1, { b: "up" });
-  assert.equal(nodes.on("b").outageCount, MOST_SPANS / 2);
+Deno.test("a witness that has never succeeded does not count", () => {
+  // Breaks when a witness counts until another node has contradicted it.
+  const { state, blind, downMs } = new Nodes().run(15, { a: "local", w: "down" }).on("a");
+  assert.deepEqual([state, blind, downMs], ["up", ["w"], 0]);
+});
+
+Deno.test("failures from before a start are not blamed on the started service", () => {
+  const down = new Nodes().run(2, WELL).run(5, { b: "down" }).on("b");
+  const grace = new StartGrace();
+  const states = [0, 1000, 9000].map((now) => grace.apply(down, now > 0, now, 500).state);
+  assert.deepEqual(states, ["down", "unknown", "down"]);
+});
+
+/** Restarts an agent with a time of day that is `error` ahead. Returns the correct time of day. */
+async function restart(
+  nodes: Nodes,
+  node: string,
+  error: number,
+  reboots: boolean,
+): Promise<number> {
+  const directory = Deno.makeTempDirSync();
+  try {
+    const [file, path] = [new HistoryFile(directory), `${directory}/endpoints.json`];
+    await file.store(new Map([["web", nodes.all.get(node)!]]), nodes.clock(node));
+    const stored = JSON.parse(Deno.readTextFileSync(path));
+    const at = stored.at - error;
+    Deno.writeTextFileSync(path, JSON.stringify({ ...stored, at, ...(reboots && { boot: "" }) }));
+    nodes.all.set(node, new EndpointObserver(node, 1));
+    nodes.now += 60_000;
+    file.restore(new Map([["web", nodes.all.get(node)!]]), nodes.clock(node));
+    return at + 60_000;
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+const PAIR = { a: "idle", b: "up" } as const;
+const withOutage = () => new Nodes().run(5, PAIR).run(4, { ...PAIR, b: "down" }).run(90, PAIR);
+
+Deno.test("a start with a wrong clock moves the history on no node", async () => {
+  // Breaks when the time of day alone dates the stored history.
+  for (const error of [3_600_000, -3_600_000, 2 * WINDOW]) {
+    for (const [node, reboots] of [["a", true], ["b", true], ["b", false]] as const) {
+      const nodes = withOutage();
+      const { outages } = nodes.on("a");
+      const time = await restart(nodes, node, error, reboots);
+      nodes.all.get(node)!.judge(nodes.clock(node), time + error);
+      nodes.run(10, WELL);
+      for (const each of "abw") assert.deepEqual(nodes.on(each).outages, outages, each);
+    }
+  }
+});
+
+Deno.test("a node that is alone dates its history again when its clock is corrected", async () => {
+  for (const error of [2 * WINDOW, -2 * WINDOW]) {
+    const nodes = withOutage();
+    const time = await restart(nodes, "b", error, true);
+    nodes.all.get("b")!.judge(nodes.clock("b"), time + error);
+    const { outages } = nodes.all.get("b")!.judge(nodes.clock("b"), time);
+    assert.equal(time - Date.parse(outages[0]!.at), nodes.now - 5500);
+  }
+});
+
+Deno.test("a peer cannot move a span that is already known", () => {
+  const nodes = withOutage();
+  const { outages } = nodes.on("a");
+  const report = nodes.all.get("b")!.report(nodes.clock("b") + 3_600_000, true);
+  nodes.all.get("a")!.hear("b", report, nodes.now);
+  assert.deepEqual(nodes.on("a").outages, outages);
+});
+
+Deno.test("the history is limited in age and in size, and keeps its totals", async () => {
+  // Breaks when dropping old spans changes the availability.
+  const nodes = new Nodes().run(1001, PAIR);
+  for (let round = 1; round <= MOST_SPANS; round++) {
+    nodes.run(1, { ...PAIR, b: "down" }).run(1, PAIR);
+    if (round % 100 === 0) nodes.on("a");
+  }
+  await restart(nodes, "a", 0, false);
+  for (const node of "ab") {
+    const { outageCount, downMs, measuredMs } = nodes.run(1, PAIR).on(node);
+    assert.deepEqual([outageCount, downMs, measuredMs], [
+      1000,
+      1_000_000,
+      node === "a" ? 3_000_000 : 3_001_000,
+    ]);
+    assert.ok(nodes.all.get(node)!.history.spans.get("b")!.length <= MOST_SPANS);
+  }
   nodes.now += WINDOW;
   const { measuredMs, outageCount } = nodes.run(3, WELL).on("b");
   assert.deepEqual([measuredMs, outageCount], [2000, 0]);

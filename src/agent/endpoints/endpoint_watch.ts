@@ -4,21 +4,21 @@
  *
  * @module
  */
-import { runsAt } from "../../cluster/groups/facts.ts";
-import { disconnections } from "../../cluster/protocol/client_network.ts";
 import type { ClusterEvent } from "../../cluster/protocol/events.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import type { Group } from "../../cluster/state/group_state.ts";
+import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
 import { formatDowntime } from "../../status/amounts.ts";
 import { EndpointObserver, type Judgement } from "../../status/endpoints/observer.ts";
-import type { GroupStatus } from "../../status/types.ts";
+import { StartGrace } from "../../status/endpoints/start_grace.ts";
+import { Survey } from "../../status/health/survey.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { HistoryFile } from "./history_file.ts";
-import { PACE, Prober, type Vantage } from "./prober.ts";
+import { PACE, Prober } from "./prober.ts";
+import { evidenceOf, isOnClientNetwork, isSteady, vantageOf } from "./vantage.ts";
 
 /** The milliseconds between two writes of the history: at rest, and while there are outages. */
 const STORE_EVERY = { usual: 600_000, changed: 15_000 } as const;
@@ -36,9 +36,10 @@ export interface EndpointPorts {
 }
 
 interface Watched {
-  endpoint: EndpointConfig;
+  readonly endpoint: EndpointConfig;
   readonly observer: EndpointObserver;
   readonly prober: Prober;
+  readonly grace: StartGrace;
   judgement: Judgement;
   /** The end of the last outage that was logged. */
   loggedUntil: number;
@@ -65,30 +66,44 @@ export class EndpointWatch {
 
   /** Requests the endpoints of this configuration from now on. A changed one keeps its history. */
   follow({ groups }: Config): void {
-    const wanted = new Map(groups.flatMap((it) => it.endpoint ? [[it.name, it.endpoint]] : []));
-    for (const [name, watched] of this.#watched) {
-      if (JSON.stringify(wanted.get(name)) === JSON.stringify(watched.endpoint)) continue;
-      watched.prober.rest();
-      if (wanted.has(name)) watched.endpoint = wanted.get(name)!;
-      else this.#watched.delete(name);
+    for (const [name, { prober }] of this.#watched) {
+      if (groups.some((each) => each.name === name && each.endpoint)) continue;
+      prober.rest();
+      this.#watched.delete(name);
     }
-    const now = boottimeMs();
-    for (const [name, endpoint] of wanted) {
-      if (this.#watched.has(name)) continue;
-      const observer = new EndpointObserver(this.#state.self.node, Date.now());
-      const [prober, judgement] = [new Prober(observer), observer.judge(now, Date.now())];
-      this.#watched.set(name, { endpoint, observer, prober, judgement, loggedUntil: now });
+    const [{ node }, now] = [this.#state.self, boottimeMs()];
+    for (const group of groups) {
+      const [{ name, endpoint }, old] = [group, this.#watched.get(group.name)];
+      if (!endpoint || JSON.stringify(endpoint) === JSON.stringify(old?.endpoint)) continue;
+      old?.prober.rest();
+      const observer = old?.observer ?? new EndpointObserver(node, Date.now());
+      observer.isBlind = !isOnClientNetwork(group, node);
+      this.#watched.set(name, {
+        endpoint,
+        observer,
+        prober: new Prober(observer),
+        grace: new StartGrace(),
+        judgement: observer.judge(now, Date.now()),
+        loggedUntil: old?.loggedUntil ?? now,
+      });
       this.#stop ??= every(PACE.hurried, () => this.#tick());
     }
   }
 
   /** Adds the endpoints to the groups of a status document. */
-  described(groups: readonly GroupStatus[]): GroupStatus[] {
-    return groups.map((group) => {
+  described(document: StatusDocument): readonly GroupStatus[] {
+    if (this.#watched.size === 0) return document.groups;
+    const [survey, now, { keepalive }] = [new Survey(document), boottimeMs(), this.#state.timing];
+    return document.groups.map((group) => {
       const watched = this.#watched.get(group.name);
-      return watched
-        ? { ...group, endpoint: { ...watched.endpoint, ...watched.judgement } }
-        : group;
+      if (watched === undefined) return group;
+      const current = watched.grace.apply(
+        watched.judgement,
+        survey.isServing(group),
+        now,
+        keepalive,
+      );
+      return { ...group, endpoint: { ...watched.endpoint, ...current } };
     });
   }
 
@@ -118,7 +133,9 @@ export class EndpointWatch {
         const report = groups && Object.hasOwn(groups, name) ? groups[name] : undefined;
         if (liveness === "alive") observer.hear(node, report, heartbeatAt - age);
       }
-      prober.tick(now, endpoint, vantageOf(state, group, observer), isSteady(state, group));
+      prober.settle(now, evidenceOf(state, group));
+      const vantage = vantageOf(state, group, observer.isObservedByPeer);
+      prober.tick(now, endpoint, vantage, isSteady(state, group));
       if (!hasTurn) continue;
       watched.judgement = observer.judge(now, Date.now());
       this.#logOutages(name, watched, now);
@@ -158,19 +175,4 @@ export class EndpointWatch {
       this.#ports.note({ level: "info", rule: "endpoint-outage", group, text, known });
     }
   }
-}
-
-/** A request from the active node does not cross the network, so it is only the last resort. */
-function vantageOf(state: ClusterState, group: Group, observer: EndpointObserver): Vantage {
-  const faults = state.network.faults.get(state.self.node);
-  if (knownGroup(state, group)?.stopped) return "none";
-  const isConnected = disconnections(faults, [group.config.name]).length === 0;
-  if (group.phase === "idle") return isConnected ? "remote" : "none";
-  if (!isConnected) return "disconnected";
-  return observer.isObservedByPeer ? "none" : "local";
-}
-
-function isSteady(state: ClusterState, group: Group): boolean {
-  const node = runsAt(state, group);
-  return node === state.self.node || state.membership.peers.get(node ?? "")?.liveness === "alive";
 }

@@ -1,16 +1,35 @@
 /** Keeps the results of the endpoints in the state directory. Its loss affects only the statistics. */
+import { bootId } from "../../os/clock.ts";
 import { stated } from "../../status/endpoints/history.ts";
 import type { EndpointObserver } from "../../status/endpoints/observer.ts";
 import { statedSpan } from "../../wire/network_shapes.ts";
-import { count, flag, list, map, name, object } from "../../wire/shape.ts";
+import { count, flag, list, map, name, object, text } from "../../wire/shape.ts";
 import { LazyFile } from "../state/lazy_file.ts";
 
 const FILE = "endpoints.json";
 
+const totals = object({
+  age: count,
+  length: count,
+  measuredMs: count,
+  downMs: count,
+  outageCount: count,
+}, "drop");
+
+const group = object({
+  blind: flag,
+  estimated: flag,
+  spans: map(name, list(statedSpan)),
+  totals: list(totals),
+}, "drop");
+
 const shape = object({
   /** The time of day to which the ages of the spans refer. */
   at: count,
-  groups: map(name, object({ blind: flag, spans: map(name, list(statedSpan)) }, "drop")),
+  /** The same moment on the monotonic clock of that boot, which cannot be set. */
+  uptime: count,
+  boot: text(0, 64),
+  groups: map(name, group),
 }, "drop");
 
 /** The file of one node. `now` is always its monotonic time. */
@@ -32,15 +51,23 @@ export class HistoryFile {
       // The file is missing or damaged. The other nodes send their results again.
       return;
     }
+    const isSameBoot = stored.boot === bootId() && stored.uptime <= now;
     // A clock that was set back must not put the results into the future.
-    const storedAt = now - Math.max(0, Date.now() - stored.at);
-    for (const [group, { blind, spans }] of Object.entries(stored.groups)) {
+    const wallTime = Math.max(Date.now(), stored.at);
+    const storedAt = isSameBoot ? stored.uptime : now - (wallTime - stored.at);
+    const placed = <T extends { age: number; length: number }>({ age, length, ...rest }: T) => ({
+      ...rest,
+      start: storedAt - age,
+      end: storedAt - age + length,
+    });
+    for (const [group, { blind, estimated, spans, totals }] of Object.entries(stored.groups)) {
       const observer = observers.get(group);
       if (observer === undefined) continue;
       observer.isBlind = blind;
-      for (const [node, all] of Object.entries(spans)) {
-        for (const span of all) observer.history.put(node, span, storedAt);
-      }
+      const { history } = observer;
+      for (const [node, all] of Object.entries(spans)) history.spans.set(node, all.map(placed));
+      history.totals.push(...totals.map(placed));
+      if (estimated || !isSameBoot) history.estimate(now, stored.at + now - storedAt);
     }
   }
 
@@ -50,9 +77,14 @@ export class HistoryFile {
       const spans = [...history.spans].map((
         [node, all],
       ) => [node, all.map((it) => stated(it, now))]);
-      return [group, { blind, spans: Object.fromEntries(spans) }];
+      const [estimated, totals] = [
+        history.isEstimated,
+        history.totals.map((it) => stated(it, now)),
+      ];
+      return [group, { blind, estimated, totals, spans: Object.fromEntries(spans) }];
     });
-    this.#file.keep(JSON.stringify({ at: Date.now(), groups: Object.fromEntries(groups) }));
+    const moment = { at: Date.now(), uptime: Math.floor(now), boot: bootId() };
+    this.#file.keep(JSON.stringify({ ...moment, groups: Object.fromEntries(groups) }));
     return this.#file.written();
   }
 }

@@ -2,18 +2,28 @@
 import type { Socket } from "node:net";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
+import { LATE, UNANSWERED } from "../../status/endpoints/result_queue.ts";
+import { StatusReader } from "./http_status.ts";
 
 /** Milliseconds. The kernel repeats a SYN after one second, which would hide a short outage. */
 const TIMEOUT = { connect: 900, response: 5000 } as const;
 /** How much of a body is read, and for how many milliseconds. */
 const BODY = { bytes: 256 * 1024, time: 200 };
 
+const CLOSED = "the connection was closed";
 const REASONS: Readonly<Record<string, string>> = {
+  ...UNANSWERED,
   ECONNREFUSED: "the connection was refused",
-  ECONNRESET: "the connection was closed",
-  EHOSTUNREACH: "the address is unreachable",
-  ENETUNREACH: "there is no route",
+  ECONNRESET: CLOSED,
+  EPIPE: CLOSED,
 };
+
+/**
+ * The TLS alerts with which a working server turns away a client that has no certificate, or no cipher
+ * or version in common with it. Like the HTTP status 401, they count as a response.
+ */
+const DECLINED =
+  /alert: (HandshakeFailure|CertificateRequired|BadCertificate|ProtocolVersion|InsufficientSec)/;
 
 type Finish = (failure: string | null) => void;
 
@@ -27,15 +37,15 @@ export async function requestEndpoint(
   if (signal?.aborted) return "the request was cancelled";
   const url = new URL(written);
   const { promise, resolve: finish } = Promise.withResolvers<string | null>();
-  const fail = (error: Error) => finish(reasonOf(error));
+  const fail = ({ code = "" }: Error & { code?: string }) =>
+    finish(REASONS[code] ?? UNANSWERED.other);
   const abort = () => finish("the request was cancelled");
   signal?.addEventListener("abort", abort);
-  let cancel = afterRunning(TIMEOUT.connect, () => finish("the address does not answer"));
+  let cancel = afterRunning(TIMEOUT.connect, () => finish(UNANSWERED.ETIMEDOUT));
   const socket = connect({ host: address, port }).on("error", fail).on("connect", () => {
     if (url.protocol === "tcp:") return finish(null);
     cancel();
-    const late = `no response arrived within ${TIMEOUT.response / 1000} s`;
-    cancel = afterRunning(TIMEOUT.response, () => finish(late));
+    cancel = afterRunning(TIMEOUT.response, () => finish(LATE));
     get(socket, url, finish).catch(fail);
   });
   const failure = await promise;
@@ -46,23 +56,29 @@ export async function requestEndpoint(
 }
 
 async function get(socket: Socket, url: URL, finish: Finish): Promise<void> {
-  const { request } = await import("node:http");
   const stream = url.protocol === "https:" ? await withTls(socket, url) : socket;
-  request({
-    createConnection: () => stream,
-    path: url.pathname + url.search,
-    headers: { host: url.host, "user-agent": "bascule", connection: "close" },
-  }, (response) => {
-    const { statusCode = 0 } = response.on("error", () => {});
-    const done = () =>
-      finish(statusCode < 500 ? null : `the response has HTTP status ${statusCode}`);
-    // A server logs an error if its client leaves early, so a short body is read to its end.
-    let left = BODY.bytes;
-    const timer = setTimeout(done, BODY.time);
-    socket.on("close", () => clearTimeout(timer));
-    stream.prependListener("error", done);
-    response.on("close", done).on("data", ({ length }) => (left -= length) < 0 && done());
-  }).on("error", (error) => finish(reasonOf(error))).end();
+  const reader = new StatusReader();
+  let result: string | null | undefined;
+  let left = BODY.bytes;
+  const end = (otherwise: string | null) => finish(result === undefined ? otherwise : result);
+  for (const each of new Set([socket, stream])) {
+    each.prependListener("error", (error) => end(reasonOf(error)));
+  }
+  stream.on("end", () => end(CLOSED)).on("data", (bytes) => {
+    if (result === undefined) {
+      result = reader.take(bytes.toString("latin1"));
+      if (result !== undefined) {
+        // A server logs an error if its client leaves early, so a short body is read to its end.
+        const timer = setTimeout(() => end(null), BODY.time);
+        socket.on("close", () => clearTimeout(timer));
+      }
+    }
+    if ((left -= bytes.length) < 0) end("the response has no final status");
+  });
+  stream.write(
+    `GET ${url.pathname}${url.search} HTTP/1.1\r\nHost: ${url.host}\r\n` +
+      "User-Agent: bascule\r\nAccept: */*\r\nConnection: close\r\n\r\n",
+  );
 }
 
 /** The certificate is not verified: nothing secret is sent, and the nodes may lack the clients' CA. */
@@ -73,7 +89,8 @@ async function withTls(socket: Socket, { hostname }: URL): Promise<Socket> {
 }
 
 /** The reason travels in heartbeats, so it is short and quotes nothing that the service sent. */
-function reasonOf({ code = "", name }: Error & { code?: string }): string {
-  if (code.startsWith("HPE_")) return "the response is not HTTP";
+function reasonOf({ code = "", name, message }: Error & { code?: string }): string | null {
+  // Deno gives several other alerts the code of a handshake failure.
+  if (DECLINED.test(message)) return null;
   return REASONS[code] ?? `the request failed with ${(code || name).slice(0, 40)}`;
 }

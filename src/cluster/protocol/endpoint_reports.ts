@@ -12,7 +12,12 @@ export interface StatedSpan {
   readonly local: boolean;
 }
 
-/** `blind`: the node's requests fail although those of another node have succeeded. */
+/** The age of a span of any node. A node that has rebooted dates its stored history by it. */
+export interface Anchor extends Pick<StatedSpan, "id" | "age"> {
+  readonly node: string;
+}
+
+/** `blind`: the node's requests fail, but the fault may be its own. */
 export const ENDPOINT_RESULTS = ["up", "down", "blind"] as const;
 
 /** What one node reports about one endpoint. */
@@ -25,6 +30,7 @@ export interface EndpointReport {
   readonly local?: boolean;
   /** The newest spans, and in turn some of the older ones. */
   readonly spans: readonly StatedSpan[];
+  readonly anchor?: Anchor;
 }
 
 /** By group. */

@@ -2,21 +2,39 @@
  * The results of all nodes for one endpoint over the last 30 days. A node that has crashed cannot have
  * seen the outage that it caused, so every node also keeps a copy of the other nodes' results.
  */
-import type { StatedSpan } from "../../cluster/protocol/endpoint_reports.ts";
+import type { Anchor, StatedSpan } from "../../cluster/protocol/endpoint_reports.ts";
 
+const DAY = 86_400_000;
 /** The period of the availability, in milliseconds. */
-export const WINDOW = 30 * 86_400_000;
-/** The most spans of one node. An endpoint that flaps therefore has a shorter history. */
+export const WINDOW = 30 * DAY;
+/** The most spans of one node. Older spans are reduced to totals. */
 export const MOST_SPANS = 1000;
 
 /** The milliseconds between two results beyond which the time in between counts as not measured. */
 export const LONGEST_GAP = 3000;
 
-/** A span on the local monotonic clock. */
-export interface Span extends Omit<StatedSpan, "age" | "length"> {
-  readonly start: number;
+/** A statement about the last minute does not depend on a stored time or on the drift of a clock. */
+const FRESH = 60_000;
+/** The milliseconds after a reboot in which a peer or NTP may still correct the time of the history. */
+const ESTIMATED_FOR = 600_000;
+/** Two correct nodes disagree on an age by at most these milliseconds plus this share of the age. */
+const TOLERANCE = { fixed: 2000, drift: 1e-4 } as const;
+
+/** A period on the local monotonic clock. */
+export interface Period {
+  start: number;
   end: number;
 }
+
+/** The combined result of a period, without its single outages. */
+export interface Totals {
+  measuredMs: number;
+  downMs: number;
+  outageCount: number;
+}
+
+/** A span on the local monotonic clock. */
+export type Span = Omit<StatedSpan, "age" | "length"> & Period;
 
 /** The combined result. The outages are listed with the oldest first. */
 export interface Summary {
@@ -24,8 +42,11 @@ export interface Summary {
   readonly outages: readonly { readonly start: number; end: number; isLast: boolean }[];
 }
 
-/** Converts a span for another node, or for the next agent. */
-export function stated({ start, end, ...rest }: Span, now: number): StatedSpan {
+/** Converts a period for another node, or for the next agent. */
+export function stated<T extends Period>(
+  { start, end, ...rest }: T,
+  now: number,
+): Omit<T, keyof Period> & Pick<StatedSpan, "age" | "length"> {
   return { ...rest, age: Math.max(0, Math.round(now - start)), length: Math.round(end - start) };
 }
 
@@ -33,38 +54,148 @@ export function stated({ start, end, ...rest }: Span, now: number): StatedSpan {
 export class History {
   /** By node, ordered by id. */
   readonly spans = new Map<string, Span[]>();
+  /** The time whose spans were dropped, in periods of at most a day, with the oldest first. */
+  readonly totals: (Period & Totals)[] = [];
+  /** The periods that are dated only by the time of day, and the time of day at monotonic time 0. */
+  #estimate: { periods: Set<Period>; origin: number; until: number } | undefined;
 
-  /** Adds a span that a node stated at this time, or updates the copy of it. */
-  put(node: string, { id, age, length, up, local }: StatedSpan, statedAt: number): Span {
-    const spans = this.spans.get(node) ?? [];
-    this.spans.set(node, spans);
-    const at = spans.findLastIndex((each) => each.id < id) + 1;
-    const known = spans[at]?.id === id ? spans[at] : undefined;
-    // A node that has crashed remembers less of its last span than it had reported.
-    if (known !== undefined && known.end - known.start > length + 1) return known;
-    const span = { id, up, local, start: statedAt - age, end: statedAt - age + length };
-    spans.splice(at, known === undefined ? 0 : 1, span);
-    if (spans.length > MOST_SPANS) spans.shift();
-    return span;
+  /** Whether the time of the restored history has yet to be confirmed. */
+  get isEstimated(): boolean {
+    return this.#estimate !== undefined;
   }
 
-  /** Drops the spans that have left the window. */
-  expire(now: number): void {
+  /** Adds a span that is not known yet. */
+  add(node: string, span: Span): void {
+    const spans = this.spans.get(node) ?? [];
+    this.spans.set(node, spans);
+    spans.splice(spans.findLastIndex(({ id }) => id < span.id) + 1, 0, span);
+  }
+
+  /** Takes a span that a node stated at this time. A known span may grow, but it never moves. */
+  put(node: string, { id, age, length, up, local }: StatedSpan, statedAt: number): void {
+    this.align({ node, id, age }, statedAt);
+    const [known, start] = [this.#find(node, id), statedAt - age];
+    if (known !== undefined) {
+      const from = age - length < FRESH ? start : Math.min(start, known.start);
+      known.end = Math.max(known.end, from + length);
+    } else if (start + length > this.#horizon(statedAt)) {
+      this.add(node, { id, up, local, start, end: start + length });
+    }
+  }
+
+  /** Marks the whole history as dated by the time of day, which may be wrong after a reboot. */
+  estimate(now: number, wallTime: number): void {
+    const periods = new Set([...this.spans.values(), this.totals].flat());
+    this.#estimate = { periods, origin: wallTime - now, until: now + ESTIMATED_FOR };
+  }
+
+  /** Returns the spans of a node whose times are reliable enough to be sent to other nodes. */
+  dated(node: string): Span[] {
+    return (this.spans.get(node) ?? []).filter((span) => !this.#estimate?.periods.has(span));
+  }
+
+  /** Returns another span for each turn, because a peer may not know all of them. */
+  anchor(turn: number, now: number): Anchor | undefined {
+    const node = [...this.spans.keys()][turn % this.spans.size] ?? "";
+    const spans = this.dated(node);
+    const span = spans[Math.floor(turn / this.spans.size) % spans.length];
+    return span && { node, id: span.id, age: stated(span, now).age };
+  }
+
+  /** Confirms or corrects an estimated history, if it has the span whose age a peer has stated. */
+  align({ node, id, age }: Anchor, statedAt: number): void {
+    const known = this.#estimate && this.#find(node, id);
+    if (known === undefined || !this.#estimate?.periods.has(known)) return;
+    const error = statedAt - age - known.start;
+    if (Math.abs(error) > TOLERANCE.fixed + age * TOLERANCE.drift) this.#shift(error);
+    this.#estimate = undefined;
+  }
+
+  /** Limits the history in age and in size. An estimated history follows the time of day instead. */
+  maintain(now: number, wallTime: number): void {
+    if (this.#estimate !== undefined && now < this.#estimate.until) {
+      this.#estimate.origin -= this.#shift(this.#estimate.origin - (wallTime - now));
+      return;
+    }
+    this.#estimate = undefined;
+    while (this.totals.length > 0 && this.totals[0]!.end < now - WINDOW) this.totals.shift();
     for (const [node, spans] of this.spans) {
-      while (spans.length > 0 && spans[0]!.end < now - WINDOW) spans.shift();
-      if (spans.length === 0) this.spans.delete(node);
+      if (spans.length > MOST_SPANS) {
+        const ends = spans.map(({ end }) => end).sort((a, b) => b - a);
+        this.#reduce(this.#horizon(now), ends[MOST_SPANS / 2]!);
+      }
+      const kept = spans.filter(({ end }) => end > this.#horizon(now));
+      if (kept.length === 0) this.spans.delete(node);
+      else this.spans.set(node, kept);
+    }
+  }
+
+  /** Returns the result of the part of the window that {@link summary} does not cover. */
+  earlier(now: number): Totals {
+    const sum = (key: keyof Totals) =>
+      this.totals.reduce((sum, each) => {
+        const share = (each.end - (now - WINDOW)) / Math.max(1, each.end - each.start);
+        return sum + each[key] * Math.max(0, Math.min(1, share));
+      }, 0);
+    return {
+      measuredMs: sum("measuredMs"),
+      downMs: sum("downMs"),
+      outageCount: Math.ceil(sum("outageCount")),
+    };
+  }
+
+  /** Returns the result of the time for which the spans are kept. */
+  summary(now: number): Summary {
+    return this.#since(this.#horizon(now));
+  }
+
+  #find(node: string, id: number): Span | undefined {
+    return this.spans.get(node)?.findLast((each) => each.id === id);
+  }
+
+  #horizon(now: number): number {
+    return Math.max(now - WINDOW, this.totals.at(-1)?.end ?? -Infinity);
+  }
+
+  /** Moves the estimated periods, but never past the start of this agent. Returns the distance. */
+  #shift(wanted: number): number {
+    const { periods, until } = this.#estimate!;
+    const distance = periods.values().reduce(
+      (most, { end }) => Math.min(most, until - ESTIMATED_FOR - end),
+      wanted,
+    );
+    for (const period of periods) {
+      period.start += distance;
+      period.end += distance;
+    }
+    return distance;
+  }
+
+  /** Adds the time from `start` to `until` to the totals. */
+  #reduce(start: number, until: number): void {
+    for (let before = totalsOf(this.#since(start)); start < until;) {
+      if (start >= (this.totals.at(-1)?.start ?? -Infinity) + DAY) {
+        this.totals.push({ start, end: start, measuredMs: 0, downMs: 0, outageCount: 0 });
+      }
+      const day = this.totals.at(-1)!;
+      start = day.end = Math.min(until, day.start + DAY);
+      const after = totalsOf(this.#since(start));
+      for (const key of ["measuredMs", "downMs", "outageCount"] as const) {
+        day[key] += Math.round(before[key] - after[key]);
+      }
+      before = after;
     }
   }
 
   /** One success proves that the endpoint was up. Local requests count only in the absence of others. */
-  summary(now: number): Summary {
+  #since(from: number): Summary {
     const edges = [...this.spans.values()].flat().flatMap(({ start, end, up, local }) => {
       const rank = (local ? 2 : 0) + (up ? 0 : 1);
       return [{ at: start, rank, step: 1 }, { at: end, rank, step: -1 }];
     }).sort((a, b) => a.at - b.at);
     const open = [0, 0, 0, 0];
     const outages: Summary["outages"][number][] = [];
-    let [measuredMs, from] = [0, now - WINDOW];
+    let measuredMs = 0;
     for (const { at, rank, step } of edges) {
       const [best, last] = [open.findIndex((count) => count > 0), outages.at(-1)];
       if (best >= 0 && at > from) {
@@ -82,4 +213,9 @@ export class History {
     }
     return { measuredMs, outages };
   }
+}
+
+function totalsOf({ measuredMs, outages }: Summary): Totals {
+  const downMs = outages.reduce((sum, { start, end }) => sum + end - start, 0);
+  return { measuredMs, downMs, outageCount: outages.length };
 }

@@ -13,6 +13,8 @@ import type { EndpointStatus } from "./types.ts";
 const PATIENCE = { down: 1500, blind: 10_000 } as const;
 /** Every report repeats at most this many spans that have ended within this many milliseconds. */
 const RECENT = { count: 3, time: 10_000 } as const;
+/** A response that took more milliseconds than this shows a pause of the agent itself. */
+const LONGEST_WAIT = 6000;
 /** The number of older spans in one report, and of outages in the status document. */
 const [PAGE, LISTED] = [4, 20];
 
@@ -22,17 +24,19 @@ export type Judgement = Omit<EndpointStatus, "url" | "address" | "port">;
 /** One node's view of one endpoint. All times are milliseconds on its monotonic clock. */
 export class EndpointObserver {
   readonly history = new History();
-  /** This node has no route to the endpoint, as is common for a witness. A success ends that. */
-  isBlind = false;
+  /** This node may have no route to the endpoint, as is common for a witness. A success ends that. */
+  isBlind = true;
   readonly #node: string;
   /** The newest report of each reachable peer. */
   readonly #peers = new Map<string, EndpointReport>();
   #own: Omit<EndpointReport, "spans"> = {};
   #open: Span | undefined;
+  #recordedAt = -Infinity;
   #failingSince: number | null = null;
   #failingAloneSince: number | null = null;
   #nextId: number;
   #page = 0;
+  #anchors = 0;
 
   /** @param firstId exceeds the ids of earlier agents even if their history was lost */
   constructor(node: string, firstId: number) {
@@ -50,8 +54,16 @@ export class EndpointObserver {
     return this.#peers.values().some((report) => counts(report) && !report.local);
   }
 
-  /** Records the result of the request that began at `at`. Results must be given in that order. */
-  record(at: number, failure: string | null, local: boolean): void {
+  /**
+   * Records the result of the request that began at `at`. Results must be given in that order.
+   * `servedAt` is the time of the first response to this request or a later one.
+   */
+  record(
+    at: number,
+    failure: string | null,
+    local: boolean,
+    { servedAt = at, isMeasured = true } = {},
+  ): void {
     const up = failure === null;
     const isServed = this.#peers.values().some((each) => each.result === "up" && !each.local);
     this.#failingSince = up ? null : this.#failingSince ?? at;
@@ -66,9 +78,15 @@ export class EndpointObserver {
       this.#own = { result: "down", failure, local };
     }
     // The measurement begins with the first success, so that setting up a service is no outage.
-    if (this.#own.result === "blind" || !up && this.history.spans.size === 0) {
+    if (!isMeasured || this.isBlind && !local || !up && this.history.spans.size === 0) {
       this.#open = undefined;
-    } else this.#extend(at, up, local);
+    } else this.#extend(at, up, local, up && servedAt - at < LONGEST_WAIT ? servedAt : at);
+  }
+
+  /** Reports that this node's requests fail, and that the fault may be its own. */
+  doubt(failure: string): void {
+    this.#own = { result: "blind", failure };
+    this.#failingSince = this.#failingAloneSince = null;
   }
 
   /** Withdraws this node's result, because it has stopped making requests. */
@@ -87,20 +105,22 @@ export class EndpointObserver {
   hear(node: string, report: EndpointReport | undefined, statedAt: number): void {
     if (report === undefined) return void this.#peers.delete(node);
     this.#peers.set(node, report);
+    if (report.anchor) this.history.align(report.anchor, statedAt);
     for (const span of report.spans) this.history.put(node, span, statedAt);
   }
 
   /** Returns the report for the peers. With `withPage`, it includes the next few older spans. */
   report(now: number, withPage: boolean): EndpointReport {
-    const all = this.history.spans.get(this.#node) ?? [];
+    const all = this.history.dated(this.#node);
     const recent = all.slice(-RECENT.count).filter(({ end }) => now - end < RECENT.time);
     if (withPage) this.#page = this.#page > PAGE ? this.#page - PAGE : all.length;
     const older = withPage ? all.slice(Math.max(0, this.#page - PAGE), this.#page) : [];
     const spans = [...new Set([...older, ...recent])].map((span) => stated(span, now));
-    return { ...this.#own, spans };
+    const anchor = withPage && this.history.anchor(this.#anchors++, now);
+    return { ...this.#own, spans, ...(anchor && { anchor }) };
   }
 
-  /** Combines the results of all nodes. `wallTime` is the time of day at `now`, for display only. */
+  /** Combines the results of all nodes. `wallTime` is the time of day at `now`. */
   judge(now: number, wallTime: number): Judgement {
     const all = [...new Map([[this.#node, this.#own], ...this.#peers])];
     const counted = all.filter(([, report]) => counts(report));
@@ -108,11 +128,15 @@ export class EndpointObserver {
     const deciding = remote.length > 0 ? remote : counted;
     const served = deciding.filter(([, { result }]) => result === "up");
     const state = served.length > 0 ? "up" : deciding.length > 0 ? "down" : "unknown";
-    this.history.expire(now);
-    const { measuredMs, outages: found } = this.history.summary(now);
+    this.history.maintain(now, wallTime);
+    const { measuredMs: detailedMs, outages: found } = this.history.summary(now);
+    const earlier = this.history.earlier(now);
+    const measuredMs = earlier.measuredMs + detailedMs;
     // The success that contradicts the newest failures may not have been reported yet.
-    const outages = found.filter(({ isLast }) => !isLast || state !== "up");
-    const downMs = outages.reduce((sum, { start, end }) => sum + end - start, 0);
+    const outages = found.filter(({ isLast, end }) =>
+      !isLast || state !== "up" || now - end >= RECENT.time
+    );
+    const downMs = outages.reduce((sum, { start, end }) => sum + end - start, earlier.downMs);
     return {
       state,
       observers: (state === "up" ? served : deciding).map(([node]) => node).sort(),
@@ -121,7 +145,7 @@ export class EndpointObserver {
       measuredMs: Math.round(measuredMs),
       downMs: Math.round(downMs),
       availability: measuredMs > 0 ? 1 - downMs / measuredMs : null,
-      outageCount: outages.length,
+      outageCount: earlier.outageCount + outages.length,
       outages: outages.slice(-LISTED).reverse().map(({ start, end, isLast }) => ({
         at: new Date(wallTime - (now - start)).toISOString(),
         downMs: Math.round(end - start),
@@ -130,15 +154,18 @@ export class EndpointObserver {
     };
   }
 
-  #extend(at: number, up: boolean, local: boolean): void {
-    const open = this.#open && at - this.#open.end <= LONGEST_GAP ? this.#open : undefined;
-    if (open?.up === up && open.local === local) return void (open.end = at);
-    // The change happened at some time between the two requests.
-    const length = open === undefined ? 0 : (at - open.end) / 2;
-    if (open !== undefined) open.end += length;
+  #extend(at: number, up: boolean, local: boolean, seenAt: number): void {
+    const gap = at - this.#recordedAt;
+    this.#recordedAt = at;
+    const open = gap <= LONGEST_GAP ? this.#open : undefined;
+    if (open?.up === up && open.local === local) return void (open.end = Math.max(open.end, at));
+    // The change happened between the two requests, but a hang lasts until a response arrives.
+    if (open !== undefined) open.end = Math.max(open.end, (open.up ? at : seenAt) - gap / 2);
+    const start = open?.end ?? at;
     const id = Math.max(this.#nextId, (this.history.spans.get(this.#node)?.at(-1)?.id ?? 0) + 1);
     this.#nextId = id + 1;
-    this.#open = this.history.put(this.#node, { id, age: length, length, up, local }, at);
+    this.#open = { id, up, local, start, end: Math.max(start, at) };
+    this.history.add(this.#node, this.#open);
   }
 }
 

@@ -16,7 +16,7 @@ export interface EndpointStatus {
   readonly state: "up" | "down" | "unknown";
   /** The nodes on whose requests the state rests. */
   readonly observers: readonly string[];
-  /** The nodes whose failures are disregarded, because another node was served meanwhile. */
+  /** The nodes whose failures are disregarded, because the fault may be their own. */
   readonly blind: readonly string[];
   /** Why the requests fail, if the state is `down`. */
   readonly failure?: string;
