@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { METRICS } from "../../src/status/metrics/text.ts";
 import { NUT, Nut } from "../power/nut.ts";
 import { QUERIES } from "../status/grafana.ts";
-import { CLIENT_ADDRESS, type Cluster, withCluster } from "./cluster.ts";
+import { CLIENT_ADDRESS, type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 import { Prometheus } from "./prometheus.ts";
@@ -23,6 +23,8 @@ action = "wait"
 [checks.loopback]
 interface = "lo"
 [groups.web]
+# The status page listens on all addresses, so it can stand in for a service.
+endpoint = "tcp://${VIRTUAL_ADDRESS}:6940"
 checks = ["loopback"]
 ping = ["${CLIENT_ADDRESS}"]
 `;
@@ -33,6 +35,7 @@ const HEALTHY = [
   times(3, 'bascule_health{verdict="OK"} == 1'),
   times(3, "bascule_failover_ready == 1"),
   times(12, "bascule_link_up == 1"),
+  times(3, "bascule_endpoint_up == 1"),
 ];
 
 async function write(node: Node, mebibytes: number): Promise<void> {
@@ -116,6 +119,8 @@ async function failover({ alpha, beta }: Cluster, prometheus: Prometheus): Promi
     times(2, 'bascule_group_running{owner="beta"} == 1'),
     times(2, "bascule_failovers_total == 1"),
     'bascule_last_failover_downtime_seconds{instance="beta"} > 0',
+    times(2, "bascule_endpoint_last_outage_seconds > 0"),
+    times(2, "bascule_endpoint_availability_ratio < 1"),
     'ALERTS{alertname="BasculeFailover", alertstate="firing"}',
     'ALERTS{alertname="BasculeProblem", code="node-unreachable", subject="alpha"}',
     times(1, 'ALERTS{alertname="BasculeProblem"}'),
@@ -132,8 +137,8 @@ async function failover({ alpha, beta }: Cluster, prometheus: Prometheus): Promi
 async function dashboard(prometheus: Prometheus): Promise<void> {
   const scraped = (await prometheus.history('{__name__=~"bascule_.*"}'))
     .map(({ metric }) => metric.__name__!.replace(/^bascule_|_(bucket|sum|count)$/g, ""));
-  // This cluster has no shared volume and no endpoint. Their own tests read those metrics.
-  const expected = Object.keys(METRICS).filter((name) => !/^(attachment|endpoint)_/.test(name));
+  // This cluster has no shared volume. The test of shared volumes reads their metrics.
+  const expected = Object.keys(METRICS).filter((name) => !name.startsWith("attachment_"));
   assert.deepEqual([...new Set(scraped)].sort(), expected.sort());
   for (const { title, query, legend } of QUERIES) {
     const found = await prometheus.history(query);
