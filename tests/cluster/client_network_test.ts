@@ -307,3 +307,20 @@ Deno.test("the downtime of a network failover is counted from the fault", () => 
     }
   }
 });
+
+Deno.test("reaching its own virtual IP address does not keep a group on an isolated node", () => {
+  const config = tied({}, { ping: [GATEWAY] });
+  const [web] = config.groups;
+  const ip = {
+    ...web!.resources[0]!,
+    id: "ip",
+    kind: "ip",
+    address: GATEWAY,
+    prefix: 24,
+    family: 4,
+  } as const;
+  const world = settled({ ...config, groups: [{ ...web!, resources: [...web!.resources, ip] }] });
+  reachGateway(world, "a");
+  new Switch(world).set("a", "blocked");
+  movesTo(world, "b");
+});

@@ -159,7 +159,10 @@ function comparePings(
   { groups }: ClientInterface,
 ): "better" | "worse" | "equal" | null {
   const results = groups.flatMap((name) => {
-    const { ping = [], candidates = [] } = state.groups.get(name)?.config ?? {};
+    const { ping: all = [], candidates = [], resources = [] } = state.groups.get(name)?.config ??
+      {};
+    // The active node reaches the group's own addresses even without a network.
+    const ping = all.filter((to) => !resources.some((it) => it.kind === "ip" && it.address === to));
     if (ping.length === 0) return [];
     const others = reachablePeers(state).filter(({ node }) => candidates.includes(node))
       .map(({ heartbeat }) => reachOf(ping, heartbeat?.reach ?? {}) ?? 0);
