@@ -108,8 +108,8 @@ export const installationOn = (debian: Debian): Trial => ({
   },
 });
 
-/** The deadtime of the cable trial, in seconds. The guests stall for too long for the default. */
-const DEADTIME = 10;
+/** The deadtime that `bascule init` writes, in seconds. The cable trial needs an idle host. */
+const DEADTIME = 1;
 
 /** Returns the time of the first line of an agent's log with this rule, in seconds. */
 function timeOf(log: string, rule: string): number {
@@ -124,7 +124,7 @@ export const cableOn = (debian: Debian): Trial => ({
     "plus its stop and start",
   async play(lab) {
     await prepare(lab);
-    await type(lab, RELAX_TIMEOUTS.replace("40s", `${DEADTIME}s`).replace("3s", "500ms"));
+    await type(lab, "true"); // The timeouts are not relaxed.
     await lab.waitInSync();
     const owner = await lab.owner();
     await owner.must("echo page >/srv/word");
