@@ -54,7 +54,17 @@ export const FLOORS: Readonly<Record<string, readonly string[]>> = {
     "source",
     "roles",
   ],
-  "src/agent": ["disk", "dataplane", "tls", "links", "self.ts", "snapshots", "volumes"],
+  "src/agent": [
+    "disk",
+    "dataplane",
+    "tls",
+    "links",
+    "self.ts",
+    "agent_error.ts",
+    "state",
+    "snapshots",
+    "volumes",
+  ],
   "src/agent/dataplane": ["memory", "control", "peers", "clients", "attachments"],
   "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
 };

@@ -174,7 +174,10 @@ export class Agent {
     for (const past of new SelfFences(config.paths.state).takeBarred()) {
       agent.#dispatch({ type: "failedBefore", ...past });
     }
-    agent.health.subscribe((_health, document) => agent.#hooks.observe(document, agent.#groups));
+    agent.health.subscribe((_health, document) => {
+      agent.#hooks.observe(document, agent.#groups);
+      agent.#volumes.snapshots.context.observe(document, agent.#shell.state.config);
+    });
     void agent.#groups.sweep(agent.#known.promise);
     agent.#readiness = new Readiness(config, node.name, {
       unready: (groups) => agent.#dispatch({ type: "unready", groups }),
@@ -263,7 +266,7 @@ export class Agent {
     const watchdog = this.#watchdog.status;
     const { problem } = this.#stateWatch;
     return {
-      ...this.#reception.described(document),
+      ...this.#exchange.described(this.#reception.described(document)),
       groups: this.#endpoints.described(document),
       scheduling: this.#init.scheduling,
       failovers: this.#shell.failovers.record(document.groups),

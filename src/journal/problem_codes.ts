@@ -90,6 +90,9 @@ const TABLE = {
   "ups-degraded": warning(
     "A UPS reports a fault such as a worn battery, or upsd refuses the configured login.",
   ),
+  "clock-difference": warning(
+    "The clocks of the nodes differ by more than a minute. No backups expire until they agree.",
+  ),
   "slow-votes": info(
     "A node recently needed a long time to store a vote. If that recurs, it delays failovers.",
   ),

@@ -170,6 +170,8 @@ export interface NodeStatus {
   readonly unfit?: string | null;
   /** Milliseconds that its votes take to be durable; of other nodes only where that is long. */
   readonly voteTime?: number;
+  /** How far its clock is ahead of the reporting node's. Absent if that is not being measured. */
+  readonly clockOffsetMs?: number;
   /** The node has announced that its agent is shutting down. This remains while it is offline. */
   readonly stopping?: true;
   /** Its agent has just started and has not yet opened all of its replicas. */

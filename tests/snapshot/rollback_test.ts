@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { expired, isDue } from "../../src/snapshot/schedule.ts";
 import { sized } from "../size.ts";
 import { Story } from "./story.ts";
 
@@ -128,20 +127,4 @@ Deno.test("a rollback that is still being prepared ends with a demotion", () => 
   pair.settle(1000);
   assert.deepEqual([imageOf(story, 0), marks(story)], [before, [undefined, undefined]]);
   assert.match(result()!, /was started or moved/);
-});
-
-Deno.test("the schedule counts both replicas, and ignores manual snapshots and wrong clocks", () => {
-  const label = (at: number, kind = "scheduled") => ({
-    id: `${at}`,
-    name: `${at}`,
-    at,
-    kind,
-    frozen: false,
-    size: 0,
-  });
-  const peer = { snapshots: [label(20), label(30)], usedBytes: 0, sizeBytes: 0 };
-  const snapshots = [label(9000), label(10), label(20), label(39, "manual")];
-  const store = { ...peer, snapshots, peer, droppedTotal: 0 };
-  assert.deepEqual([39, 40].map((now) => isDue(store, 10, now)), [false, true]);
-  assert.deepEqual(expired(store, 2, 40), ["10", "9000"]);
 });

@@ -1,7 +1,7 @@
 /**
  * Copies the newest events of every node to every other node as they are logged, so that any node
  * can show what a failed node logged last. The exchange only reads the cluster core's state, and no
- * decision depends on it.
+ * decision of the core depends on it.
  *
  * - `session.ts` is the protocol between two agents, and `message.ts` defines its message.
  * - `clock_offset.ts` measures the difference between their clocks.
@@ -141,6 +141,16 @@ export class Exchange {
       return report === null ? [] : [[node, report] as [string, NodeReport]];
     });
     return [[document.node, reportOf(document, now)], ...others];
+  }
+
+  /** Adds the differences between the clocks, as far as they are currently measured. */
+  described(document: StatusDocument): StatusDocument {
+    const nodes = document.nodes.map((node) => {
+      const clockOffsetMs = this.#copies.get(node.name)?.clockOffset ?? null;
+      const isCurrent = this.#sessions.get(node.name)?.session.isCurrent(this.#clock.now());
+      return isCurrent && clockOffsetMs !== null ? { ...node, clockOffsetMs } : node;
+    });
+    return { ...document, nodes };
   }
 
   /** Sends the last events and stores the copies. The links must still be open. */

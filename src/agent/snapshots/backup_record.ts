@@ -4,6 +4,10 @@ import { count, list, object, optional } from "../../wire/shape.ts";
 
 /** The exit code of `run --if-due` while the destination is locked: EX_TEMPFAIL of sysexits.h. */
 export const EXIT_BUSY = 75;
+/** With this environment variable, `run` reads the agent's configuration from standard input. */
+export const BY_AGENT = "BASCULE_SCHEDULED_RUN";
+/** `run` prints this before a verification, so that the agent does not take the silence for a hang. */
+export const VERIFYING = "verifying the repository";
 
 const shape = object({
   /** When the snapshot of the newest backup was taken. Times are milliseconds since 1970. */

@@ -1,22 +1,27 @@
 /**
- * Runs `bascule backup run --if-due` or `bascule offsite run --if-due` for one volume. The passive
- * node is responsible while it is in sync, and otherwise the active node is. The nodes need no
- * agreement, because the destination has a lock and shows whether a copy is due.
+ * Runs `bascule backup run --if-due` or `bascule offsite run --if-due` for one volume, while that is
+ * this node's duty. The nodes need no agreement, because the destination has a lock and shows whether
+ * a copy is due. All intervals are measured with the time since boot.
  */
 import type { Note } from "../../cluster/protocol/messages.ts";
-import type { Config } from "../../config/types.ts";
-import { runCommand } from "../../resource/process/child.ts";
+import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
-import { selfCommand } from "../self.ts";
 import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.ts";
+import { runCopy } from "./copy_command.ts";
+import { dutyOf } from "./copy_duty.ts";
+import type { ScheduleContext } from "./schedule_context.ts";
 
 /** Milliseconds between two checks, and until the first retry. */
 const INTERVAL = 10_000;
 const FIRST_RETRY = 300_000;
 /** Milliseconds until a destination that another command had locked is tried again. */
 const BUSY_RETRY = 60_000;
+/** The longest head start of a passive node whose last attempt has failed. */
+const HEAD_START = 60_000;
+/** An attempt may show no progress for `warnAfter`, within these bounds. */
+const PATIENCE = { least: 30_000, most: 3_600_000 } as const;
 
 const RULES = {
   backup: { done: "backup-done", error: "backup-error" },
@@ -32,7 +37,7 @@ export interface Timing {
 
 /** What a schedule needs from the agent. */
 export interface ScheduleParts extends Timing {
-  readonly config: Config;
+  readonly context: Pick<ScheduleContext, "config" | "document" | "agesOf">;
   readonly node: string;
   readonly volume: string;
   /** The newest report of the volume. */
@@ -48,28 +53,29 @@ export class BackupSchedule {
   readonly #closing = new AbortController();
   #record: BackupRecord = {};
   #responsibleSince: number | null = null;
-  #failure: { readonly at: number; readonly why: string; readonly delay: number } | null = null;
+  #failure: { readonly why: string; readonly delay: number } | null = null;
   #isRunning = false;
-  #busyAt = -Infinity;
+  #retryAt = -Infinity;
+  #patience: number;
 
   constructor(parts: ScheduleParts) {
     this.parts = parts;
+    this.#patience = Math.min(Math.max(PATIENCE.least, parts.warnAfter), PATIENCE.most);
     this.#timer = setInterval(() => this.#check(), Math.min(INTERVAL, parts.every / 4));
   }
 
-  /** Undefined while the other node is responsible. */
+  /** Undefined while only the other node is responsible. */
   get status(): BackupStatus | undefined {
-    const since = this.#responsibleSince;
-    if (since === null) return undefined;
-    const { newestAt, damaged = [] } = this.#record;
-    const [{ warnAfter }, now] = [this.parts, Date.now()];
+    if (this.#responsibleSince === null) return undefined;
+    const [{ warnAfter }, onDuty] = [this.parts, boottimeMs() - this.#responsibleSince];
+    const newestAt = this.#newestKnown();
     // After a change of roles, the record is stale until the command has reached the repository.
-    const isInformed = now - since > Math.min(warnAfter, FIRST_RETRY);
+    const isInformed = onDuty > Math.min(warnAfter, FIRST_RETRY);
     return {
-      newestAt: newestAt ?? null,
+      newestAt: this.#record.newestAt ?? null,
       running: this.#isRunning,
-      overdue: isInformed && now - (newestAt ?? since) > warnAfter,
-      damaged,
+      overdue: isInformed && (newestAt === undefined ? onDuty : this.#ageOf(newestAt)) > warnAfter,
+      damaged: this.#record.damaged ?? [],
       ...(this.#failure && { failure: this.#failure.why }),
     };
   }
@@ -80,63 +86,73 @@ export class BackupSchedule {
     this.#closing.abort("the agent is stopping");
   }
 
+  #ageOf(at: number): number {
+    const { context, volume, report } = this.parts;
+    return context.agesOf(volume, report()?.store)(at);
+  }
+
+  /** A passive node that fails knows the active node's copies by the snapshot that each leaves. */
+  #newestKnown(): number | undefined {
+    const [{ kind, report }, { newestAt }] = [this.parts, this.#record];
+    const { role, store } = report() ?? {};
+    if (this.#failure === null || role !== "Secondary") return newestAt;
+    return store?.peer?.snapshots.find((each) => each.kind === kind)?.at ?? newestAt;
+  }
+
   async #check(): Promise<void> {
-    const { config, kind, volume, every } = this.parts;
-    this.#record = await new BackupRecordFile(config.paths.state, kind, volume).read();
-    const { newestAt = 0, succeededAt = 0 } = this.#record;
-    const [since, now] = [this.#responsibleSince, Date.now()];
-    this.#responsibleSince = isResponsible(this.parts.report()) ? since ?? now : null;
-    if (since === null || succeededAt > (this.#failure?.at ?? 0)) this.#failure = null;
+    const [since, now] = [this.#responsibleSince, boottimeMs()];
+    const { context, every, report } = this.parts;
+    const duty = dutyOf(this.parts, report(), context.document?.nodes ?? []);
+    // This comes first, so that a state directory that hangs makes the copies overdue.
+    this.#responsibleSince = duty === "none" ? null : since ?? now;
+    if (since === null) this.#forgetFailure();
+    await this.#readRecord();
+    const { newestAt } = this.#record;
+    const late = newestAt === undefined ? Infinity : this.#ageOf(newestAt) - every;
     // The first check is skipped, because the replicas may still be connecting.
-    if (since === null || this.#responsibleSince === null || this.#isRunning) return;
-    if (performance.now() - this.#busyAt < Math.min(every, BUSY_RETRY)) return;
-    const { at, delay } = this.#failure ?? { at: newestAt, delay: every };
-    if (Math.abs(now - at) >= delay) await this.#run();
+    if (since === null || duty === "none" || this.#isRunning || now < this.#retryAt) return;
+    if (late < (duty === "second" ? Math.min(every / 2, HEAD_START) : 0)) return;
+    this.#isRunning = true;
+    await this.#run().finally(() => this.#isRunning = false);
+  }
+
+  /** Only a copy by this node ends its failure. Finding the other node's copy proves too little. */
+  async #readRecord(): Promise<void> {
+    const { context, kind, volume } = this.parts;
+    const record = await new BackupRecordFile(context.config.paths.state, kind, volume).read();
+    if (record.succeededAt !== this.#record.succeededAt) this.#forgetFailure();
+    this.#record = record;
+  }
+
+  #forgetFailure(): void {
+    this.#failure = null;
+    this.#retryAt = -Infinity;
   }
 
   async #run(): Promise<void> {
-    const { config: { file, paths }, kind, node, volume, every, note } = this.parts;
-    const places = ["--config", file, "--state-dir", paths.state, "--runtime-dir", paths.runtime];
-    const last = { stdout: "", stderr: "" };
-    this.#isRunning = true;
-    const { code, text } = await runCommand({
-      command: [
-        "nice",
-        ...selfCommand(),
-        kind,
-        "run",
-        volume,
-        "--if-due",
-        "--node",
-        node,
-        ...places,
-      ],
-      title: `the ${kind} command`,
-      environment: {},
-      onLine: (line, from) => last[from] = line.replace(`volume ${volume}: `, ""),
-    }, this.#closing.signal).catch((error: Error) => ({ code: -1, text: error.message }));
-    this.#isRunning = false;
+    const { context: { config }, kind, node, volume, every, note } = this.parts;
+    const [before, patience] = [this.#failure, this.#patience];
+    const { code, text } = await runCopy(
+      { config, node, volume, kind, patience },
+      this.#closing.signal,
+    );
     if (this.#closing.signal.aborted) return;
+    await this.#readRecord();
     // The other node may still be copying. If the lock lasts, the copy is reported as overdue.
-    if (code === EXIT_BUSY) return void (this.#busyAt = performance.now());
-    const why = code === 1 && last.stderr || text;
-    const delay = Math.min(every, this.#failure === null ? FIRST_RETRY : 2 * this.#failure.delay);
+    if (code === EXIT_BUSY) {
+      return void (this.#retryAt = boottimeMs() + Math.min(every, BUSY_RETRY));
+    }
+    // A step that is only slow must finish eventually.
+    if (code === "hung") this.#patience = Math.min(2 * patience, 100 * PATIENCE.most);
+    if (code !== 0) {
+      const delay = Math.min(every, before === null ? FIRST_RETRY : 2 * before.delay);
+      this.#failure = { why: text, delay };
+      this.#retryAt = boottimeMs() + delay;
+    }
     // The off-site copy is updated so often that only a change of the result is logged.
-    const isNews = kind === "backup" || this.#failure?.why !== (code === 0 ? undefined : why);
-    this.#failure = code === 0 ? null : { at: Date.now(), why, delay };
-    if (!isNews) return;
+    if (kind === "offsite" && before?.why === this.#failure?.why) return;
     const what = kind === "backup" ? "the backup" : "the update of the off-site copy";
-    if (code === 0) note("info", RULES[kind].done, last.stdout);
-    else note("warning", RULES[kind].error, `${what} on ${node} failed: ${why}`);
+    if (code === 0) note("info", RULES[kind].done, text);
+    else note("warning", RULES[kind].error, `${what} on ${node} failed: ${text}`);
   }
-}
-
-function isResponsible(report: VolumeReport | null): boolean {
-  if (report?.store === undefined) return false;
-  const { role, disk, frozen, store: { failure, peer }, peers: [other] } = report;
-  if (role === "Secondary") {
-    return disk === "UpToDate" && peer !== undefined && failure === undefined;
-  }
-  return !frozen &&
-    (other?.disk !== "UpToDate" || peer === undefined || peer.failure !== undefined);
 }

@@ -17,6 +17,7 @@ import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 import { BackupSchedule, type Timing } from "./backup_schedule.ts";
+import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** Milliseconds between two checks of a schedule, and until a lost snapshot is taken again. */
@@ -40,6 +41,8 @@ export interface SnapshotVolumes {
 
 /** The snapshots of all volumes that have a store on this node. */
 export class Snapshots {
+  /** What the schedules know about the cluster. */
+  readonly context: ScheduleContext;
   readonly #copies: BackupSchedule[] = [];
   readonly #config: Config;
   readonly #node: string;
@@ -56,6 +59,7 @@ export class Snapshots {
     note: (note: Note) => void,
   ) {
     this.#config = config;
+    this.context = new ScheduleContext(config);
     this.#node = node;
     this.#volumes = volumes;
     this.#note = note;
@@ -130,7 +134,7 @@ export class Snapshots {
 
   #scheduleCopies(volume: string, timing: Timing): void {
     const schedule = new BackupSchedule({
-      config: this.#config,
+      context: this.context,
       node: this.#node,
       volume,
       ...timing,
@@ -146,11 +150,13 @@ export class Snapshots {
     const isOpening = store.sizeBytes === 0 && store.failure === undefined;
     if (isOpening || store.rollback !== undefined || store.rollingBack !== undefined) return;
     const sinceAttempt = performance.now() - (this.#attempts.get(volume) ?? -Infinity);
-    if (isDue(store, every, Date.now()) && sinceAttempt >= Math.min(every, RETRY)) {
+    const ageOf = this.context.agesOf(volume, store);
+    if (isDue(store, every, ageOf) && sinceAttempt >= Math.min(every, RETRY)) {
       this.#attempts.set(volume, performance.now());
       await this.#create(volume, `${SCHEDULED}-${timeName()}`, SCHEDULED);
     }
-    for (const name of expired(this.#volumes.report(volume)?.store ?? store, keep, Date.now())) {
+    const current = this.#volumes.report(volume)?.store ?? store;
+    for (const name of expired(current, this.context.kept(keep), ageOf)) {
       await this.#volumes.operate(volume, { what: "delete", name });
     }
   }

@@ -25,6 +25,7 @@ import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { type PlaceOptions, serve, settingsOf, withRepository } from "./place.ts";
 import { approveRestore, restoreToFile, restoreToVolume, salvageToFile } from "./restore.ts";
 import { runBackup } from "./run.ts";
+import { supervised } from "./scheduled.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
 const from = optional(option("--from", string({ metavar: "LOCATION" }), {
@@ -46,14 +47,15 @@ export const backupCommands: readonly Command[] = [
           message`Follow the configured schedule, as the agent does. The exit code is 75 if another command is using the destination.`,
       }),
     }),
-    (options) => {
-      const [subject, settings] = [subjectOf(options), settingsOf(options)];
-      return withRepository(
-        options,
-        "write",
-        (repository) => runBackup(subject, settings, repository, options),
-      );
-    },
+    (given) =>
+      supervised(given, (options) => {
+        const [subject, settings] = [subjectOf(options), settingsOf(options)];
+        return withRepository(
+          options,
+          "write",
+          (repository) => runBackup(subject, settings, repository, options),
+        );
+      }),
   ),
   defineCommand(
     "list",

@@ -24,6 +24,7 @@ import { confirm } from "../operate/by_hand.ts";
 import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { findVolume } from "../volume/volume.ts";
 import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
+import { isRecent, supervised } from "./scheduled.ts";
 import { lineageOf, withNewSnapshot } from "./source.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
@@ -45,7 +46,8 @@ export const offsiteCommands: readonly Command[] = [
           message`Follow the configured schedule, as the agent does. The exit code is 75 if another command is using the destination.`,
       }),
     }),
-    (options) => explained(options.volume, () => run(options), options.ifDue),
+    (given) =>
+      supervised(given, (options) => explained(options.volume, () => run(options), options.ifDue)),
   ),
   defineCommand(
     "status",
@@ -108,7 +110,7 @@ async function run(
     lineage,
   });
   if (snapshot !== null) await record.update({ newestAt: snapshot.at });
-  if (ifDue && snapshot !== null && Math.abs(Date.now() - snapshot.at) < settings.every) {
+  if (ifDue && snapshot !== null && isRecent(subject, snapshot, settings)) {
     return printLine(`volume ${volume}: the off-site copy of ${timeOf(snapshot)} is recent enough`);
   }
   const full = options.full ||

@@ -1,12 +1,13 @@
 /** Makes one backup from a new snapshot on this node. */
-import { BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
+import { BackupRecordFile, VERIFYING } from "../../agent/snapshots/backup_record.ts";
 import { BackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { backUp } from "../../backup/transfer.ts";
 import type { BackupSettings } from "../../config/backup_types.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { type Subject, timeOf } from "../snapshot/inventory.ts";
 import { progressOf } from "./place.ts";
+import { isRecent, mayExpire } from "./scheduled.ts";
 import { lineageOf, withNewSnapshot } from "./source.ts";
 
 /** One backup in so many reads the whole volume, so that no undetected difference lasts. */
@@ -26,13 +27,14 @@ export async function runBackup(
     throw new BackupError(`the backups belong to cluster ${head.cluster}. Use another directory`);
   }
   if (head) await record.update({ newestAt: head.snapshot.at });
-  if (ifDue && head && Math.abs(Date.now() - head.snapshot.at) < (settings.every ?? 0)) {
+  if (ifDue && head && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
     return printLine(`volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`);
   }
   // The verification comes first, so that the new backup does not refer to damaged objects.
   const { verifiedAt = 0 } = await record.read();
   if (ifDue && Math.abs(Date.now() - verifiedAt) >= (settings.verify ?? Infinity)) {
+    printError(`volume ${volume}: ${VERIFYING}`);
     await record.update({ damaged: (await repository.verify()).damaged, verifiedAt: Date.now() });
   }
   const previous = head ? await repository.manifest(id!) : null;
@@ -47,7 +49,7 @@ export async function runBackup(
       `volume ${volume}: created backup ${id} on ${node}; ${source.summary(repository.sentBytes)}`,
     );
   });
-  await repository.prune(settings.keep, lineage);
+  if (await mayExpire(subject)) await repository.prune(settings.keep, lineage);
   await record.update({
     newestAt: at,
     succeededAt: Date.now(),

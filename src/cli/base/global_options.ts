@@ -6,7 +6,7 @@ import { option } from "@optique/core/primitives";
 import type { Parser } from "@optique/core/parser";
 import { string, type ValueParser } from "@optique/core/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
-import type { PathsConfig } from "../../config/types.ts";
+import type { Config, PathsConfig } from "../../config/types.ts";
 
 /** Values of the global options. */
 export interface GlobalOptions {
@@ -16,6 +16,8 @@ export interface GlobalOptions {
   readonly node: string | undefined;
   /** `--state-dir` and `--runtime-dir`, absolute; they go before `[paths]`. */
   readonly paths: Partial<PathsConfig>;
+  /** A configuration that is used instead of reading the file. */
+  readonly loaded?: Config;
 }
 
 /** Parses the global options, before or after the command. The directories may still be relative. */

@@ -25,6 +25,7 @@ export const globalOptions: GlobalsParser = globalOptionsOf(
  * @throws {CommandError} with every problem, one a line, and exit code 2
  */
 export function openConfig(options: GlobalOptions): Config {
+  if (options.loaded !== undefined) return options.loaded;
   const { config, problems } = loadConfig(options.config, options.paths);
   if (config !== undefined) return config;
   const lines = problems.map((problem) => formatProblem(options.config, problem));

@@ -21,7 +21,7 @@ import { readBackup, readOffsite } from "./backup.ts";
 export const MIN_STORE = 2 ** 20;
 const MAX_STORE = 2 ** 40;
 /** This leaves room in a store for other snapshots. */
-const MAX_KEPT = 56;
+export const MAX_KEPT = 56;
 const HOOK_TIMEOUT = 20_000;
 
 /** The settings of a volume that has stores but no `snapshots` table. */

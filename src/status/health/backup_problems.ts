@@ -1,18 +1,23 @@
 /** The problems of a volume's scheduled backups and of its off-site copy. */
+import type { Code } from "../../journal/problem_codes.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
 import { problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
-/** Returns the problems that the responsible node reports. */
+/** Returns the problems that the responsible nodes report. */
 export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[] {
   const backUp = (node: string) => run(node, "Make a backup", `bascule backup run ${name}`);
+  const unless = (code: Code) =>
+    code.endsWith("-failed") && survey.reports(code, name).length === 1
+      ? ", unless the other data node can copy them"
+      : "";
   const late = (code: "backup-failed" | "backup-overdue", summary: string) =>
     survey.reports(code, name).map(({ node }) =>
       problem(code, "volume", name, {
         at: node,
-        summary,
-        consequence: "Recent changes are not backed up",
+        summary: code === "backup-failed" ? `${summary} on ${node}` : summary,
+        consequence: `Recent changes are not backed up${unless(code)}`,
         remedies: [remedy("Run the backup manually, which shows the cause", backUp(node))],
       })
     );
@@ -20,8 +25,8 @@ export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[
     survey.reports(code, name).map(({ node }) =>
       problem(code, "volume", name, {
         at: node,
-        summary,
-        consequence: "If this site is lost, recent changes are lost with it",
+        summary: code === "offsite-failed" ? `${summary} on ${node}` : summary,
+        consequence: `If this site is lost, recent changes are lost with it${unless(code)}`,
         remedies: [remedy(
           "Update the copy manually, which shows the cause",
           run(node, "Show the age of the copy", `bascule offsite status ${name}`),

@@ -1,5 +1,6 @@
 /** The problems of reachable nodes and of the heartbeat links between them. */
 import type { NodeStatus } from "../types.ts";
+import { clockProblems } from "./clock_problems.ts";
 import { listed, manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { reachesNothing, type Report, type Survey } from "./survey.ts";
@@ -36,6 +37,7 @@ export function nodeProblems(survey: Survey): Problem[] {
     ),
     ...Array.from({ length: links }, (_, index) => linkDown(survey, index)).flat(),
     ...narrowLinks(survey),
+    ...clockProblems(document),
   ];
 }
 

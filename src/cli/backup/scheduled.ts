@@ -1,0 +1,57 @@
+/** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
+import { openAges, present } from "../../agent/snapshots/age_file.ts";
+import { BY_AGENT } from "../../agent/snapshots/backup_record.ts";
+import { againstExpiry } from "../../status/expiry.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { EXIT } from "../base/exit.ts";
+import { type GlobalOptions, openConfig } from "../base/options.ts";
+import { printError, printLine } from "../base/output.ts";
+import type { Subject } from "../snapshot/inventory.ts";
+
+/** The agent is asked every `interval` milliseconds, and may stay silent for so many `rounds`. */
+const WATCH = { interval: 5000, rounds: 6 } as const;
+
+/** Runs a command that makes a copy. The agent's own runs use its configuration, not the file. */
+export async function supervised<Options extends GlobalOptions & { readonly volume: string }>(
+  options: Options,
+  work: (options: Options) => Promise<number>,
+): Promise<number> {
+  const loaded = Deno.env.has(BY_AGENT)
+    ? await new Response(Deno.stdin.readable).json()
+    : openConfig(options);
+  using cleanup = new DisposableStack();
+  cleanup.defer(watchAgent(loaded.paths.runtime, options.volume));
+  return await work({ ...options, loaded });
+}
+
+/** A command that waits for a paused agent would keep the destination locked for the other node. */
+function watchAgent(runtime: string, volume: string): () => void {
+  let silentRounds = 0;
+  const timer = setInterval(() => {
+    if (silentRounds++ === WATCH.rounds) {
+      printError(`volume ${volume}: the copy was abandoned, because the agent does not respond`);
+      Deno.exit(EXIT.failed);
+    }
+    askAgent(runtime, "GET", "/v1/status").then(() => silentRounds = 0, () => {});
+  }, WATCH.interval);
+  return () => clearInterval(timer);
+}
+
+/** Whether the schedule wants no copy yet, if the newest one was made from this snapshot. */
+export function isRecent(
+  { config, volume }: Subject,
+  { at }: { readonly at: number },
+  settings: { readonly every?: number },
+): boolean {
+  const age = openAges(config.paths.state, volume.name, "read").of(at, present());
+  return age < (settings.every ?? 0);
+}
+
+/** Whether this run may delete expired backups. If not, it prints the reason. */
+export async function mayExpire({ config, volume }: Subject): Promise<boolean> {
+  const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const why = againstExpiry(status, config.hash);
+  if (why !== null) printLine(`volume ${volume.name}: no backups were deleted, because ${why}`);
+  return why === null;
+}

@@ -1,0 +1,108 @@
+/** The schedules of snapshots and copies under wrong clocks, unpushed files and failing nodes. */
+import assert from "node:assert/strict";
+import { dutyOf } from "../../src/agent/snapshots/copy_duty.ts";
+import { Ages, type Birth } from "../../src/snapshot/ages.ts";
+import { expired, isDue } from "../../src/snapshot/schedule.ts";
+import { againstExpiry } from "../../src/status/expiry.ts";
+import { wrongClocks } from "../../src/status/health/clock_problems.ts";
+import { MOST_SENT } from "../../src/status/health/findings.ts";
+import type { NodeStatus, StatusDocument } from "../../src/status/types.ts";
+import type { VolumeReport } from "../../src/volume/types.ts";
+
+const label = (at: number, kind = "scheduled") => ({
+  id: `${at}`,
+  name: `${at}`,
+  at,
+  kind,
+  frozen: false,
+  size: 0,
+});
+const half = (times: number[]) => ({
+  snapshots: times.map((at) => label(at)),
+  usedBytes: 0,
+  sizeBytes: 1,
+});
+const stores = (own: number[], other: number[]) => ({
+  ...half(own),
+  peer: half(other),
+  droppedTotal: 0,
+});
+const afterReboot = (wall: number) => (at: number) => new Ages().of(at, { wall, uptime: 0 });
+
+Deno.test("the schedule counts both replicas, and ignores manual snapshots and wrong clocks", () => {
+  const store = stores([9000, 10, 20], [20, 30]);
+  store.snapshots.push(label(39, "manual"));
+  assert.deepEqual([39, 40].map((now) => isDue(store, 10, afterReboot(now))), [false, true]);
+  // Breaks when the snapshots that are closest to a wrong clock are kept.
+  for (const now of [0, 40, 9000]) {
+    assert.deepEqual(expired(store, 2, afterReboot(now)), ["10", "9000"]);
+  }
+  assert.deepEqual(expired(stores([10, 30], [20, 40]), 1, afterReboot(50)), ["30", "20", "10"]);
+  assert.ok(isDue(stores([9000], []), 10, afterReboot(40)));
+});
+
+Deno.test("stepping clocks and restarts of the agent do not change the pace of a schedule", () => {
+  let saved: Birth[] = [];
+  let ages = new Ages();
+  const [times, taken]: [number[], number[]] = [[], []];
+  for (let uptime = 0; uptime < 3000; uptime++) {
+    if (uptime % 7 === 0) ages = new Ages(saved, (births) => saved = births);
+    const now = { uptime, wall: uptime + (uptime * 31 % 11) * 1e6 };
+    const store = stores(times.slice(-3), []);
+    ages.observe(store.snapshots, now);
+    if (!isDue(store, 10, (at) => ages.of(at, now))) continue;
+    taken.push(uptime);
+    times.push(uptime + (uptime * 17 % 13) * 1e6);
+    ages.observe(half(times.slice(-3)).snapshots, now);
+  }
+  assert.deepEqual(taken, Array.from({ length: 300 }, (_, index) => 10 * index));
+  assert.ok(saved.length < 300);
+});
+
+function cluster(pushed: string | null, ...others: Partial<NodeStatus>[]): StatusDocument {
+  const nodes = [{}, ...others].map((node, index) => ({
+    name: "abc"[index],
+    state: "online",
+    config: "ran",
+    ...node,
+  }));
+  return { node: "a", nodes, config: { running: "ran", pushed } } as unknown as StatusDocument;
+}
+
+Deno.test("backups expire only under the cluster's configuration and with agreeing clocks", () => {
+  const [unheard, other] = [{ config: null }, { config: "other" }];
+  assert.equal(againstExpiry(cluster(null, {}, unheard), "ran"), null);
+  assert.equal(againstExpiry(cluster("ran", other, unheard), "ran"), null);
+  assert.match(againstExpiry(cluster("ran", {}, {}), "edited")!, /not been pushed/);
+  assert.match(againstExpiry(cluster("other", other, {}), "ran")!, /not been pushed/);
+  assert.match(againstExpiry(cluster(null, unheard, unheard), "ran")!, /not been pushed/);
+  assert.match(againstExpiry(cluster("ran", { clockOffsetMs: 61_000 }), "ran")!, /clocks/);
+});
+
+Deno.test("the clocks that disagree with the majority are reported", () => {
+  const wrong = (...offsets: number[]) =>
+    wrongClocks(cluster(null, ...offsets.map((clockOffsetMs) => ({ clockOffsetMs })))).join("");
+  assert.deepEqual([wrong(59_000, 0), wrong(-1e6, 0), wrong(1e6, 1e6), wrong(1e6)], [
+    "",
+    "b",
+    "a",
+    "ab",
+  ]);
+});
+
+Deno.test("the active node makes the copies unless the passive node reports no problem", () => {
+  const peers = [{ node: "b", disk: "UpToDate" }];
+  const report = { role: "Primary", store: stores([], []), peers } as unknown as VolumeReport;
+  const duty = (passive: Partial<NodeStatus>) =>
+    dutyOf({ volume: "data", kind: "backup" }, report, cluster(null, passive).nodes);
+  const finding = (code: string, name = "data", times = 1) => ({
+    findings: Array(times).fill({ code, name, detail: "" }),
+  });
+  for (const passive of [{}, finding("offsite-failed"), finding("backup-failed", "log")]) {
+    assert.equal(duty(passive), "none");
+  }
+  assert.equal(duty(finding("backup-failed")), "second");
+  assert.equal(duty(finding("backup-overdue")), "second");
+  assert.equal(duty(finding("backup-failed", "log", MOST_SENT)), "second");
+  assert.equal(duty({ state: "offline" }), "second");
+});
