@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { formatReplica, must, toolTest } from "../dataplane/fixtures.ts";
+import { checkAdoption } from "../../src/agent/disk/adoption.ts";
 import { contentOf, signaturesOf } from "../../src/agent/disk/disk_content.ts";
 import { findSignatures, HEAD_BYTES, TAIL_BYTES } from "../../src/agent/disk/signatures.ts";
 
@@ -76,6 +77,7 @@ for (const [tool, args, name, device] of MAKERS) {
         const { size } = Deno.statSync(path);
         assert.deepEqual(signaturesOf(path, size), [name]);
         assert.equal(contentOf({ path, size, block: true }), name);
+        assertMeasured(path);
       }),
   );
 }
@@ -88,6 +90,7 @@ toolTest(
       Deno.truncateSync(path, SIZE);
       await must("sh", ["-c", `echo 'label: dos\n,,L' | sfdisk -q ${path}`]);
       assert.equal(contentOf({ path, size: SIZE, block: true }), "an MBR partition table");
+      assertMeasured(path);
     }),
 );
 
@@ -100,6 +103,11 @@ for (const type of ["luks1", "luks2"]) {
       const args = ["luksFormat", "-q", "--type", type, ...cheap, path, `${path}.key`];
       await must("cryptsetup", args);
       assert.equal(contentOf({ path, size: 64 << 20, block: true }), "a LUKS container");
+      const adopt = (size: number, force: boolean) =>
+        checkAdoption({ path, size: 64 << 20 }, { name: "data", size }, force);
+      assert.throws(() => adopt(32 << 20, false), /size is unknown.*at least 67108864.*--force/);
+      adopt(32 << 20, true);
+      adopt(64 << 20, false);
     }));
 }
 
@@ -116,6 +124,18 @@ Deno.test("another volume's replica is found on a device, whatever its size", ()
     assert.match(contentOf({ ...disk, size: Deno.statSync(path).size })!, /bascule volume/);
     return Promise.resolve();
   }));
+
+// Breaks when --keep-data cuts off the content of an image, or refuses it on a larger disk.
+function assertMeasured(path: string): void {
+  const { size } = Deno.statSync(path);
+  Deno.truncateSync(path, 2 * size);
+  const disk = { path, size: 2 * size };
+  checkAdoption(disk, { name: "data", size }, false);
+  assert.throws(
+    () => checkAdoption(disk, { name: "data", size: size - 65536 }, true),
+    /bytes, but volume data has only \d+\. Set size to at least/,
+  );
+}
 
 async function withImage(test: (path: string) => Promise<void>): Promise<void> {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-signature-" });

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { createReplica } from "../../src/agent/disk/volume_create.ts";
 import { readReplica } from "../../src/agent/disk/volume_inspect.ts";
+import { OffsiteCopy } from "../../src/backup/offsite/copy.ts";
 import { runCli } from "../../src/cli/cli.ts";
 import { loadCommands } from "../../src/cli/commands.ts";
+import { offsiteImageAt } from "../../src/cli/volume/offsite_image.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
@@ -281,3 +283,45 @@ Deno.test(
     );
   }),
 );
+
+for (const external of [false, true]) {
+  // Breaks when a drill prevents the real recovery, or an outdated size cuts off the only copy.
+  Deno.test(
+    `an off-site image is adopted once after each finish (${external ? "meta_disk" : "internal"})`,
+    withDirectory((directory) => {
+      const plain = volumeIn(directory, external ? `${directory}/meta` : undefined);
+      const replicas = plain.replicas.map((each) => ({ ...each, disk: `${directory}/data.img` }));
+      const adopt = (node: string) =>
+        createReplica({ ...plain, replicas }, node, { ...HOW, keepData: true, offsiteImageAt });
+      const update = (size: number) => {
+        using copy = new OffsiteCopy(directory, "data", true);
+        copy.reset();
+        copy.begin({
+          id: "0123456789abcdef",
+          name: "s",
+          kind: "offsite",
+          at: 1,
+          frozen: false,
+          size,
+        });
+        copy.commit(0, true);
+      };
+      const finish = () => {
+        using copy = new OffsiteCopy(directory, "data", false);
+        copy.finish();
+      };
+      update(SIZE);
+      assert.throws(() => adopt("a"), /Run "bascule offsite finish data /);
+      for (const node of ["a", "a", "b"]) {
+        update(SIZE);
+        finish();
+        assert.equal(adopt(node).copied, false);
+        finish();
+        assert.throws(() => adopt(node), /replace its metadata and keep the data, add --force/);
+      }
+      update(SIZE + MIB);
+      finish();
+      assert.throws(() => adopt("a"), /an off-site copy of 68157440 bytes/);
+    }),
+  );
+}

@@ -10,6 +10,9 @@ export const HEAD_BYTES = 1 << 20;
 /** How much of its end. */
 export const TAIL_BYTES = 128 * 1024;
 
+/** The signature that follows the content of a DRBD device, and is no part of it. */
+export const DRBD_METADATA = "DRBD's metadata";
+
 interface Magic {
   readonly name: string;
   /** Offsets from the beginning; negative: from the end. */
@@ -93,7 +96,7 @@ export function findSignatures(head: Uint8Array, tail: Uint8Array, size: number)
   }
   if (hasZfsUberblock(disk)) found.add("a ZFS pool");
   if (hasMdAtEnd(disk, size)) found.add("a member of an md RAID");
-  if (hasDrbd(disk, size)) found.add("DRBD's metadata");
+  if (hasDrbd(disk, size)) found.add(DRBD_METADATA);
   // A boot sector of a file system ends like a partition table.
   if (found.size === 0 && hasPartitions(disk)) found.add("an MBR partition table");
   return [...found];

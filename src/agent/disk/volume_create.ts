@@ -20,6 +20,7 @@ import {
 } from "../../volume/disk/layout.ts";
 import { newestSuperblock, type Superblock } from "../../volume/disk/superblock.ts";
 import { foreignReplica } from "../../volume/history/belonging.ts";
+import { checkAdoption, type OffsiteImage } from "./adoption.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";
 
@@ -29,6 +30,8 @@ export interface CreateOptions {
   readonly force: boolean;
   /** The volume begins with what the disk holds; a copy of the other replica's disk is brought up to date. */
   readonly keepData: boolean;
+  /** Finds out whether a disk is the image of an off-site copy. */
+  readonly offsiteImageAt?: (disk: string) => OffsiteImage | null;
 }
 
 /** What was made. */
@@ -59,6 +62,8 @@ interface Plan {
   readonly options: CreateOptions;
   /** See {@linkcode CreatedReplica.copied}. */
   readonly copied: boolean;
+  /** The disk is a newly finished off-site copy, so any metadata is left over from an earlier use. */
+  readonly renewed: boolean;
 }
 
 /**
@@ -72,8 +77,10 @@ export function createReplica(
   options: CreateOptions,
 ): CreatedReplica {
   const planned = planReplica(volume, node, options);
-  const copied = options.keepData && !options.force && isCopy(planned, node);
-  const plan = { ...planned, copied };
+  const offsite = options.keepData ? options.offsiteImageAt?.(planned.disk) : null;
+  const renewed = offsite?.unused === true;
+  const copied = options.keepData && !options.force && !renewed && isCopy(planned, node);
+  const plan = { ...planned, copied, renewed };
   const made: string[] = [];
   const locked: Disk[] = [];
   try {
@@ -81,9 +88,14 @@ export function createReplica(
     if (!plan.internal) makeIfMissing(plan.metaDisk, made);
     const disk = lock(plan.disk, locked);
     const meta = plan.internal ? disk : lock(plan.metaDisk, locked);
-    if (!options.force && !copied) refuseReplica(plan);
+    const earlier = replicaAt(plan);
+    const replaces = options.force || copied || renewed && earlier?.volume === volume.name;
+    if (earlier !== undefined && !replaces) refuseReplica(plan, earlier);
+    // Data that is followed by its own metadata has already been a volume of this size.
+    const fits = copied || plan.internal && earlier !== undefined && !renewed;
+    if (options.keepData && !fits) checkAdoption(disk, volume, options.force, offsite);
     prepareData(plan, disk);
-    if (!plan.internal) prepareMetaDisk(plan, meta);
+    if (!plan.internal) prepareMetaDisk(plan, meta, replaces);
     const replicaId = randomHex();
     const blank = options.keepData ? "no" : disk.block ? "unknown" : "zero";
     writeChunks(
@@ -104,6 +116,7 @@ export function createReplica(
       }),
     );
     for (const path of made) syncDirectory(dirname(path));
+    if (renewed) offsite.markUsed();
     const { metaDisk, metaStart, metaBytes } = plan;
     const newFile = made.includes(plan.disk);
     return { disk: plan.disk, newFile, metaDisk, metaStart, metaBytes, replicaId, blank, copied };
@@ -137,6 +150,7 @@ function planReplica(volume: VolumeConfig, node: string, options: CreateOptions)
     metaBytes: metadataSize(volume.size, logExtents),
     options,
     copied: false,
+    renewed: false,
   };
 }
 
@@ -185,14 +199,14 @@ function isCopy(plan: Plan, node: string): boolean {
   }
 }
 
-function refuseReplica(plan: Plan): void {
-  const { metaDisk } = plan;
-  const superblock = replicaAt(plan);
-  if (superblock === undefined) return;
+function refuseReplica({ metaDisk, options }: Plan, superblock: Superblock): never {
+  const effect = options.keepData
+    ? "replace its metadata and keep the data"
+    : "DESTROY that replica and its data";
   const { volume, size, epoch, replicaId } = superblock;
   throw new DiskError(
     `${metaDisk} already holds a replica of volume ${volume} (id ${replicaId}, ${size} ` +
-      `bytes, epoch ${epoch}). To DESTROY that replica and its data, add --force`,
+      `bytes, epoch ${epoch}). To ${effect}, add --force`,
   );
 }
 
@@ -215,8 +229,9 @@ function prepareData(plan: Plan, disk: Disk): void {
       `${disk.path} has ${disk.size} bytes, but volume ${volume.name} needs ${needed}. ${fix}`,
     );
   }
-  if (options.keepData && internal && !options.force && !copied) {
-    const end = Math.min(disk.size, metaStart + metaBytes);
+  if (options.keepData && internal && !options.force && !copied && !plan.renewed) {
+    // The rest of a device may hold anything, but all data in a file belongs to its content.
+    const end = disk.block ? metaStart + metaBytes : disk.size;
     if (!readsAsZeroes(disk.path, metaStart, end)) {
       throw new DiskError(
         `${disk.path} has data at or after byte ${metaStart}, which the metadata would ` +
@@ -229,9 +244,9 @@ function prepareData(plan: Plan, disk: Disk): void {
   if (Deno.statSync(disk.path).size < needed) setFileSize(disk.path, needed);
 }
 
-function prepareMetaDisk({ metaBytes, options, copied }: Plan, meta: Disk): void {
+function prepareMetaDisk({ metaBytes }: Plan, meta: Disk, replaces: boolean): void {
   const content = contentOf(meta);
-  if (content !== null && !options.force && !copied) {
+  if (content !== null && !replaces) {
     throw new DiskError(
       `the meta_disk ${meta.path} holds ${content}. Configure a different meta_disk, or add ` +
         "--force to DESTROY its content",

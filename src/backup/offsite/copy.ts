@@ -158,7 +158,7 @@ export class OffsiteCopy implements Disposable {
       throw new BackupError(`${this.path} is not usable, because its first copy has not finished`);
     }
     this.#applyJournal();
-    this.#save({ finished: true });
+    if (!this.#state.finished) this.#save({ finished: true, unused: true });
     return snapshot;
   }
 

@@ -1,7 +1,7 @@
 /** The file that describes an off-site copy. Replacing it is the commit of an update. */
 import { writeFileAtomically } from "../../os/disk/files.ts";
 import { encode } from "../../wire/link_messages.ts";
-import { count, flag, name, object, oneOf, orNull } from "../../wire/shape.ts";
+import { count, flag, name, object, oneOf, optional, orNull } from "../../wire/shape.ts";
 import { labelShape } from "../../wire/snapshot_frames.ts";
 import { exists } from "../image.ts";
 import { BackupError } from "../patch.ts";
@@ -23,6 +23,8 @@ const stateShape = object({
   comparedAt: count,
   /** The image has been handed over for use, and updates are refused. */
   finished: flag,
+  /** No replica has been created on the image since it was finished. */
+  unused: optional(flag),
 }, "drop");
 
 /** The content of the file. Times are milliseconds since 1970. */

@@ -25,6 +25,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
+import { offsiteImageAt } from "./offsite_image.ts";
 import { splitLines } from "./split_lines.ts";
 import { problemLines } from "../inspect/problem_lines.ts";
 import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
@@ -114,6 +115,7 @@ export async function runVolumeCreate(
     createReplica(volume, node, {
       force: options.force === true,
       keepData: options.keepData === true,
+      offsiteImageAt,
     }));
   for (const line of creationLines(volume, node, created)) printLine(line);
   return EXIT.done;
