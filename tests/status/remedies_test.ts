@@ -1,6 +1,7 @@
 /** Checks that the text and the remedy of a problem fit its cause. */
 import assert from "node:assert/strict";
 import { takenExport } from "../../src/agent/network/taken_ports.ts";
+import { noCandidate } from "../../src/cluster/ownership/candidates.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { ERRNO } from "../../src/os/errno.ts";
 import { OsError } from "../../src/os/libc.ts";
@@ -58,4 +59,23 @@ Deno.test("a disk that the agent itself may have locked has a remedy that releas
   // Breaks when no printed remedy restores a replica with direct I/O after its disk has hung.
   const failure = "/dev/sdb is in use by another process or another volume";
   assert.deepEqual(commands(volume({ failure })), ["", "node1: systemctl restart bascule"]);
+});
+
+Deno.test("after the loss of both disks, only the replica with data is offered for promotion", () => {
+  // Breaks when the group waits for replicas that no longer exist, or may start on an empty one.
+  const offered = (...upToDate: string[]) => {
+    const nodes = [["node1", "zero"], ["node2", "no"]].map(([node, blank]) => {
+      const data = { replicaId: `new-${node}`, disk: "Outdated", blank };
+      return { node, alive: true, failed: null, replicas: { data } };
+    });
+    const input = {
+      group: { name: "web", candidates: [] },
+      nodes,
+      volumes: [{ name: "data", replicas: nodes }],
+      record: { volumes: { data: { upToDate } } },
+    } as unknown as Parameters<typeof noCandidate>[0];
+    return commands(group({ state: "unknown", owner: null, reason: noCandidate(input, []) }));
+  };
+  assert.deepEqual(offered("lost-1", "lost-2"), ["node2: bascule volume promote data --force"]);
+  assert.deepEqual(offered("new-node1", "lost-2"), []);
 });

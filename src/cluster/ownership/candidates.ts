@@ -126,9 +126,30 @@ export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): s
   );
   const way = failed
     ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
-    : wayWithout(input);
+    : wayAfterReplacement(input) ?? wayWithout(input);
   const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
   return `${problem}: ${against.join("; ")}${way}`;
+}
+
+/** If every replica of a volume was created again, the record waits for replicas that are gone. */
+function wayAfterReplacement(input: OwnershipInput): string | null {
+  for (const { name, replicas } of input.volumes) {
+    const upToDate = input.record?.volumes[name]?.upToDate ?? [];
+    const replaced = replicas.flatMap(({ node }) => {
+      const facts = factsOf(input, node);
+      const replica = facts?.alive ? facts.replicas[name] : undefined;
+      const isOpen = replica?.replicaId && replica.disk !== "Diskless";
+      return isOpen && !upToDate.includes(replica.replicaId) ? [{ ...replica, node }] : [];
+    });
+    if (upToDate.length === 0 || replaced.length < replicas.length) continue;
+    const holders = replaced.filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
+    const ways = holders.map(({ node }) =>
+      `To continue with the data on ${node}, run "bascule volume promote ${name} --force" on ${node}`
+    );
+    return `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
+      `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);
+  }
+  return null;
 }
 
 /** Where a node that is heard has data, but perhaps not all, and the one that has them all is not heard. */

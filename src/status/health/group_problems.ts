@@ -157,6 +157,16 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
   const [volume] = survey.volumesOf(group);
   // The decision offers a promotion only if a usable replica is left and nothing else would help.
   if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;
+  // After the loss of all disks, the decision names the nodes whose new replicas are not empty.
+  const adopted = [...group.reason.matchAll(/To continue with the data on (\S+), run "(.+?)"/g)];
+  if (adopted.length > 0) {
+    return adopted.map(([, node, command]) =>
+      remedy(
+        `If the former disks are permanently lost, continue with the data on ${node}`,
+        confirmed(node!, "Promote the replica", command!),
+      )
+    );
+  }
   const replicas = survey.replicasOf(volume);
   const promotions = replicas.filter((node) => survey.isOnline(node)).map((node) => {
     const other = replicas.find((each) => each !== node) ?? node;

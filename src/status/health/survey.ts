@@ -182,7 +182,8 @@ export function upToDateNames(volume: VolumeStatus, { node, nodes }: StatusDocum
   const { upToDate } = volume;
   const others = replicaNodes(volume, node).filter((each) => !upToDate.includes(each));
   const unknown = `an unavailable replica of ${others.join(" or ") || "a former node"}`;
-  return upToDate.map((each) => nodes.some(({ name }) => name === each) ? each : unknown);
+  const names = upToDate.map((each) => nodes.some(({ name }) => name === each) ? each : unknown);
+  return [...new Set(names)];
 }
 
 /** Whether a node is the active node of a group. Instances do not count, because they never move. */
