@@ -27,6 +27,7 @@ import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { Coordinator } from "./coordinator.ts";
 import { Keeper } from "./keeper.ts";
 import type { ChunkReceiver } from "./reader.ts";
+import type { RestoreGrant, RestoreRequest } from "./restore_access.ts";
 import { FIRST_REQUEST, Rollback } from "./rollback.ts";
 import { Safeguard } from "./safeguard.ts";
 import type { StoreIo } from "./types.ts";
@@ -80,6 +81,17 @@ export class SnapshotLayer implements Volume {
     return this.#keeper.reader.changes(olderId, newerId);
   }
 
+  /** See `RestoreAccess.grant`. */
+  get restoreGrant(): RestoreGrant | null {
+    return this.#rollback.restore.grant;
+  }
+
+  /** Reads or writes the volume for a restore. */
+  restore(request: RestoreRequest): void {
+    this.#rollback.restore.add(request);
+    this.#rollback.review();
+  }
+
   /** Starts no further I/O on the store. */
   close(): void {
     this.#keeper.close();
@@ -94,7 +106,7 @@ export class SnapshotLayer implements Volume {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void {
-    if (this.#rollback.isRunning && kind !== RequestKind.Read && kind !== RequestKind.Flush) {
+    if (kind !== RequestKind.Read && kind !== RequestKind.Flush && this.#rollback.excludesClients) {
       return this.#io.answer(id, EPERM);
     }
     // TRIM is only a hint. One run of fstrim would otherwise copy all free space to the stores.
@@ -146,6 +158,7 @@ export class SnapshotLayer implements Volume {
 
   order(order: VolumeOrder): void {
     if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
+    if (order.type === "demote") this.#rollback.restore.revoke();
     if (order.type !== "snapshot") return this.#volume.order(order);
     const { id } = order;
     const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });

@@ -14,6 +14,7 @@ import { CHUNK_BYTES } from "./format.ts";
 import type { Keeper } from "./keeper.ts";
 import type { Step, Steps } from "./medium.ts";
 import { RESTORE_MARK } from "./names.ts";
+import { RestoreAccess, type Submit } from "./restore_access.ts";
 import type { Snapshot, Store } from "./store.ts";
 import type { Outcome } from "./types.ts";
 
@@ -33,6 +34,8 @@ interface Run {
 
 /** The rollbacks of one volume. */
 export class Rollback {
+  /** The reads and writes of a restore. */
+  readonly restore: RestoreAccess;
   readonly #keeper: Keeper;
   readonly #coordinator: Coordinator;
   readonly #io: Pick<VolumeIo, "acquire" | "release">;
@@ -50,6 +53,12 @@ export class Rollback {
     this.#coordinator = coordinator;
     this.#io = io;
     this.#request = request;
+    this.restore = new RestoreAccess(keeper, io, (...all) => this.#pass(...all));
+  }
+
+  /** Whether clients must not write, because a rollback or restore has begun and not finished. */
+  get excludesClients(): boolean {
+    return this.#run !== null || this.#keeper.port.rollback() !== undefined;
   }
 
   /** Whether a rollback is writing to the volume, or is about to. */
@@ -72,6 +81,7 @@ export class Rollback {
     const snapshot = store.ready.find(({ label }) => label.name === name);
     if (this.#refusal !== null) return begun(this.#refusal);
     if (snapshot === undefined) return begun(`${node} has no snapshot ${name}`);
+    this.restore.revoke();
     this.#run = { store, snapshot, waiter: begun, problem: null, done: 0, total: 0 };
     store.medium.run(this.#running(this.#run, undo));
   }
@@ -80,10 +90,15 @@ export class Rollback {
   beginRestore(backup: string, done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
     const isIntact = this.#keeper.port.rollback() === undefined;
+    const admit = () => {
+      this.restore.admit(RESTORE_MARK + backup);
+      done(null);
+    };
+    this.restore.revoke();
     // The mark comes first, because the group could be started while the snapshot is taken.
     this.#coordinator.mark(RESTORE_MARK + backup, () => {
-      if (!isIntact) return done(null);
-      this.#answered.push(() => this.#keepPresent("before-restore", () => done(null)));
+      if (!isIntact) return admit();
+      this.#answered.push(() => this.#keepPresent("before-restore", admit));
     });
   }
 
@@ -109,7 +124,10 @@ export class Rollback {
 
   /** Continues after answers. It must not be called from within the volume. */
   review(): void {
-    while (this.#answered.length > 0) this.#answered.shift()!();
+    do {
+      while (this.#answered.length > 0) this.#answered.shift()!();
+      this.restore.review();
+    } while (this.#answered.length > 0);
     const run = this.#run;
     if (run === null) return;
     if (run.store.failure !== null) this.#end(run, run.store.failure);
@@ -212,12 +230,17 @@ export class Rollback {
     buffer: number,
     next: () => void,
   ): void {
-    const id = this.#nextRequest++;
-    this.#requests.set(id, (errno) => {
+    this.#pass(kind, offset, length, buffer, (errno) => {
       if (buffer >= 0) this.#io.release(buffer);
       if (errno !== 0) run.problem ??= `writing to the volume failed: ${diskErrorText(errno)}`;
       next();
     });
+  }
+
+  #pass(...[kind, offset, length, buffer, done]: Parameters<Submit>): void {
+    const id = this.#nextRequest;
+    this.#nextRequest = FIRST_REQUEST + (id + 1) % FIRST_REQUEST;
+    this.#requests.set(id, done);
     this.#request(id, kind, offset, length, false, buffer, 0);
   }
 

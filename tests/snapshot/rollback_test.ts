@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import type { SnapshotLayer } from "../../src/snapshot/layer.ts";
+import { RequestKind } from "../../src/volume/types.ts";
 import { sized } from "../size.ts";
 import { Story } from "./story.ts";
 
@@ -73,10 +75,41 @@ Deno.test("a rollback excludes other writers, and stays marked after its store h
   story.pair.settle(100);
   assert.match(story.world.nodes[0].report!.store!.rollbackFailure!, /reading the store failed/);
   assert.deepEqual(marks(story), ["one", "one"]);
-  story.write(5);
+  assert.equal(story.begin(5).answered, 1);
   story.order(0, { what: "abandon" });
   story.pair.settle(100);
   assert.deepEqual(marks(story), [undefined, undefined]);
+  story.write(5);
+});
+
+// Breaks when a restore can report success although something else has written to the volume.
+Deno.test("only the latest restore reaches a marked volume, and no client even after a failover", () => {
+  const story = changed();
+  const layer = story.world.nodes[0].volume as SnapshotLayer;
+  const begin = () => {
+    story.order(0, { what: "restore", name: "1" });
+    story.pair.settle(100);
+    return layer.restoreGrant!.id;
+  };
+  const flush = (grant: string) => {
+    let result = -1;
+    const done = (errno: number) => result = errno;
+    layer.restore({
+      grant,
+      kind: RequestKind.Flush,
+      offset: 0,
+      length: 0,
+      transfer: () => true,
+      done,
+    });
+    story.pair.settle(100);
+    return result;
+  };
+  assert.deepEqual([begin(), begin()].map(flush), [1, 0]);
+  assert.equal(story.begin(5).answered, 1);
+  story.pair.fail(0, true);
+  story.pair.take(1);
+  assert.equal(story.world.request(1, RequestKind.Write, 0).answered, 1);
 });
 
 Deno.test("no snapshot is taken during a restore", () => {

@@ -1,11 +1,9 @@
 /** Restores a backup to a new file, or into the volume of a stopped group. */
 import { dirname } from "node:path";
-import { type Image, readFrom, writeTo } from "../../backup/image.ts";
 import type { Manifest } from "../../backup/manifest.ts";
 import { RANGE_BYTES } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { damagedRanges, restore } from "../../backup/transfer.ts";
-import { NbdConnection } from "../../demo/nbd_connection.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError } from "../base/exit.ts";
@@ -13,8 +11,7 @@ import { printError } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { servedHere, type Subject, tell, timeOf } from "../snapshot/inventory.ts";
 import { progressOf } from "./place.ts";
-
-type Target = Image & { flush(): Promise<void>; close(): Promise<void> };
+import { openFile, openMarkedVolume, type Target } from "./restore_target.ts";
 
 /** The file gets its name only when it is complete. A repetition continues with the partial file. */
 export async function restoreToFile(
@@ -57,7 +54,7 @@ export async function approveRestore(
   subject: Subject,
   { id, yes }: { readonly id: number; readonly yes: boolean },
 ): Promise<void> {
-  const { config, volume: { name, export: { path } } } = subject;
+  const { config, volume: { name } } = subject;
   const { snapshot } = manifest.head;
   const before = await servedHere(subject);
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
@@ -67,12 +64,6 @@ export async function approveRestore(
   if (before.group.state === "running") {
     const group = before.group.name;
     throw new CommandError(`group ${group} is not stopped. Run "bascule stop ${group}" first`);
-  }
-  if (before.device === undefined && !path) {
-    throw new CommandError(
-      `volume ${name} has neither a device nor an export on a unix socket. Restore the backup ` +
-        "with --to FILE, and write that file to the volume with an NBD client",
-    );
   }
   confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
 }
@@ -84,7 +75,7 @@ export async function restoreToVolume(
   subject: Subject,
   id: number,
 ): Promise<void> {
-  const { name, export: { path } } = subject.volume;
+  const { name } = subject.volume;
   const { size } = manifest.head.snapshot;
   printError(`Checking backup ${id} before volume ${name} is overwritten`);
   if ((await damagedRanges(repository, manifest, progressOf(size))).length > 0) {
@@ -94,13 +85,7 @@ export async function restoreToVolume(
     );
   }
   await tell(subject, "restore", String(id));
-  // The device may have changed while the question was open.
-  const { device = "" } = await servedHere(subject);
-  await fill(
-    repository,
-    manifest,
-    await (path ? NbdConnection.open(path, name) : openFile(device)),
-  );
+  await fill(repository, manifest, await openMarkedVolume(subject, id));
   await tell(subject, "abandon", String(id));
 }
 
@@ -111,14 +96,4 @@ async function fill(repository: Repository, manifest: Manifest, target: Target):
   } finally {
     await target.close();
   }
-}
-
-async function openFile(path: string): Promise<Target> {
-  const file = await Deno.open(path, { read: true, write: true });
-  return {
-    read: (offset, length) => Promise.try(() => readFrom(file, offset, length)),
-    write: (offset, data) => Promise.try(() => writeTo(file, offset, data)),
-    flush: () => file.sync(),
-    close: () => Promise.resolve(file.close()),
-  };
 }

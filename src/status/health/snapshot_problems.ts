@@ -87,8 +87,8 @@ function unfinishedRollback(survey: Survey, volume: VolumeStatus): Problem[] {
         ),
         remedy(
           "If neither node has a usable snapshot, use an image of the volume",
-          manual(active, "Write the image to the volume"),
           confirmed(active, "Abandon the rollback", `${command} --abandon`),
+          manual(active, "Write the image to the volume"),
         ),
       ],
     });

@@ -1,6 +1,6 @@
 /**
- * One NBD client of a snapshot. Its requests are served one at a time, which bounds its memory and
- * its share of the thread that also serves the volume.
+ * One NBD client of a snapshot, or a restore. Its requests are served one at a time, which bounds its
+ * memory and its share of the thread that also serves the volume.
  */
 import {
   encodeReadHeader,
@@ -13,10 +13,12 @@ import {
   NbdRequest,
   NbdSession,
   type NbdSink,
+  type NbdTarget,
 } from "../../../nbd/mod.ts";
 import { Slab } from "../../../os/memory.ts";
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
 import type { SnapshotLayer } from "../../../snapshot/layer.ts";
+import { RequestKind } from "../../../volume/types.ts";
 import { changeReplies } from "./changes.ts";
 import type { PlaneParts } from "./store_io.ts";
 
@@ -24,8 +26,8 @@ import type { PlaneParts } from "./store_io.ts";
 export const MAX_READ = 32 << 20;
 const LIMITS = { optionBytes: 8192, options: 256 };
 /** The slab holds the received bytes, then the header of a reply, and then its data. */
-const HEADER_AT = 4096;
-const DATA_AT = 8192;
+const HEADER_AT = 256 << 10;
+const DATA_AT = HEADER_AT + 4096;
 
 /** Exactly one receive, send or read of the snapshot is in progress until the connection ends. */
 export class SnapshotConnection implements NbdSink {
@@ -38,10 +40,12 @@ export class SnapshotConnection implements NbdSink {
   readonly #output: Uint8Array[] = [];
   #input = { at: 0, end: 0 };
   #current: { readonly request: NbdRequest; error: NbdError } | null = null;
+  /** A write whose payload is still arriving. */
+  #arriving: NbdRequest | null = null;
   #isInKernel = false;
   #isClosed = false;
 
-  /** The description of each export must be the id of its snapshot. */
+  /** The description of each export must be the id of its snapshot or of its restore. */
   constructor(
     fd: number,
     plane: PlaneParts,
@@ -86,11 +90,20 @@ export class SnapshotConnection implements NbdSink {
     return true;
   }
 
-  // The session itself refuses TLS and writes, and `#advance` notices when the session has ended.
+  write(request: NbdRequest, target: NbdTarget): boolean {
+    if (this.#current !== null || this.#output.length > 0) return false;
+    this.#arriving = Object.assign(new NbdRequest(), request);
+    Object.assign(target, { slot: 0, buffer: this.#slab.bytes, at: DATA_AT });
+    return true;
+  }
+
+  writeReady(): void {
+    this.request(this.#arriving!);
+  }
+
+  // The session itself refuses TLS, and `#advance` notices when the session has ended.
   readonly startTls = ignore;
-  readonly write = ignore;
   readonly writeOn = ignore;
-  readonly writeReady = ignore;
   readonly finish = ignore;
   readonly drop = ignore;
 
@@ -115,6 +128,10 @@ export class SnapshotConnection implements NbdSink {
   #serve(): void {
     const current = this.#current!;
     const { type, offset, length } = current.request;
+    const { readOnly, description } = this.#session.negotiated!.export;
+    if (!readOnly && current.error === NBD_ERROR.OK && (length > 0 || type === NBD_CMD.FLUSH)) {
+      return this.#serveRestore(description);
+    }
     if (type === NBD_CMD.BLOCK_STATUS && current.error === NBD_ERROR.OK) {
       this.#output.push(...changeReplies(this.#layer, this.#session.negotiated!, current.request));
       if (this.#output.length === 0) return this.#reply();
@@ -124,7 +141,6 @@ export class SnapshotConnection implements NbdSink {
     if (type !== NBD_CMD.READ || current.error !== NBD_ERROR.OK || length === 0) {
       return this.#reply();
     }
-    const id = this.#session.negotiated!.export.description;
     const first = Math.floor(offset / CHUNK_BYTES);
     const end = Math.ceil((offset + length) / CHUNK_BYTES);
     let left = end - first;
@@ -137,8 +153,33 @@ export class SnapshotConnection implements NbdSink {
         else this.#slab.bytes.set(part, DATA_AT + Math.max(0, at));
         if (--left === 0) this.#reply();
       };
-      this.#layer.readChunk(id, chunk, receive, offset, offset + length);
+      this.#layer.readChunk(description, chunk, receive, offset, offset + length);
     }
+  }
+
+  #serveRestore(grant: string): void {
+    const current = this.#current!;
+    const { type, offset, length } = current.request;
+    const { pool } = this.#plane;
+    const writes = type === NBD_CMD.WRITE;
+    this.#layer.restore({
+      grant,
+      kind: writes ? RequestKind.Write : length > 0 ? RequestKind.Read : RequestKind.Flush,
+      offset,
+      length,
+      transfer: (buffer, at, bytes) => {
+        if (this.#isClosed) return false;
+        const own = this.#slab.bytes.subarray(DATA_AT + at, DATA_AT + at + bytes);
+        const pooled = pool.slab.bytes.subarray(pool.offset(buffer), pool.offset(buffer) + bytes);
+        if (writes) pooled.set(own);
+        else own.set(pooled);
+        return true;
+      },
+      done: (errno) => {
+        if (errno !== 0) current.error = errno === NBD_ERROR.EPERM ? errno : NBD_ERROR.EIO;
+        if (!this.#isClosed) this.#reply();
+      },
+    });
   }
 
   #reply(): void {

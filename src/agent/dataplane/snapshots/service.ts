@@ -31,6 +31,9 @@ const READ_ONLY = {
   maximumPayload: MAX_READ,
 } as const;
 
+/** The volume itself, as the restore of a backup sees it. */
+const RESTORE = { ...READ_ONLY, readOnly: false, flush: true, minimumBlock: 4096, contexts: [] };
+
 /** Serves the snapshots of one replica, in any role and without a lease. */
 export class SnapshotService implements ExportTable {
   readonly #init: WorkerInit;
@@ -86,6 +89,10 @@ export class SnapshotService implements ExportTable {
   }
 
   find(name: string): NbdExport | undefined {
+    const grant = this.#layer!.restoreGrant;
+    if (grant !== null && name === `${this.#init.volume}@${grant.mark}`) {
+      return { ...RESTORE, name, description: grant.id, size: grant.size };
+    }
     return this.list().find((entry) => entry.name === name);
   }
 
