@@ -21,23 +21,34 @@ export interface Source extends Pick<Image, "read"> {
 /** Receives the bytes of the image that have been processed. */
 export type Progress = (doneBytes: number) => void;
 
-/** After a failure, the ranges in progress finish before the promise is rejected. */
-export async function forEachRange(
+/** After a failure, the work in progress finishes before the promise is rejected. */
+export async function inParallel<T>(
+  items: Iterator<T>,
+  work: (item: T) => Promise<void>,
+  width = PARALLEL,
+): Promise<void> {
+  const errors: unknown[] = [];
+  await Promise.all(Array.from({ length: width }, async () => {
+    for (let next = items.next(); !next.done && errors.length === 0; next = items.next()) {
+      await work(next.value).catch((error) => errors.push(error));
+    }
+  }));
+  if (errors.length > 0) throw errors[0];
+}
+
+/** Works on the ranges of an image {@linkcode inParallel}. */
+export function forEachRange(
   size: number,
   progress: Progress,
   work: (offset: number, length: number) => Promise<void>,
 ): Promise<void> {
-  const errors: unknown[] = [];
-  let [next, doneBytes] = [0, 0];
-  await Promise.all(Array.from({ length: PARALLEL }, async () => {
-    while (next < size && errors.length === 0) {
-      const [offset, length] = [next, Math.min(RANGE_BYTES, size - next)];
-      next += length;
-      await work(offset, length).catch((error) => errors.push(error));
-      progress(doneBytes += length);
-    }
-  }));
-  if (errors.length > 0) throw errors[0];
+  let doneBytes = 0;
+  return inParallel(Array(Math.ceil(size / RANGE_BYTES)).keys(), async (index) => {
+    const offset = index * RANGE_BYTES;
+    const length = Math.min(RANGE_BYTES, size - offset);
+    await work(offset, length);
+    progress(doneBytes += length);
+  });
 }
 
 /** Reads exactly these bytes. It is synchronous, because all calls share the file's position. */

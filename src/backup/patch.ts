@@ -50,13 +50,13 @@ export function pack(patch: Uint8Array): Uint8Array {
 }
 
 /** Returns the extents of a compressed patch, or null if it is damaged. */
-export function unpack(sum: string, packed: Uint8Array): Extent[] | null {
+export function unpack(sum: string, packed: Uint8Array, nameOf = sumOf): Extent[] | null {
   try {
     const patch = zstdDecompressSync(packed, {
       maxOutputLength: 2 * RANGE_BYTES,
       chunkSize: 1 << 18,
     });
-    if (sumOf(patch) !== sum) return null;
+    if (nameOf(patch) !== sum) return null;
     const extents: Extent[] = [];
     const start = 4 + 8 * patch.readUInt32BE(0);
     let at = start;

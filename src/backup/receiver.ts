@@ -1,67 +1,113 @@
 /** Answers the requests of a backup command. No request reaches a file outside of the root. */
-import { count, list, name, object, oneOf, optional } from "../wire/shape.ts";
+import { count, flag, list, name, object, oneOf, optional, text } from "../wire/shape.ts";
 import { Folder } from "./folder.ts";
-import { BackupError } from "./patch.ts";
+import type { Reference } from "./manifest.ts";
+import { BackupError, encodePatch, pack, sumOf } from "./patch.ts";
+import { mergePatches, sumsOfRange } from "./ranges.ts";
+import { prunedIds } from "./retention.ts";
 import { type Receiver, sumShape as sum, volumeShape } from "./session.ts";
+import { Directory } from "./storage/directory.ts";
+import type { Storage } from "./storage/storage.ts";
 
-const opening = object(
-  { volume: volumeShape, access: oneOf("list", "read", "repair", "write") },
-  "drop",
-);
+const opening = object({
+  volume: volumeShape,
+  access: oneOf("list", "read", "repair", "write"),
+  key: optional(text(16, 16)),
+}, "drop");
 const pruning = object({ keep: count, lineage: optional(name) }, "drop");
+
+/** The reply to the request HELLO, which the receiver of version 0.2.0 refuses. */
+export interface Features {
+  readonly appendOnly: boolean;
+}
 
 /** One session with a repository. */
 export class BackupReceiver implements Receiver {
-  readonly #root: string;
+  readonly #storageOf: (volume: string) => Storage;
+  readonly #isAppendOnly: boolean;
   #folder: Folder | null = null;
-  #mayWrite = false;
 
-  constructor(root: string) {
-    this.#root = root;
+  /** `root` is a directory, or a function that returns the storage of a volume. */
+  constructor(root: string | ((volume: string) => Storage), isAppendOnly = false) {
+    this.#storageOf = typeof root === "string" ? (volume) => new Directory(root, volume) : root;
+    this.#isAppendOnly = isAppendOnly;
   }
 
-  close(): void {
-    this.#folder?.close();
+  async close(): Promise<void> {
+    await this.#folder?.[Symbol.asyncDispose]();
     this.#folder = null;
   }
 
-  perform(type: string, argument: unknown, data: Uint8Array): unknown {
-    const folder = this.#folder;
+  async perform(type: string, argument: unknown, data: Uint8Array): Promise<unknown> {
+    const [folder, isAppendOnly] = [this.#folder, this.#isAppendOnly];
+    if (type === "HELLO") return { appendOnly: isAppendOnly } satisfies Features;
     if (type === "OPEN" && folder === null) {
-      const { volume, access } = opening(argument, type);
-      this.#folder = new Folder(this.#root, volume, access);
-      this.#mayWrite = access === "write" || access === "repair";
-      return null;
+      const wanted = { ...opening(argument, type), isAppendOnly };
+      this.#folder = await Folder.open(this.#storageOf(wanted.volume), wanted);
+      return this.#folder.key;
     }
     if (folder === null) {
       throw new BackupError(
         'the other end runs "bascule backup receive", which serves only backups',
       );
     }
+    const { objects } = folder;
     if (type === "LIST") return folder.list();
     if (type === "DAMAGED") return folder.damaged();
+    if (type === "VERIFY") return folder.verify();
     if (type === "MANIFEST") return folder.manifest(count(argument, "id"));
     if (type === "UNFINISHED") return folder.unfinished();
-    if (type === "MISSING") return list(sum)(argument, "sums").filter((each) => !folder.has(each));
-    if (type === "INTACT") return folder.load(sum(argument, "sum")) !== null;
-    if (type === "GET") return folder.get(sum(argument, "sum"));
+    if (type === "INTACT") return await objects.getIntact(sum(argument, "sum")) !== null;
+    if (type === "GET_INTACT") return objects.getIntact(sum(argument, "sum"));
+    if (type === "GET") return objects.get(sum(argument, "sum"));
+    if (type === "MISSING") {
+      const present = await objects.present();
+      return list(sum)(argument, "sums").filter((each) => !present.has(each));
+    }
     if (type === "SUMS") {
       const { sums, length } = object({ sums: list(sum), length: count }, "drop")(argument, type);
-      return folder.sums(sums, length);
+      return sumsOfRange((each) => objects.load(each), sums, length);
     }
-    if (!this.#mayWrite) throw new BackupError(`a read-only session does not support ${type}`);
-    if (type === "VERIFY") return folder.verify();
-    if (type === "PUT") return folder.put(sum(argument, "sum"), data);
-    if (type === "MERGE") {
-      const { sums, kept } = object({ sums: list(sum), kept: count }, "drop")(argument, type);
-      return folder.merge(sums, kept);
+    if (type === "PIN") {
+      const { id, pinned } = object({ id: count, pinned: flag }, "drop")(argument, type);
+      if (!pinned) this.#refuseIfAppendOnly();
+      return folder.pin(id, pinned);
     }
+    return this.#modify(folder, type, argument, data);
+  }
+
+  #modify(folder: Folder, type: string, argument: unknown, data: Uint8Array): unknown {
+    if (!folder.mayWrite) throw new BackupError("the repository is read-only");
+    if (type === "PUT") return folder.objects.put(sum(argument, "sum"), data);
+    if (type === "MERGE") return merge(folder, argument);
     if (type === "CHECKPOINT") return folder.checkpoint(data);
     if (type === "COMMIT") return folder.commit(data);
-    if (type === "PRUNE") {
-      const { keep, lineage } = pruning(argument, type);
-      return folder.prune(Math.max(1, keep), lineage);
-    }
+    this.#refuseIfAppendOnly();
+    if (type === "DELETE") return folder.delete(list(count)(argument, "ids"));
+    if (type === "PRUNE") return prune(folder, pruning(argument, type));
     throw new BackupError(`the request ${type} is not supported`);
   }
+
+  #refuseIfAppendOnly(): void {
+    if (!this.#isAppendOnly) return;
+    throw new BackupError(
+      "the receiver is append-only. Run this command on the backup server, with --from",
+    );
+  }
+}
+
+async function merge({ objects }: Folder, argument: unknown): Promise<Reference | null> {
+  const { sums, kept } = object({ sums: list(sum), kept: count }, "drop")(argument, "MERGE");
+  const extents = await mergePatches((each) => objects.load(each), sums, kept);
+  if (extents === null) return null;
+  const patch = encodePatch(extents);
+  const reference = { sum: sumOf(patch), bytes: patch.length };
+  await objects.put(reference.sum, pack(patch));
+  return reference;
+}
+
+/** Older senders leave it to the receiver to choose the backups that expire. */
+async function prune(folder: Folder, { keep, lineage }: ReturnType<typeof pruning>): Promise<void> {
+  const [backups, damaged] = [await folder.list(), await folder.damaged()];
+  await folder.delete(prunedIds(backups, damaged, Math.max(1, keep), lineage));
 }

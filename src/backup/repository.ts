@@ -1,17 +1,45 @@
-/** The client of a repository. */
+/** The client of a repository. Encryption happens here, so a receiver never sees the key. */
 import { ENTRIES_MAX } from "../wire/shape.ts";
+import type { BackupKey } from "./encryption.ts";
 import type { Access, Listed, Verification } from "./folder.ts";
 import { Manifest, type Reference } from "./manifest.ts";
-import { BackupError, type Extent, unpack } from "./patch.ts";
-import { Session, type Transport } from "./session.ts";
+import { BackupError, encodePatch, type Extent, pack, sumOf, unpack } from "./patch.ts";
+import { mergePatches, sumsOfRange } from "./ranges.ts";
+import type { Features } from "./receiver.ts";
+import { prunedIds } from "./retention.ts";
+import { RefusedError, Session, type Transport } from "./session.ts";
 
 /** The backups of one volume. `folder.ts` describes the operations. */
 export class Repository extends Session {
-  /** Takes over the transport. */
-  static async open(transport: Transport, volume: string, access: Access): Promise<Repository> {
+  /** Null if the receiver is of version 0.2.0. */
+  features: Features | null = null;
+  /** The fingerprint of the repository's key, or null if the repository is not encrypted. */
+  #fingerprint: string | null = null;
+  #key: BackupKey | undefined;
+  /** Ranges with the same content may be in progress at once. */
+  readonly #storing = new Map<string, Promise<void>>();
+
+  /** Takes over the transport. Only making and reading a backup require the key. */
+  static async open(
+    transport: Transport,
+    volume: string,
+    access: Access,
+    key?: BackupKey,
+  ): Promise<Repository> {
     const repository = new Repository(transport);
     try {
-      await repository.call("OPEN", { volume, access });
+      repository.features = await repository.call<Features>("HELLO").catch((error) => {
+        if (error instanceof RefusedError) return null;
+        throw error;
+      });
+      if (key !== undefined) repository.#requireFeature("encryption");
+      repository.#key = key;
+      repository.#fingerprint = await repository.call("OPEN", {
+        volume,
+        access,
+        ...(key && { key: key.fingerprint }),
+      });
+      if (key !== undefined || access === "write") repository.#requireKey();
       return repository;
     } catch (error) {
       await transport.close();
@@ -29,38 +57,34 @@ export class Repository extends Session {
     return this.call("DAMAGED");
   }
 
-  /** Rejects if the manifest is missing or damaged. */
+  /** Rejects if the manifest is missing, damaged or not authentic. */
   async manifest(id: number): Promise<Manifest> {
-    const manifest = Manifest.decode(await this.call("MANIFEST", id));
+    this.#requireKey();
+    const bytes = await this.call<Uint8Array>("MANIFEST", id);
+    const manifest = Manifest.decode(bytes);
     if (manifest === null) throw new BackupError(`the manifest of backup ${id} is damaged`);
-    return manifest;
+    if (this.#key?.hasSigned(bytes) !== false) return manifest;
+    throw new BackupError(`the manifest of backup ${id} was written or modified without the key`);
   }
 
-  /** The last checkpoint of an interrupted backup. */
+  /** The last checkpoint of an interrupted backup. It needs no signature, as it is only compared. */
   async unfinished(): Promise<Manifest | null> {
     return Manifest.decode(await this.call("UNFINISHED"));
   }
 
   /** Those of the objects that the repository does not have. */
   async missing(sums: Iterable<string>): Promise<Set<string>> {
-    const missing = new Set<string>();
-    const batch: string[] = [];
-    const ask = async () => {
-      for (const sum of await this.call<string[]>("MISSING", batch.splice(0))) missing.add(sum);
-    };
-    for (const sum of sums) if (batch.push(sum) === ENTRIES_MAX) await ask();
-    await ask();
-    return missing;
+    return new Set(await this.#inBatches("MISSING", sums));
   }
 
-  /** Has the receiver read and check an object. */
-  isIntact(sum: string): Promise<boolean> {
-    return this.call("INTACT", sum);
+  /** Reads and checks an object. */
+  async isIntact(sum: string): Promise<boolean> {
+    return this.#key ? await this.#load(sum) !== null : await this.call("INTACT", sum);
   }
 
   /** The verified content of an object. */
   async get(sum: string): Promise<Extent[]> {
-    const extents = unpack(sum, await this.call("GET", sum));
+    const extents = this.#decode(sum, await this.call("GET", sum));
     if (extents !== null) return extents;
     throw new BackupError(
       `object ${sum} is damaged. "bascule backup verify" lists the affected backups`,
@@ -69,17 +93,31 @@ export class Repository extends Session {
 
   /** The checksums of a range, or null if one of its patches is damaged. */
   sums(patches: readonly Reference[], length: number): Promise<Uint8Array | null> {
-    return this.call("SUMS", { sums: patches.map(({ sum }) => sum), length });
+    const sums = patches.map(({ sum }) => sum);
+    return this.#key ? sumsOfRange(this.#load, sums, length) : this.call("SUMS", { sums, length });
   }
 
-  /** Stores a compressed object. */
-  put(sum: string, packed: Uint8Array): Promise<void> {
-    return this.call("PUT", sum, packed);
+  /** Whether {@linkcode sums} is cheaper than reading the patches. */
+  get comparesRemotely(): boolean {
+    return this.#key === undefined && this.isRemote;
   }
 
-  /** Has the receiver combine all patches but the first `kept`. Null: one of them is damaged. */
-  merge(patches: readonly Reference[], kept: number): Promise<Reference | null> {
-    return this.call("MERGE", { sums: patches.map(({ sum }) => sum), kept });
+  /** Stores a patch, unless the repository has an intact copy of it. */
+  async put(extents: readonly Extent[]): Promise<Reference> {
+    const patch = encodePatch(extents);
+    const sum = this.#nameOf(patch);
+    const storing = this.#storing.get(sum) ?? this.#store(sum, patch);
+    this.#storing.set(sum, storing);
+    await storing.finally(() => this.#storing.delete(sum));
+    return { sum, bytes: patch.length };
+  }
+
+  /** Combines all patches but the first `kept` into one. Null: one of them is damaged. */
+  async merge(patches: readonly Reference[], kept: number): Promise<Reference | null> {
+    const sums = patches.map(({ sum }) => sum);
+    if (this.#key === undefined) return await this.call("MERGE", { sums, kept });
+    const extents = await mergePatches(this.#load, sums, kept);
+    return extents && await this.put(extents);
   }
 
   /** Records how far a backup has come. */
@@ -89,16 +127,91 @@ export class Repository extends Session {
 
   /** Resolves to the id of the new backup. */
   commit(manifest: Manifest): Promise<number> {
-    return this.call("COMMIT", null, manifest.encode());
+    const bytes = manifest.encode();
+    return this.call("COMMIT", null, this.#key?.sign(bytes) ?? bytes);
   }
 
-  /** Keeps only the newest backups. With `lineage`, those of other lineages remain too. */
-  prune(keep: number, lineage?: string): Promise<void> {
-    return this.call("PRUNE", { keep, ...(lineage !== undefined && { lineage }) });
+  /** Protects a backup from deletion, or ends that protection. */
+  async pin(id: number, pinned: boolean): Promise<void> {
+    this.#requireFeature("pins");
+    await this.call("PIN", { id, pinned });
+  }
+
+  /** Deletes backups and all unneeded data. Resolves to those of the backups that remain. */
+  delete(ids: readonly number[]): Promise<number[]> {
+    return this.features === null ? this.#deleteOldest(ids) : this.#inBatches("DELETE", ids);
   }
 
   /** Reads all objects at the receiver. */
   verify(): Promise<Verification> {
     return this.call("VERIFY");
+  }
+
+  /** A receiver of version 0.2.0 can only delete the oldest backups, of all or of one lineage. */
+  async #deleteOldest(ids: readonly number[]): Promise<number[]> {
+    const damaged = await this.damaged();
+    let backups = await this.list();
+    for (const lineage of new Set([undefined, ...backups.map(({ head }) => head?.lineage)])) {
+      let keep = 1;
+      while (!prunedIds(backups, damaged, keep, lineage).every((id) => ids.includes(id))) keep++;
+      if (lineage !== undefined && prunedIds(backups, damaged, keep, lineage).length === 0) {
+        continue;
+      }
+      await this.call("PRUNE", { keep, ...(lineage !== undefined && { lineage }) });
+      backups = await this.list();
+    }
+    return backups.map(({ id }) => id).filter((id) => ids.includes(id));
+  }
+
+  async #inBatches<T>(type: string, items: Iterable<T>): Promise<T[]> {
+    const [results, batch]: [T[], T[]] = [[], []];
+    const ask = async () => results.push(...await this.call<T[]>(type, batch.splice(0)));
+    for (const item of items) if (batch.push(item) === ENTRIES_MAX) await ask();
+    await ask();
+    return results;
+  }
+
+  async #store(sum: string, patch: Uint8Array): Promise<void> {
+    if (await this.isIntact(sum)) return;
+    const packed = pack(patch);
+    await this.call("PUT", sum, this.#key?.seal(sum, packed) ?? packed);
+  }
+
+  readonly #load = async (sum: string): Promise<Extent[] | null> => {
+    const bytes = await this.call<Uint8Array | null>("GET_INTACT", sum);
+    return bytes && this.#decode(sum, bytes);
+  };
+
+  readonly #nameOf = (patch: Uint8Array): string => {
+    const sum = sumOf(patch);
+    return this.#key?.nameOf(sum) ?? sum;
+  };
+
+  #decode(sum: string, bytes: Uint8Array): Extent[] | null {
+    const packed = this.#key ? this.#key.unseal(sum, bytes) : bytes;
+    return packed && unpack(sum, packed, this.#nameOf);
+  }
+
+  #requireFeature(feature: string): void {
+    if (this.features !== null) return;
+    throw new BackupError(
+      `the receiver does not support ${feature}. Upgrade bascule on the backup server`,
+    );
+  }
+
+  #requireKey(): void {
+    const [needed, given] = [this.#fingerprint, this.#key?.fingerprint ?? null];
+    if (needed === given) return;
+    if (needed === null) {
+      throw new BackupError(
+        "a key was specified, but the repository is not encrypted. Encrypted backups need a new " +
+          "location. To read the existing ones, use --from without a key",
+      );
+    }
+    throw new BackupError(
+      given === null
+        ? `the repository is encrypted with key ${needed}. Specify key_file or --key-file`
+        : `wrong key: the repository is encrypted with key ${needed}, but the file has key ${given}`,
+    );
   }
 }

@@ -30,16 +30,21 @@ interface Reply {
   readonly busy?: boolean;
 }
 
+/** The receiver has answered with an error. */
+export class RefusedError extends BackupError {}
+
 /** The receiving end of one session. */
 export interface Receiver {
-  /** Returns bytes or a JSON value, or throws. Calls do not overlap. */
+  /** Returns bytes or a JSON value, or throws. In one process, asynchronous calls may overlap. */
   perform(type: string, argument: unknown, data: Uint8Array): unknown;
   /** Releases all locks. */
-  close(): void;
+  close(): void | Promise<void>;
 }
 
-/** Carries requests to a receiver, which answers them in order. */
+/** Carries requests to a receiver, which starts them in order. */
 export interface Transport {
+  /** Whether the receiver is in another process. */
+  readonly isRemote?: boolean;
   /** Resolves to the reply. */
   exchange(request: Message): Promise<Message>;
   /** Ends the session. */
@@ -61,6 +66,11 @@ export class Session implements AsyncDisposable {
     return this.#transport.close();
   }
 
+  /** Whether the receiver is in another process. */
+  get isRemote(): boolean {
+    return this.#transport.isRemote ?? false;
+  }
+
   /** Resolves to what the receiver has returned, or rejects with its error. */
   async call<Result = void>(
     type: string,
@@ -70,7 +80,7 @@ export class Session implements AsyncDisposable {
     this.sentBytes += data.length;
     const reply = await this.#transport.exchange({ json: { type, argument }, data });
     const { result = reply.data, error, busy } = reply.json as Reply;
-    if (error !== undefined) throw busy ? new BusyError(error) : new BackupError(error);
+    if (error !== undefined) throw busy ? new BusyError(error) : new RefusedError(error);
     return result as Result;
   }
 }
@@ -80,8 +90,8 @@ export function localTransport(receiver: Receiver): Transport {
   let last: Promise<unknown> = Promise.resolve();
   return {
     exchange(request) {
-      const reply = last.then(() => answer(receiver, request));
-      last = reply;
+      const reply = answer(receiver, request);
+      last = Promise.all([last, reply.then(() => {})]).then(() => {});
       return reply;
     },
     close: () => last.then(() => receiver.close()),
@@ -100,6 +110,7 @@ export function childTransport(child: Deno.ChildProcess, rate = Infinity): Trans
   };
   const timer = setInterval(() => send(KEEPALIVE), PATIENCE / 6);
   return {
+    isRemote: true,
     async exchange(request) {
       send(encodeMessage(request));
       const reply = await (last = last.then(() => reader.next()));
@@ -129,7 +140,7 @@ export async function receive(
       if (message.json !== null) await writer.write(encodeMessage(await answer(receiver, message)));
     }
   } finally {
-    receiver.close();
+    await receiver.close();
   }
 }
 

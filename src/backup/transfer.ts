@@ -2,8 +2,10 @@
  * Backups and the off-site copy. They run in a process of their own, which reads a snapshot as an
  * NBD client.
  *
- * - `patch.ts`, `manifest.ts` and `folder.ts` define the stored format of backups.
+ * - `patch.ts`, `manifest.ts` and `encryption.ts` define the stored format of backups.
  * - `repository.ts` sends requests through `session.ts` and `stream.ts` to `receiver.ts`.
+ * - The receiver keeps a `folder.ts` with its `objects.ts` in a `storage/`.
+ * - `retention.ts` decides which backups expire.
  * - `offsite/` maintains a plain image through the same kind of session.
  * - This file copies an image into a repository and back.
  *
@@ -11,16 +13,7 @@
  */
 import { forEachRange, type Image, type Progress, type Source } from "./image.ts";
 import { type BackupHead, Manifest, type Reference } from "./manifest.ts";
-import {
-  assemble,
-  BackupError,
-  differences,
-  encodePatch,
-  type Extent,
-  pack,
-  sumOf,
-  unmatched,
-} from "./patch.ts";
+import { assemble, BackupError, differences, type Extent, unmatched } from "./patch.ts";
 import type { Repository } from "./repository.ts";
 
 /** The most patches of one range, which bounds the work of a restore. */
@@ -101,7 +94,8 @@ export function restore(
 ): Promise<void> {
   return forEachRange(manifest.head.snapshot.size, progress, async (start, length) => {
     const [patches, present] = [manifest.get(start), await image.read(start, length)];
-    const sums = differences(present).length > 0 ? await repository.sums(patches, length) : null;
+    const mayMatch = repository.comparesRemotely && differences(present).length > 0;
+    const sums = mayMatch ? await repository.sums(patches, length) : null;
     if (sums !== null && unmatched(present, sums).length === 0) return;
     const extents = await Promise.all(patches.map(({ sum }) => repository.get(sum)));
     const changes = differences(assemble(length, extents.flat()), present);
@@ -140,9 +134,5 @@ async function extend(
 }
 
 async function store(repository: Repository, extents: readonly Extent[]): Promise<Reference[]> {
-  if (extents.length === 0) return [];
-  const patch = encodePatch(extents);
-  const sum = sumOf(patch);
-  if (!await repository.isIntact(sum)) await repository.put(sum, pack(patch));
-  return [{ sum, bytes: patch.length }];
+  return extents.length === 0 ? [] : [await repository.put(extents)];
 }

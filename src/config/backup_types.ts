@@ -4,14 +4,23 @@
 export interface Destination {
   readonly to: string;
   readonly sshConfig?: string;
-  /** The most bytes per second that are sent over ssh. */
+  /** The most bytes per second that are sent over ssh or to S3. */
   readonly rateMax?: number;
 }
 
+/** A repository, with the files of its secrets. */
+export interface RepositoryPlace extends Destination {
+  readonly keyFile?: string;
+  readonly credentialsFile?: string;
+}
+
 /** `[volumes.NAME.backup]`. */
-export interface BackupSettings extends Destination {
+export interface BackupSettings extends RepositoryPlace {
   readonly every?: number;
   readonly keep: number;
+  readonly keepDaily?: number;
+  readonly keepWeekly?: number;
+  readonly keepMonthly?: number;
   readonly verify: number | null;
 }
 

@@ -7,44 +7,14 @@ import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";
 import { localTransport, receive } from "../../src/backup/session.ts";
 import { encodeMessage } from "../../src/backup/stream.ts";
-import { backUp, restorable, restore } from "../../src/backup/transfer.ts";
+import { restorable } from "../../src/backup/transfer.ts";
 import { salvageToFile } from "../../src/cli/backup/restore.ts";
 import { NOTHING } from "../../src/wire/link_messages.ts";
-import { changed, cutAfter, labelOf, randomImage, sourceOf, test } from "./images.ts";
+import { changed, cutAfter, randomImage, sourceOf, test } from "./images.ts";
+import { expectBackup, open, save } from "./repositories.ts";
+import { expireBackups } from "../../src/cli/backup/expiry.ts";
 
 const transport = (root: string) => localTransport(new BackupReceiver(root));
-const open = (root: string) => Repository.open(transport(root), "data", "write");
-
-/** Makes a backup, and returns the number of blocks that were sent. */
-async function save(
-  repository: Repository,
-  bytes: Uint8Array,
-  source = sourceOf(bytes),
-  lineage = "one",
-) {
-  const [last, before] = [(await repository.list()).at(-1), repository.sentBytes];
-  const head = { cluster: "web", lineage, snapshot: labelOf(bytes), increments: 0 };
-  await backUp(
-    repository,
-    source,
-    head,
-    last ? await repository.manifest(last.id) : null,
-    () => {},
-  );
-  return Math.round((repository.sentBytes - before) / 4096);
-}
-
-async function expectBackup(repository: Repository, id: number, bytes: Uint8Array): Promise<void> {
-  const target = new Uint8Array(bytes.length).fill(9);
-  const write = (offset: number, data: Uint8Array) => Promise.resolve(target.set(data, offset));
-  await restore(
-    repository,
-    await restorable(repository, id),
-    { ...sourceOf(target), write },
-    () => {},
-  );
-  assert.equal(sumOf(target), sumOf(bytes));
-}
 
 async function damage(
   repository: Repository,
@@ -67,7 +37,7 @@ test("a backup sends only changes, follows the volume's size, and outlives its b
   assert.equal(await save(repository, third), 16);
   await expectBackup(repository, 1, first);
   await save(repository, first.subarray(0, 8192));
-  await repository.prune(2);
+  await expireBackups(repository, { keep: 2 });
   assert.deepEqual(await repository.verify(), { backups: 2, objects: 6, damaged: [] });
   await expectBackup(repository, 3, third);
   await expectBackup(repository, 4, first.subarray(0, 8192));
@@ -82,7 +52,7 @@ test("the receiver merges the patches of a range, so that their number stays bou
     const older = bytes;
     bytes = changed(older, id * 4096).fill(0, (id + 20) * 4096, (id + 21) * 4096);
     assert.equal(await save(repository, bytes, sourceOf(bytes, older)), 1);
-    await repository.prune(1);
+    await expireBackups(repository, { keep: 1 });
     await expectBackup(repository, id, bytes);
     counts.push((await repository.manifest(id)).get(0).length);
   }
@@ -94,7 +64,7 @@ test("a backup that is interrupted at any request harms nothing and is resumed",
   for (let id = 0, sent = 1; sent > 0; id++) {
     const bytes = new Uint8Array(randomBytes(8192));
     {
-      await using cut = await Repository.open(cutAfter(id + 1, transport(root)), "data", "write");
+      await using cut = await Repository.open(cutAfter(id + 2, transport(root)), "data", "write");
       await assert.rejects(save(cut, bytes), /cut/);
     }
     await using repository = await open(root);
@@ -138,7 +108,7 @@ test("damaged backups do not displace the last intact one", async (root) => {
   await Deno.truncate(`${root}/data/backups/3`, 100);
   await assert.rejects(restorable(repository, 3), /manifest of backup 3 is damaged/);
   assert.deepEqual((await repository.verify()).damaged, [2, 3]);
-  await repository.prune(1);
+  await expireBackups(repository, { keep: 1 });
   await expectBackup(repository, 1, images[0]!);
 });
 
@@ -148,10 +118,10 @@ test("the backups of an empty new volume do not displace those of the lost one",
   const [lost, empty] = [randomBytes(8192), new Uint8Array(8192)];
   await save(repository, lost);
   for (const _ of [2, 3]) await save(repository, empty, sourceOf(empty), "two");
-  await repository.prune(1, "two");
+  await expireBackups(repository, { keep: 1 });
   assert.deepEqual(await ids(), [1, 3]);
   await expectBackup(repository, 1, lost);
-  await repository.prune(1);
+  await repository.delete([1]);
   assert.deepEqual(await ids(), [3]);
 });
 
@@ -207,11 +177,14 @@ test("a repository refuses a second writer, invalid names and unknown content", 
     await using repository = await open(root);
     await assert.rejects(open(root), BusyError);
     await assert.rejects(repository.get("../format"), /sum is not valid/);
-    await assert.rejects(repository.put("1".repeat(64), Uint8Array.of(1)), /arrived damaged/);
+    await assert.rejects(
+      repository.call("PUT", "1".repeat(64), Uint8Array.of(1)),
+      /arrived damaged/,
+    );
   }
   await assert.rejects(Repository.open(transport(`${root}/data`), "..", "write"), /not valid/);
   await assert.rejects(open(`${root}/absent`), /does not exist/);
-  await Deno.writeTextFile(`${root}/data/format`, "bascule backup 2\n");
+  await Deno.writeTextFile(`${root}/data/format`, "bascule backup 3\n");
   await assert.rejects(open(root), /unsupported format/);
   await Deno.remove(`${root}/data/format`);
   await assert.rejects(open(root), /already contains other files/);

@@ -1,7 +1,7 @@
 /** A backup meets a full repository, a full store and a lock. These run only in the full suite. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { Folder } from "../../src/backup/folder.ts";
+import { open } from "../backup/repositories.ts";
 import { exists } from "../../src/backup/image.ts";
 import { sumOf } from "../../src/backup/patch.ts";
 import { FULL } from "../size.ts";
@@ -80,11 +80,11 @@ if (FULL) {
       withCluster({ sizeMiB: 8 }, async (cluster) => {
         const { beta, network: { directory } } = cluster;
         addStores(cluster, "[volumes.data.backup]", `to = "${directory}"`, 'every = "2s"');
-        const other = new Folder(directory, "data", "write");
+        const other = await open(directory);
         await cluster.start();
         await waitForProblem(cluster, "backup-overdue:data:beta");
         assert.equal((await beta.bascule("backup", "run", "data", "--if-due")).code, 75);
-        other.close();
+        await other[Symbol.asyncDispose]();
         const logged = (wanted: string) => beta.journal().some(({ rule }) => rule === wanted);
         await cluster.until("the backup is made", () => logged("backup-done"));
         assert.ok(!logged("backup-error"));

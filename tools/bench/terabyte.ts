@@ -3,14 +3,14 @@
  * 1 TiB, with real agents in network namespaces. It needs root and GNU time.
  */
 import { randomBytes, randomInt } from "node:crypto";
-import { Folder } from "../../src/backup/folder.ts";
 import { Manifest } from "../../src/backup/manifest.ts";
-import { encodePatch, pack, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
+import { RANGE_BYTES } from "../../src/backup/patch.ts";
 import { printLine } from "../../src/cli/base/output.ts";
 import { request } from "../../src/status/client.ts";
 import { type Cluster, withCluster } from "../../tests/e2e/cluster.ts";
 import { must, run } from "../../tests/e2e/network.ts";
 import { addStores, listed, PATIENT, waitForStores } from "../../tests/e2e/snapshots.ts";
+import { open } from "../../tests/backup/repositories.ts";
 
 const SIZE = 2 ** 40;
 
@@ -20,13 +20,11 @@ async function seedBackup({ alpha, network }: Cluster): Promise<void> {
   await request(`${alpha.directory}/run`, "POST", "/v1/command", command);
   const { snapshots, lineage } = (await alpha.volume())!.store!;
   const head = { cluster: "e2e", lineage: lineage!, snapshot: snapshots.at(-1)!, increments: 0 };
-  const [manifest, folder] = [new Manifest(head), new Folder(network.directory, "data", "write")];
-  const patch = encodePatch([{ offset: 0, data: new Uint8Array(4096) }]);
-  const patches = Array(4).fill({ sum: sumOf(patch), bytes: patch.length });
-  folder.put(sumOf(patch), pack(patch));
+  const manifest = new Manifest(head);
+  await using repository = await open(network.directory);
+  const patches = Array(4).fill(await repository.put([{ offset: 0, data: new Uint8Array(4096) }]));
   for (let at = 0; at < SIZE; at += RANGE_BYTES) manifest.set(at, patches);
-  folder.commit(manifest.encode());
-  folder.close();
+  await repository.commit(manifest);
 }
 
 async function scatter({ alpha }: Cluster, blocks: number): Promise<void> {

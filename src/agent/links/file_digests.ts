@@ -97,20 +97,22 @@ export class FileDigests {
       ) => [createHash("sha256").update(file.path).digest("hex").slice(0, DIGITS), file]),
     );
     const own: Digests = new Map();
-    for (const [key, { path, nodes }] of this.#files) {
-      if (nodes.includes(this.#node)) own.set(key, await digestOf(path, config));
+    for (const [key, file] of this.#files) {
+      if (file.nodes.includes(this.#node)) own.set(key, await digestOf(file, config));
     }
     this.#own = own;
     this.#nextLook = performance.now() + INTERVAL;
   }
 }
 
-async function digestOf(path: string, config: Config): Promise<string> {
+async function digestOf({ path, kind }: NamedFile, config: Config): Promise<string> {
   try {
     if (comesByItself(await Deno.realPath(path), config)) return NOT_COMPARED;
     const { isFile, size } = await Deno.stat(path);
     if (!isFile || size > MAX_BYTES) return NOT_COMPARED;
     const bytes = await Deno.readFile(path);
+    // Only the presence of a secret is compared, because heartbeats are not encrypted.
+    if (kind === "secret") return "0".repeat(DIGITS);
     if (bytes.subarray(0, 1024).includes(0)) return NOT_COMPARED;
     return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toHex().slice(0, DIGITS);
   } catch (error) {

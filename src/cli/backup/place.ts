@@ -1,5 +1,14 @@
 /** Opens the repository of a backup command, and reports its progress and its failures. */
-import { EXIT_BUSY } from "../../agent/snapshots/backup_record.ts";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { argument, option } from "@optique/core/primitives";
+import { integer, string } from "@optique/core/valueparser";
+import { path } from "@optique/run/valueparser";
+import {
+  type BackupRecord,
+  BackupRecordFile,
+  EXIT_BUSY,
+} from "../../agent/snapshots/backup_record.ts";
 import type { Access } from "../../backup/folder.ts";
 import type { Progress } from "../../backup/image.ts";
 import { BusyError } from "../../backup/patch.ts";
@@ -12,22 +21,50 @@ import {
   type Receiver,
   type Transport,
 } from "../../backup/session.ts";
-import { LOCATION_FORMS, parseLocation } from "../../config/sections/backup.ts";
-import type { BackupSettings, Destination } from "../../config/backup_types.ts";
+import {
+  bucketUrl,
+  LOCATION_FORMS,
+  parseLocation,
+  REPOSITORY_FORMS,
+} from "../../config/sections/backup.ts";
+import type { BackupSettings, Destination, RepositoryPlace } from "../../config/backup_types.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError } from "../base/output.ts";
 import { startOn } from "../base/ssh.ts";
 import { findVolume } from "../volume/volume.ts";
+import { volumeName } from "../base/names.ts";
+import { readCredentials, readKey } from "../check/backup_secrets.ts";
 
 /** Milliseconds between two lines of progress. */
 const PROGRESS = 5000;
+
+/** The arguments that select a repository. */
+export const placeOptions = {
+  volume: argument(volumeName, { description: message`The name of the volume.` }),
+  from: optional(option("--from", string({ metavar: "LOCATION" }), {
+    description: message`Use this repository instead of the one in the configuration file.`,
+  })),
+  keyFile: optional(option("--key-file", path({ metavar: "FILE" }), {
+    description: message`The key of an encrypted repository.`,
+  })),
+  credentialsFile: optional(option("--credentials-file", path({ metavar: "FILE" }), {
+    description: message`The credentials for a repository on S3.`,
+  })),
+};
+
+/** The argument that selects a backup. */
+export const backupId = argument(integer({ metavar: "ID", min: 1 }), {
+  description: message`The number of the backup.`,
+});
 
 /** With `from`, a command needs no configuration file. */
 export type PlaceOptions = GlobalOptions & {
   readonly volume: string;
   readonly from?: string | undefined;
+  readonly keyFile?: string | undefined;
+  readonly credentialsFile?: string | undefined;
   readonly ifDue?: boolean;
 };
 
@@ -61,10 +98,14 @@ export async function withRepository(
   work: (repository: Repository) => Promise<void>,
 ): Promise<number> {
   const { volume, from } = options;
-  const destination = from === undefined ? settingsOf(options) : { to: from };
-  const transport = transportTo(destination, "backup", (path) => new BackupReceiver(path));
+  const destination: RepositoryPlace = from === undefined ? settingsOf(options) : { to: from };
+  const { keyFile = destination.keyFile, credentialsFile = destination.credentialsFile } = options;
   try {
-    await using repository = await Repository.open(transport, volume, access);
+    const key = keyFile === undefined ? undefined : readKey(keyFile);
+    const transport = parseLocation(destination.to) === null
+      ? await transportToBucket(destination, credentialsFile)
+      : transportTo(destination, "backup", (path) => new BackupReceiver(path));
+    await using repository = await Repository.open(transport, volume, access, key);
     await work(repository);
     return EXIT.done;
   } catch (error) {
@@ -74,6 +115,25 @@ export async function withRepository(
       exitCodeOf(error, options.ifDue),
     );
   }
+}
+
+async function transportToBucket(
+  { to, rateMax = Infinity }: Destination,
+  credentialsFile: string | undefined,
+): Promise<Transport> {
+  const url = bucketUrl(to);
+  if (url === null) {
+    throw new CommandError(`the location ${to} must be ${REPOSITORY_FORMS}`, EXIT.usage);
+  }
+  if (credentialsFile === undefined) {
+    throw new CommandError("a repository on S3 requires --credentials-file FILE", EXIT.usage);
+  }
+  const credentials = readCredentials(credentialsFile);
+  // Other commands and the agent do not pay for loading the HTTP client.
+  const { Bucket } = await import("../../backup/storage/bucket.ts");
+  return localTransport(
+    new BackupReceiver((volume) => new Bucket(`${url}/${volume}`, credentials, { rate: rateMax })),
+  );
 }
 
 /** The schedule distinguishes a locked destination from a failure. */
@@ -97,4 +157,12 @@ export function progressOf(totalBytes: number): Progress {
     shownAt = performance.now();
     printError(`${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`);
   };
+}
+
+/** Tells the local agent what a command has learned about the configured repository. */
+export async function informAgent(options: PlaceOptions, change: BackupRecord): Promise<void> {
+  if (options.from !== undefined) return;
+  // A machine that has only the configuration file has no agent to inform.
+  await new BackupRecordFile(openConfig(options).paths.state, "backup", options.volume)
+    .update(change).catch(() => {});
 }

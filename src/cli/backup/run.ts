@@ -9,6 +9,7 @@ import { type Subject, timeOf } from "../snapshot/inventory.ts";
 import { progressOf } from "./place.ts";
 import { isRecent, mayExpire } from "./scheduled.ts";
 import { lineageOf, withNewSnapshot } from "./source.ts";
+import { expireBackups } from "./expiry.ts";
 
 /** One backup in so many reads the whole volume, so that no undetected difference lasts. */
 const FULL_EVERY = 30;
@@ -49,7 +50,7 @@ export async function runBackup(
       `volume ${volume}: created backup ${id} on ${node}; ${source.summary(repository.sentBytes)}`,
     );
   });
-  if (await mayExpire(subject)) await repository.prune(settings.keep, lineage);
+  if (await mayExpire(subject)) await expireBackups(repository, settings);
   await record.update({
     newestAt: at,
     succeededAt: Date.now(),

@@ -18,6 +18,7 @@ import { volumesServedOn } from "../../config/ties/shared.ts";
 import { request } from "../../status/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
+import { secretFindings } from "./backup_secrets.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -48,6 +49,7 @@ export async function hostFindings(
     ...await unknownOwners(volumesServedOn(config, node.name)),
     ...disks(config, node.name),
     ...(await Promise.all(own.map((volume) => exposureOf(volume, node.name)))).flat(),
+    ...own.flatMap((volume) => secretFindings(volume, node.name)),
     ...kernelDevices(config, node.name),
     ...serialLines(node),
     ...watchdogDevice(config, node.name),

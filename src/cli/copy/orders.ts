@@ -8,7 +8,7 @@ const MARK = "bascule-copy-1 ";
 /** A file on its way. */
 export interface Parcel {
   readonly path: string;
-  readonly kind: "configuration" | "key" | "script" | "tls";
+  readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly base64: string;
   readonly mode: number;
   /** Of its directory, where that has to be made. */

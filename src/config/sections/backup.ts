@@ -12,7 +12,12 @@ import {
   text,
 } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
-import type { BackupSettings, Destination, OffsiteSettings } from "../backup_types.ts";
+import type {
+  BackupSettings,
+  Destination,
+  OffsiteSettings,
+  RepositoryPlace,
+} from "../backup_types.ts";
 import { verifyInterval } from "./resync.ts";
 
 /** Completes the message about an invalid location. */
@@ -25,11 +30,26 @@ export function parseLocation(location: string): { host: string | undefined; pat
   return path === undefined ? null : { host, path };
 }
 
-const location: Reader<string> = (value, problems) => {
-  const written = text(value, problems);
-  if (written === undefined || parseLocation(written) !== null) return written;
-  return fail(value, `this is not a valid location; write ${LOCATION_FORMS}`, problems);
-};
+/** Completes the message about an invalid location of a repository. */
+export const REPOSITORY_FORMS =
+  'an absolute path, "ssh://USER@HOST/PATH" or "s3:https://HOST/BUCKET/PREFIX"';
+
+/** The URL in the location of an S3 repository, or null if the location has another form. */
+export function bucketUrl(location: string): string | null {
+  const [, url] = /^s3:(https?:\/\/[\w.:[\]-]+\/\w[\w.-]*(?:\/.*)?)$/.exec(location) ?? [];
+  // An HTTP client would resolve "." and ".." in a path, but not in the prefix of a listing.
+  return url !== undefined && URL.canParse(url) && !/\/\.\.?(\/|$)/.test(url) ? url : null;
+}
+
+function location(mayBeBucket: boolean): Reader<string> {
+  return (value, problems) => {
+    const written = text(value, problems);
+    if (written === undefined || parseLocation(written) !== null) return written;
+    if (mayBeBucket && bucketUrl(written) !== null) return written;
+    const forms = mayBeBucket ? REPOSITORY_FORMS : LOCATION_FORMS;
+    return fail(value, `this is not a valid location; write ${forms}`, problems);
+  };
+}
 
 const rate: Reader<number> = (value, problems) => {
   const bytes = size(value, problems);
@@ -40,18 +60,19 @@ const rate: Reader<number> = (value, problems) => {
 /** Returns undefined after an error. */
 export function readBackup(section: TomlTable, problems: Problems): BackupSettings | undefined {
   return readTable(section, problems, (reader) => {
-    const destination = readDestination(reader);
+    const destination = readRepository(reader, problems);
     const every = reader.optional("every", duration(1000));
-    const keep = reader.optional("keep", integer(1, 1000))?.value ?? 14;
+    const retention = readRetention(reader);
     const verify = reader.optional("verify", verifyInterval)?.value ?? null;
-    return destination && { ...destination, keep, verify, ...(every && { every: every.value }) };
+    return destination &&
+      { ...destination, ...retention, verify, ...(every && { every: every.value }) };
   });
 }
 
 /** Returns undefined after an error. */
 export function readOffsite(section: TomlTable, problems: Problems): OffsiteSettings | undefined {
   return readTable(section, problems, (reader) => {
-    const destination = readDestination(reader);
+    const destination = readDestination(reader, false);
     const every = reader.optional("every", duration(1000))?.value ?? 300_000;
     const limit = reader.optional("warn_after", duration(1000));
     if (limit !== undefined && limit.value <= every) {
@@ -63,8 +84,46 @@ export function readOffsite(section: TomlTable, problems: Problems): OffsiteSett
   });
 }
 
-function readDestination(reader: TableReader): Destination | undefined {
-  const to = reader.required("to", location, '"ssh://backup@vault/srv/bascule"');
+function readRetention(
+  reader: TableReader,
+): Pick<BackupSettings, "keep" | "keepDaily" | "keepWeekly" | "keepMonthly"> {
+  const [keep = 14, keepDaily, keepWeekly, keepMonthly] = [
+    "keep",
+    "keep_daily",
+    "keep_weekly",
+    "keep_monthly",
+  ]
+    .map((key) => reader.optional(key, integer(1, 1000))?.value);
+  return {
+    keep,
+    ...(keepDaily && { keepDaily }),
+    ...(keepWeekly && { keepWeekly }),
+    ...(keepMonthly && { keepMonthly }),
+  };
+}
+
+function readRepository(reader: TableReader, problems: Problems): RepositoryPlace | undefined {
+  const destination = readDestination(reader, true);
+  const key = reader.optional("key_file", absolutePath);
+  const isBucket = destination && bucketUrl(destination.to) !== null;
+  const credentials = isBucket
+    ? reader.required("credentials_file", absolutePath, '"/etc/bascule/s3.credentials"')
+    : reader.optional("credentials_file", absolutePath);
+  if (credentials !== undefined && isBucket === false) {
+    problems.error(
+      credentials.at,
+      'this applies only to a location that begins with "s3:"; remove it',
+    );
+  }
+  return destination && {
+    ...destination,
+    ...(key && { keyFile: key.value }),
+    ...(credentials && { credentialsFile: credentials.value }),
+  };
+}
+
+function readDestination(reader: TableReader, mayBeBucket: boolean): Destination | undefined {
+  const to = reader.required("to", location(mayBeBucket), '"ssh://backup@vault/srv/bascule"');
   const sshConfig = reader.optional("ssh_config", absolutePath);
   const rateMax = reader.optional("rate_max", rate);
   return to && {

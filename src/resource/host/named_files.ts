@@ -1,5 +1,6 @@
 /**
- * Lists the scripts and certificates that a configuration refers to, and the nodes that need each.
+ * Lists the scripts, certificates and secrets that a configuration refers to, and the nodes that need
+ * each.
  */
 import { basename, isAbsolute, resolve } from "node:path";
 import { type Config, devicesOf, type ResourceConfig } from "../../config/types.ts";
@@ -12,7 +13,7 @@ import { checksOn } from "../../config/ties/check_results.ts";
 /** A file, and the nodes that need it. */
 export interface NamedFile {
   readonly path: string;
-  readonly kind: "configuration" | "key" | "script" | "tls";
+  readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly nodes: readonly string[];
 }
 
@@ -46,6 +47,13 @@ export function furtherFiles(config: Config): NamedFile[] {
     ),
     ...volumes.flatMap(({ replicas, export: { tcp } }) =>
       files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))
+    ),
+    ...volumes.flatMap(({ replicas, backup }) =>
+      files(
+        "secret",
+        replicas.map(({ node }) => node),
+        [backup?.keyFile ?? [], backup?.credentialsFile ?? []].flat(),
+      )
     ),
   ];
   return [...Map.groupBy(further, ({ path }) => path)]

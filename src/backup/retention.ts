@@ -1,0 +1,83 @@
+/**
+ * Decides which backups are kept. The rules count backups, and periods that have a backup, in the order
+ * in which the backups were made. They never compare a time with the present, so neither a wrong clock
+ * nor a long pause in the backups makes any backup expire.
+ */
+import type { Listed } from "./folder.ts";
+import type { BackupHead } from "./manifest.ts";
+
+const DAY = 86_400_000;
+
+/** How many backups, days, weeks and months are kept. */
+export interface Retention {
+  readonly keep: number;
+  readonly keepDaily?: number | undefined;
+  readonly keepWeekly?: number | undefined;
+  readonly keepMonthly?: number | undefined;
+}
+
+/** A backup with the reasons to keep it. It expires if there are none. */
+export interface Verdict extends Listed {
+  readonly reasons: string[];
+}
+
+/** Periods are in UTC, so that both nodes agree. Weeks begin on Monday. */
+const RULES: readonly [keyof Retention, string, (at: number, id: number) => number][] = [
+  ["keep", "recent", (_, id) => id],
+  ["keepDaily", "daily", (at) => Math.floor(at / DAY)],
+  ["keepWeekly", "weekly", (at) => Math.floor((at / DAY + 3) / 7)],
+  [
+    "keepMonthly",
+    "monthly",
+    (at) => 12 * new Date(at).getUTCFullYear() + new Date(at).getUTCMonth(),
+  ],
+];
+
+/** Judges the backups, the oldest first. Those for which `isOwn` is false never expire. */
+export function judgeBackups(
+  backups: readonly Listed[],
+  damaged: readonly number[],
+  retention: Retention,
+  isOwn: (head: BackupHead) => boolean,
+): Verdict[] {
+  const verdicts = backups.map((backup) => ({
+    ...backup,
+    reasons: backup.pinned ? ["pinned"] : [],
+  }));
+  const isOther = ({ head }: Listed) => head !== null && !isOwn(head);
+  for (const { reasons } of verdicts.filter(isOther)) reasons.push("other history");
+  const newestFirst = verdicts.filter((each) => !isOther(each)).reverse();
+  for (const [setting, reason, periodOf] of RULES) {
+    const [covered, attempted] = [new Set<number>(), new Set<number>()];
+    for (const { id, head, reasons } of newestFirst) {
+      if (covered.size >= (retention[setting] ?? 0)) break;
+      if (head === null && setting !== "keep") continue;
+      const period = periodOf(head?.snapshot.at ?? 0, id);
+      // A damaged backup may be salvaged, but it does not take the place of an intact one.
+      const periods = head === null || damaged.includes(id) ? attempted : covered;
+      if (!covered.has(period) && !periods.has(period)) reasons.push(reason);
+      periods.add(period);
+    }
+  }
+  return verdicts;
+}
+
+/** The ids of the backups that no rule keeps. */
+export function expiredIds(verdicts: readonly Verdict[]): number[] {
+  return verdicts.filter(({ reasons }) => reasons.length === 0).map(({ id }) => id);
+}
+
+/** The backups that the request PRUNE of version 0.2.0 deletes. */
+export function prunedIds(
+  backups: readonly Listed[],
+  damaged: readonly number[],
+  keep: number,
+  lineage: string | undefined,
+): number[] {
+  return backups.toReversed().filter(({ id, head }) => {
+    if (lineage !== undefined && head !== null && head.lineage !== lineage) return false;
+    if (keep === 0) return true;
+    if (!damaged.includes(id)) keep--;
+    return false;
+  }).map(({ id }) => id);
+}

@@ -1,0 +1,190 @@
+/** The four S3 operations that a repository needs, with retries. aws4fetch signs the requests. */
+import { createHash } from "node:crypto";
+import { setTimeout as pause } from "node:timers/promises";
+import { parseXml, XmlElement } from "@rgrove/parse-xml";
+import { AwsV4Signer } from "aws4fetch";
+import { NOTHING } from "../../wire/link_messages.ts";
+import { BackupError } from "../patch.ts";
+import { HttpConnection, type HttpLimits, type HttpReply } from "./http_connection.ts";
+import type { S3Credentials } from "./s3_credentials.ts";
+import { DeniedError } from "./storage.ts";
+
+/** With the default delay, the attempts of one request take about a minute. */
+const ATTEMPTS = 10;
+/** A server that has never answered is probably misconfigured, which should show quickly. */
+const FIRST_ATTEMPTS = 4;
+/** Errors with the status 400 or 409 that a repetition may avoid. */
+const TRANSIENT = ["RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted"];
+/** A clock that differs from the server's by more milliseconds is corrected for signatures. */
+const CLOCK_TOLERANCE = 60_000;
+
+/** How a client uses the network. */
+export interface S3Limits extends HttpLimits {
+  /** The average milliseconds before the first retry. They double with each further one. */
+  readonly delay: number;
+}
+
+/** An object in a listing. `modifiedAt` is by the server's clock. */
+export interface S3Entry {
+  readonly key: string;
+  readonly modifiedAt: number;
+}
+
+/** It runs before each attempt, and throws if the request must no longer be sent. */
+type Guard = () => void;
+
+/** The objects below one prefix of a bucket. Keys are relative to that prefix. */
+export class S3Client implements Disposable {
+  readonly #bucket: string;
+  readonly #prefix: string;
+  readonly #credentials: S3Credentials;
+  readonly #connection: HttpConnection;
+  readonly #delay: number;
+  readonly #signingKeys = new Map<string, ArrayBuffer>();
+  #region: string | undefined;
+  #clockOffset = 0;
+  #hasAnswered = false;
+
+  /** `location` has the form `https://HOST/BUCKET/PREFIX`. The prefix is taken literally. */
+  constructor(location: string, credentials: S3Credentials, limits: Partial<S3Limits> = {}) {
+    const [scheme, host, bucket, ...prefix] = location.split("/").filter((part) => part !== "");
+    const { rate = Infinity, patience = 30_000, delay = 120 } = limits;
+    const certificates = credentials.caBundle && Deno.readTextFileSync(credentials.caBundle);
+    this.#bucket = `${scheme}//${host}/${bucket}`;
+    this.#prefix = prefix.map((part) => `${part}/`).join("");
+    this.#credentials = credentials;
+    this.#region = credentials.region;
+    this.#delay = delay;
+    this.#connection = new HttpConnection(new URL(this.#bucket), certificates, { rate, patience });
+  }
+
+  [Symbol.dispose](): void {
+    this.#connection[Symbol.dispose]();
+  }
+
+  /** Resolves to null if the object does not exist. */
+  get(key: string): Promise<Uint8Array | null> {
+    return this.#request("GET", this.#urlOf(key), NOTHING);
+  }
+
+  /** The server stores the object only if it arrives whole and unchanged. */
+  async put(key: string, body: Uint8Array, guard?: Guard): Promise<void> {
+    await this.#request("PUT", this.#urlOf(key), body, guard);
+  }
+
+  /** Deletes the object if it exists. */
+  async delete(key: string, guard?: Guard): Promise<void> {
+    await this.#request("DELETE", this.#urlOf(key), NOTHING, guard);
+  }
+
+  /** The pages of a listing. An incomplete one is an error, because it could cause deletions. */
+  async *list(start: string): AsyncGenerator<S3Entry[]> {
+    const query = `${this.#bucket}?list-type=2&prefix=${encodeURIComponent(this.#prefix + start)}`;
+    for (let url = query;;) {
+      const page = rootOf(await this.#request("GET", url, NOTHING) ?? NOTHING);
+      const [isLast, token] = [
+        textOf(page, "IsTruncated") === "false",
+        textOf(page, "NextContinuationToken"),
+      ];
+      const next = `${query}&continuation-token=${encodeURIComponent(token)}`;
+      if (!isLast && (token === "" || next === url)) {
+        throw new BackupError("the server did not return a complete S3 listing (ListObjectsV2)");
+      }
+      yield childrenOf(page, "Contents").map((entry) => ({
+        key: textOf(entry, "Key").slice(this.#prefix.length),
+        modifiedAt: Date.parse(textOf(entry, "LastModified")),
+      }));
+      if (isLast) return;
+      url = next;
+    }
+  }
+
+  #urlOf(key: string): string {
+    return `${this.#bucket}/${(this.#prefix + key).split("/").map(encodeURIComponent).join("/")}`;
+  }
+
+  async #request(
+    method: string,
+    url: string,
+    body: Uint8Array,
+    guard?: Guard,
+  ): Promise<Uint8Array | null> {
+    for (let attempt = 1;; attempt++) {
+      const [region, clockOffset] = [this.#region, this.#clockOffset];
+      const signed = await this.#signer(method, url, body).sign();
+      guard?.();
+      const reply = await this.#connection.send(method, signed.url, signed.headers, body)
+        .catch((error: Error) => error);
+      let failure: BackupError;
+      if (reply instanceof Error) {
+        failure = new BackupError(`the connection to ${signed.url.host} failed: ${reply.message}`);
+      } else {
+        this.#hasAnswered = true;
+        if (reply.status < 300) return reply.body;
+        const details = rootOf(reply.body);
+        const code = textOf(details, "Code");
+        if (code === "NoSuchKey" && method !== "PUT") return null;
+        failure = errorOf(`${method} ${signed.url.pathname}`, reply.status, details);
+        this.#learn(reply, details);
+        const isCorrected = region !== this.#region || clockOffset !== this.#clockOffset;
+        if (!isCorrected && !isTransient(reply.status, code)) throw failure;
+      }
+      if (attempt >= (this.#hasAnswered ? ATTEMPTS : FIRST_ATTEMPTS)) throw failure;
+      await pause(this.#delay * 2 ** (attempt - 1) * (0.5 + Math.random()));
+    }
+  }
+
+  #signer(method: string, url: string, body: Uint8Array): AwsV4Signer {
+    const { accessKeyId, secretAccessKey, sessionToken } = this.#credentials;
+    // MD5 is the one checksum that all servers verify, and Object Lock requires a checksum.
+    const md5 = method === "PUT" && createHash("md5").update(body).digest("base64");
+    return new AwsV4Signer({
+      method,
+      url,
+      headers: md5 ? { "content-md5": md5 } : {},
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken && { sessionToken }),
+      ...(this.#region && { region: this.#region }),
+      service: "s3",
+      cache: this.#signingKeys,
+      datetime: new Date(Date.now() + this.#clockOffset).toISOString().replace(/[-:]|\.\d+/g, ""),
+    });
+  }
+
+  /** A server refuses a signature with the wrong time or region, and reveals the right ones. */
+  #learn({ headers }: HttpReply, details: XmlElement | null): void {
+    const offset = Date.parse(headers.date ?? "") - Date.now();
+    if (Math.abs(offset - this.#clockOffset) > CLOCK_TOLERANCE) this.#clockOffset = offset;
+    this.#region = textOf(details, "Region") || this.#region;
+  }
+}
+
+function isTransient(status: number, code: string): boolean {
+  return [408, 429, 500, 502, 503, 504].includes(status) || TRANSIENT.includes(code);
+}
+
+function errorOf(request: string, status: number, details: XmlElement | null): BackupError {
+  const parts = ["Code", "Message", "Endpoint"].map((name) => textOf(details, name));
+  const text = [`the server answered ${request} with status ${status}`, ...parts]
+    .filter((part) => part !== "").join(": ").replace(/\p{Cc}/gu, " ").replace(/\.$/, "");
+  return new (status === 403 ? DeniedError : BackupError)(text.slice(0, 500));
+}
+
+/** Returns null if the body is not XML, like the error page of a proxy. */
+function rootOf(body: Uint8Array): XmlElement | null {
+  try {
+    return parseXml(new TextDecoder().decode(body)).root;
+  } catch {
+    return null;
+  }
+}
+
+function childrenOf(parent: XmlElement | null, name: string): XmlElement[] {
+  return parent?.children.filter((node) => node instanceof XmlElement)
+    .filter((element) => element.name === name) ?? [];
+}
+
+function textOf(parent: XmlElement | null, name: string): string {
+  return childrenOf(parent, name)[0]?.text ?? "";
+}

@@ -1,0 +1,148 @@
+/** The commands `backup expire`, `prune`, `pin` and `unpin`, and the expiry after each backup. */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { optional } from "@optique/core/modifiers";
+import { option } from "@optique/core/primitives";
+import { integer } from "@optique/core/valueparser";
+import type { Repository } from "../../backup/repository.ts";
+import { expiredIds, judgeBackups, type Retention, type Verdict } from "../../backup/retention.ts";
+import { type Command, defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { formatTable, printError, printLine } from "../base/output.ts";
+import { confirm } from "../operate/by_hand.ts";
+import { timeOf } from "../snapshot/inventory.ts";
+import { listBackups } from "./list.ts";
+import {
+  backupId,
+  informAgent,
+  type PlaceOptions,
+  placeOptions,
+  settingsOf,
+  withRepository,
+} from "./place.ts";
+
+const COUNT = integer({ metavar: "COUNT", min: 1 });
+const keep = option("--keep", COUNT, {
+  description: message`The number of backups to keep, not counting damaged ones.`,
+});
+const approval = {
+  dryRun: option("--dry-run", {
+    description: message`Show which backups would be kept and why, and delete nothing.`,
+  }),
+  yes: option("--yes", { description: message`Do not ask for confirmation.` }),
+};
+
+/** The commands that delete backups, or protect them from deletion. */
+export const expiryCommands: readonly Command[] = [
+  defineCommand(
+    "expire",
+    message`Delete the backups that the configured retention does not keep, as after each backup. The options override single rules.`,
+    object({
+      ...placeOptions,
+      keep: optional(keep),
+      keepDaily: optional(option("--keep-daily", COUNT, {
+        description: message`Also keep the last backup of this many days.`,
+      })),
+      keepWeekly: optional(option("--keep-weekly", COUNT, {
+        description: message`Also keep the last backup of this many weeks.`,
+      })),
+      keepMonthly: optional(option("--keep-monthly", COUNT, {
+        description: message`Also keep the last backup of this many months.`,
+      })),
+      ...approval,
+    }),
+    (options) => {
+      const set = options.from === undefined ? settingsOf(options) : undefined;
+      const {
+        keep = set?.keep,
+        keepDaily = set?.keepDaily,
+        keepWeekly = set?.keepWeekly,
+        keepMonthly = set?.keepMonthly,
+      } = options;
+      if (keep === undefined) throw new CommandError("--from requires --keep COUNT", EXIT.usage);
+      const retention = { keep, keepDaily, keepWeekly, keepMonthly };
+      return deleteByHand(options, (repository) => judgeHistory(repository, retention));
+    },
+  ),
+  defineCommand(
+    "prune",
+    message`Make room in the repository: keep only the newest and the pinned backups, regardless of their history and of the configured retention.`,
+    object({ ...placeOptions, keep, ...approval }),
+    (options) =>
+      deleteByHand(
+        options,
+        async (repository) =>
+          judgeBackups(await repository.list(), await repository.damaged(), options, () => true),
+      ),
+  ),
+  defineCommand(
+    "pin",
+    message`Keep a backup until it is unpinned.`,
+    object({ ...placeOptions, id: backupId }),
+    (options) => setPin(options, true),
+  ),
+  defineCommand(
+    "unpin",
+    message`Let a pinned backup expire again.`,
+    object({ ...placeOptions, id: backupId }),
+    (options) => setPin(options, false),
+  ),
+];
+
+/** Applies the retention after a new backup. On an append-only server, that is the server's job. */
+export async function expireBackups(repository: Repository, retention: Retention): Promise<void> {
+  if (repository.features?.appendOnly) return;
+  await deleteBackups(repository, expiredIds(await judgeHistory(repository, retention)));
+}
+
+/** Only the backups in the history of the newest one can expire. */
+async function judgeHistory(repository: Repository, retention: Retention): Promise<Verdict[]> {
+  const [backups, damaged] = [await repository.list(), await repository.damaged()];
+  const newest = backups.findLast(({ head }) => head !== null)?.head;
+  return judgeBackups(backups, damaged, retention, ({ lineage }) => lineage === newest?.lineage);
+}
+
+async function deleteByHand(
+  options: PlaceOptions & { readonly dryRun: boolean; readonly yes: boolean },
+  judge: (repository: Repository) => Promise<Verdict[]>,
+): Promise<number> {
+  // The receiver would not keep a session open while the question is unanswered.
+  let verdicts: Verdict[] = [];
+  await withRepository(options, "list", async (repository) => {
+    verdicts = await judge(repository);
+  });
+  if (options.dryRun) {
+    const rows = verdicts.map(({ id, head, reasons }) => [
+      String(id),
+      head === null ? "-" : timeOf(head.snapshot),
+      reasons.length > 0 ? `keep (${reasons.join(", ")})` : "DELETE",
+    ]);
+    for (const line of formatTable(["ID", "CREATED", "ACTION"], rows)) printLine(line);
+    return EXIT.done;
+  }
+  const approved = expiredIds(verdicts);
+  const what = approved.length > 0 ? `backups ${approved.join(", ")}` : "the unused backup data";
+  confirm(`DELETE ${what} of volume ${options.volume}?`, options.yes);
+  return await withRepository(options, "repair", async (repository) => {
+    const expired = expiredIds(await judge(repository));
+    await deleteBackups(repository, expired.filter((id) => approved.includes(id)));
+    await informAgent(options, { damaged: await repository.damaged() });
+    await listBackups(repository, false);
+  });
+}
+
+async function deleteBackups(repository: Repository, ids: readonly number[]): Promise<void> {
+  const spared = await repository.delete(ids);
+  if (spared.length === 0) return;
+  const until = repository.features === null
+    ? "until bascule is upgraded on the backup server"
+    : "while they are in use";
+  printError(`These expired backups are kept ${until}: ${spared.join(", ")}`);
+}
+
+function setPin(options: PlaceOptions & { readonly id: number }, pinned: boolean): Promise<number> {
+  return withRepository(options, "read", async (repository) => {
+    await repository.pin(options.id, pinned);
+    printLine(`volume ${options.volume}: ${pinned ? "pinned" : "unpinned"} backup ${options.id}`);
+  });
+}

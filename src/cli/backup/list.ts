@@ -1,0 +1,42 @@
+/** Prints the backups of a volume. */
+import type { Repository } from "../../backup/repository.ts";
+import { formatBytes } from "../../status/amounts.ts";
+import { formatTable, printLine } from "../base/output.ts";
+import { consistency, timeOf } from "../snapshot/inventory.ts";
+
+/** Prints a table or JSON. */
+export async function listBackups(repository: Repository, json: boolean): Promise<void> {
+  const [backups, damaged] = [await repository.list(), await repository.damaged()];
+  if (json) {
+    const entries = backups.map(({ id, head, pinned = false }) => ({
+      id,
+      ...head,
+      pinned,
+      damaged: damaged.includes(id),
+    }));
+    return printLine(JSON.stringify(entries, null, 2));
+  }
+  const rows = backups.map(({ id, head }) =>
+    head === null ? [String(id), "-", "-", "DAMAGED"] : [
+      String(id),
+      timeOf(head.snapshot),
+      formatBytes(head.snapshot.size),
+      damaged.includes(id) ? "DAMAGED" : consistency(head.snapshot),
+    ]
+  );
+  for (const line of formatTable(["ID", "CREATED", "SIZE", "CONSISTENCY"], rows)) printLine(line);
+  const pins = backups.filter(({ pinned }) => pinned).map(({ id }) => id);
+  if (pins.length > 0) printLine(`These backups are pinned: ${pins.join(", ")}`);
+  if (repository.features?.appendOnly) {
+    printLine(
+      'The receiver is append-only. Only "bascule backup expire" on the server deletes backups.',
+    );
+  }
+  const lineage = backups.findLast(({ head }) => head !== null)?.head?.lineage;
+  const earlier = backups.filter(({ head }) => head !== null && head.lineage !== lineage);
+  if (earlier.length === 0) return;
+  printLine(
+    "These backups do not expire, because the volume was later created again or promoted by " +
+      `force: ${earlier.map(({ id }) => id).join(", ")}`,
+  );
+}

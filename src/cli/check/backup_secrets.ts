@@ -1,0 +1,39 @@
+/** Reads and checks the key of a repository and its credentials for S3. */
+import { BackupKey } from "../../backup/encryption.ts";
+import { BackupError } from "../../backup/patch.ts";
+import { parseCredentials, type S3Credentials } from "../../backup/storage/s3_credentials.ts";
+import type { VolumeConfig } from "../../config/types.ts";
+import { reasonOf } from "../base/new_file.ts";
+
+/** Throws unless the file holds a key. */
+export function readKey(file: string): BackupKey {
+  return BackupKey.parse(textOf(file), file);
+}
+
+/** Throws unless the file holds credentials. */
+export function readCredentials(file: string): S3Credentials {
+  return parseCredentials(textOf(file), file);
+}
+
+/** What `check --host` reports about the secret files of a volume's backups. */
+export function secretFindings({ name, backup }: VolumeConfig, node: string): string[] {
+  const files = [[backup?.keyFile, readKey], [backup?.credentialsFile, readCredentials]] as const;
+  return files.flatMap(([file, read]) => {
+    if (file === undefined) return [];
+    try {
+      read(file);
+    } catch (error) {
+      return `${node} cannot make backups: ${(error as Error).message}`;
+    }
+    if ((Deno.statSync(file).mode! & 0o007) === 0) return [];
+    return `every user on ${node} can access ${file}. Run "chmod 600 ${file}" on ${node}`;
+  }).map((text) => `volumes.${name}.backup: ${text}`);
+}
+
+function textOf(file: string): string {
+  try {
+    return Deno.readTextFileSync(file);
+  } catch (error) {
+    throw new BackupError(`${file} cannot be read: ${reasonOf(error)}`);
+  }
+}
