@@ -18,7 +18,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/volume/requests/activity_log.ts": 430,
   "src/volume/roles/roles.ts": 411,
   "src/volume/source/source_link.ts": 474,
-  "src/volume/target/target_link.ts": 487,
+  "src/volume/target/target_link.ts": 472,
   "src/volume/volume.ts": 427,
   "tests/cli/cli_test.ts": 430,
   "tests/cluster/push_test.ts": 486,

@@ -293,6 +293,7 @@ function volumeStatus(
     ...(report.split !== undefined && { split: report.split }),
     ...(report.discard !== undefined && { discard: report.discard }),
     ...(report.verified !== undefined && { verified: report.verified }),
+    ...(report.differs && { differs: true }),
     ...(report.store !== undefined && { store: report.store }),
   };
 }

@@ -4,8 +4,9 @@
  * for each of them its SHA-256 and its uncompressed size (4 bytes, big-endian).
  */
 import { Buffer } from "node:buffer";
+import { doubtsShape } from "../wire/audit.ts";
 import { concat, encode, uint32 } from "../wire/link_messages.ts";
-import { count, name, object } from "../wire/shape.ts";
+import { count, name, object, optional } from "../wire/shape.ts";
 import { labelShape } from "../wire/snapshot_frames.ts";
 import { RANGE_BYTES, SUM_BYTES, sumOf } from "./patch.ts";
 
@@ -14,11 +15,13 @@ const NO_PATCHES = Uint8Array.of(0);
 
 const headShape = object({
   cluster: name,
-  /** It changes when the volume is created again or is promoted by force. */
+  /** Names the series, which holds the backups of one history. See `series.ts`. */
   lineage: name,
   snapshot: labelShape,
   /** The number of backups since the last one that read the whole volume. */
   increments: count,
+  /** The periods in which the replicas may have differed, as known when the backup began. */
+  doubts: optional(doubtsShape),
 }, "drop");
 
 /** The first line of a manifest. */

@@ -178,6 +178,7 @@ const TABLE = {
   "replication-stopped": warning(
     "A replica makes no attempt to connect, usually after `bascule volume disconnect`.",
   ),
+  "replicas-differ": warning("A verification has found blocks that differ between the replicas."),
   "replication-mtu": warning("The replication network does not carry packets of the full size."),
   "replica-out-of-sync": warning("A replica has missed writes, and no resync is running."),
   "resync-running": planned(
@@ -194,6 +195,8 @@ const TABLE = {
   "backup-failed": warning("The last attempt at a scheduled backup has failed."),
   "backup-overdue": warning("A volume has not been backed up for twice the configured interval."),
   "backup-damaged": warning("A verification has found backups that cannot be restored."),
+  "backup-suspect": warning("The newest backup may contain damage that was found on a replica."),
+  "offsite-suspect": warning("The off-site copy may contain damage that was found on a replica."),
   "offsite-failed": warning("The last attempt to update the off-site copy has failed."),
   "offsite-overdue": warning("The off-site copy is older than `warn_after`."),
 } as const;

@@ -93,6 +93,11 @@ export const REPLICA_RULES = {
     "Run `bascule volume verify VOLUME --repair` to copy the differing blocks. Then check the " +
       "disks and memory of both nodes.",
   ),
+  "difference-repaired": soon(
+    "A resync has overwritten the blocks that a verification found to differ.",
+    "Check the disks and memory of both nodes. `bascule snapshot list VOLUME` and " +
+      "`bascule backup list VOLUME` show the copies that may contain the damage.",
+  ),
   "resize": soon(
     "The volume cannot grow yet. The message reports why.",
     "Fix the cause that the message reports.",

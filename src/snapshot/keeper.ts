@@ -7,6 +7,7 @@ import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
 import { isCopyKind } from "./names.ts";
+import { stamped } from "./provenance.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
@@ -84,8 +85,9 @@ export class Keeper implements StoreHost {
     const refusal = this.store.refusal(label.name) ?? this.port.obstacle();
     if (refusal !== null) return finish(refusal);
     if (label.kind === "manual") this.#lastDrop = null;
+    const complete = stamped(label, this.port.history());
     this.gate.cut(this.clock, (problem) => {
-      if (problem === null) this.store.add(label, finish);
+      if (problem === null) this.store.add(complete, finish);
       else finish(problem);
     });
   }

@@ -6,6 +6,7 @@
  * - `store.ts` maintains the snapshots, `gate.ts` holds writes back, and `reader.ts` reads.
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
  * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
+ * - `provenance.ts` relates the snapshots to generations and to repairs.
  * - This file inserts them between the data plane and the volume, in both directions.
  *
  * @module
@@ -26,6 +27,7 @@ import type { DataHeader } from "../wire/replication.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { Coordinator } from "./coordinator.ts";
 import { Keeper } from "./keeper.ts";
+import { historyReport, Provenance } from "./provenance.ts";
 import type { ChunkReceiver } from "./reader.ts";
 import type { RestoreGrant, RestoreRequest } from "./restore_access.ts";
 import { FIRST_REQUEST, Rollback } from "./rollback.ts";
@@ -44,6 +46,13 @@ export class SnapshotLayer implements Volume {
   readonly #safeguard: Safeguard;
   readonly #rollback: Rollback;
   readonly #volume: Volume;
+  readonly #provenance = new Provenance({
+    port: () => this.#keeper.port,
+    snapshots: () => this.snapshots,
+    peer: () => this.#coordinator.peer,
+    delete: (name) => this.#coordinator.order({ what: "delete", name }, () => {}),
+    changed: () => this.#keeper.changed(),
+  });
   #lastReport: VolumeReport | null = null;
 
   /** `open` opens the volume on the interface that it is given. */
@@ -153,6 +162,7 @@ export class SnapshotLayer implements Volume {
   }
 
   control(peer: number, message: ControlMessage): void {
+    this.#provenance.review();
     if (!this.#coordinator.receive(message)) this.#volume.control(peer, message);
   }
 
@@ -160,6 +170,7 @@ export class SnapshotLayer implements Volume {
     if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
     if (order.type === "demote") this.#rollback.restore.revoke();
     if (order.type !== "snapshot") return this.#volume.order(order);
+    this.#provenance.review();
     const { id } = order;
     const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });
     if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done);
@@ -181,6 +192,7 @@ export class SnapshotLayer implements Volume {
     this.#safeguard.review();
     this.#volume.tick(now, running);
     this.#coordinator.review();
+    this.#provenance.review();
     this.#rollback.review();
   }
 
@@ -199,10 +211,15 @@ export class SnapshotLayer implements Volume {
   #extended(report: VolumeReport): VolumeReport {
     const { peer } = this.#coordinator;
     const store = { ...this.#keeper.report, ...this.#rollback.report, ...(peer && { peer }) };
-    return { ...report, store: { ...store, ...(report.lineage && { lineage: report.lineage }) } };
+    const history = historyReport(this.#keeper.port.history());
+    return {
+      ...report,
+      store: { ...store, ...history, ...(report.lineage && { lineage: report.lineage }) },
+    };
   }
 
   #publish(): void {
+    this.#provenance.outdate();
     // Repeating an outdated report in the middle of a promotion would close the export again.
     if (this.#lastReport === null || this.#keeper.port.willReport()) return;
     this.#io.report(this.#extended(this.#lastReport));

@@ -15,6 +15,7 @@ import type { Keeper } from "./keeper.ts";
 import type { Step, Steps } from "./medium.ts";
 import { RESTORE_MARK } from "./names.ts";
 import { RestoreAccess, type Submit } from "./restore_access.ts";
+import { isSuspect, suspectText } from "./provenance.ts";
 import type { Snapshot, Store } from "./store.ts";
 import type { Outcome } from "./types.ts";
 
@@ -81,6 +82,9 @@ export class Rollback {
     const snapshot = store.ready.find(({ label }) => label.name === name);
     if (this.#refusal !== null) return begun(this.#refusal);
     if (snapshot === undefined) return begun(`${node} has no snapshot ${name}`);
+    if (isSuspect(snapshot.label, this.#keeper.port.history())) {
+      return begun(suspectText(name, node));
+    }
     this.restore.revoke();
     this.#run = { store, snapshot, waiter: begun, problem: null, done: 0, total: 0 };
     store.medium.run(this.#running(this.#run, undo));

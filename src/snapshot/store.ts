@@ -12,6 +12,7 @@ import type { SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
 import { CHUNK_BYTES, MAX_SNAPSHOTS, slotOffset, slotsIn, type StoreHeader } from "./format.ts";
 import { Medium, type Step, type Steps } from "./medium.ts";
 import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
+import { isSuspect } from "./provenance.ts";
 import { SlotTable } from "./slot_table.ts";
 import { BATCH_CHUNKS, type Outcome, type StoreIo } from "./types.ts";
 
@@ -86,9 +87,13 @@ export class Store {
   /** The state for the status and for the peer. */
   get report(): StoreReport {
     const rollback = this.#host.port.rollback();
+    const history = this.#host.port.history();
     return {
       ...(rollback !== undefined && { rollback }),
-      snapshots: this.ready.map(({ label }) => label),
+      ...(history.copied && { copied: history.copied }),
+      snapshots: this.ready.map(({ label }) =>
+        isSuspect(label, history) ? { ...label, suspect: true } : label
+      ),
       usedBytes: this.table.used * CHUNK_BYTES,
       sizeBytes: this.#isOpen ? this.table.slots * CHUNK_BYTES : 0,
       ...(this.failure !== null && { failure: this.failure }),

@@ -9,6 +9,8 @@ export interface BackupStatus {
   readonly overdue: boolean;
   /** The backups that are known to be damaged. */
   readonly damaged: readonly number[];
+  /** The newest copy was made before a difference between the replicas was found or repaired. */
+  readonly suspect?: boolean;
   /** Why the last attempt failed. */
   readonly failure?: string;
 }

@@ -309,6 +309,8 @@ export interface VolumeStatus {
   readonly discard?: boolean;
   /** The last finished verify that was led from here. */
   readonly verified?: Verified;
+  /** A verification has found a difference that has not been repaired. */
+  readonly differs?: boolean;
   /** The snapshots, if the replica has a store. */
   readonly store?: SnapshotsReport;
   readonly backup?: BackupStatus;

@@ -29,6 +29,8 @@ export function layerPort(
     setToken: (store, done) => superblock.update({ store }, done),
     rollback: () => superblock.value.rollback,
     setRollback: (rollback, done) => superblock.update({ rollback }, done),
+    history: () => superblock.value,
+    setCopied: (copied) => superblock.update({ copied }),
     flush: (done) => context.flushDisk(done),
     note: (level, rule, text) => context.note(level, rule, text),
   };

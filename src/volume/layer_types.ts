@@ -1,6 +1,25 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
 import type { Note } from "../cluster/protocol/messages.ts";
-import type { SnapshotAction, SnapshotLabel, StoreReport } from "../wire/snapshot_frames.ts";
+import type { Audit } from "../wire/audit.ts";
+import type { History } from "../wire/copy_origin.ts";
+import type { Generations } from "../wire/link_frames.ts";
+import type {
+  Copied,
+  SnapshotAction,
+  SnapshotLabel,
+  StoreReport,
+} from "../wire/snapshot_frames.ts";
+
+/** The part of the superblock that describes the past of the replica's data. */
+export interface DataHistory {
+  readonly generations: Generations;
+  readonly unwrittenSince?: string | undefined;
+  readonly audit?: Audit | undefined;
+  readonly overwritten?: number | undefined;
+  readonly copied?: Copied | undefined;
+  /** The replica has been closed. */
+  readonly clean: boolean;
+}
 
 /** What the volume calls in the layer. */
 export interface LayerHooks {
@@ -40,6 +59,10 @@ export interface LayerPort {
   rollback(): string | undefined;
   /** Changes that mark durably. */
   setRollback(name: string | undefined, done: () => void): void;
+  /** Includes changes that are not durable yet. */
+  history(): DataHistory;
+  /** See `Superblock.copied`. */
+  setCopied(copied: Copied | undefined): void;
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */
@@ -55,13 +78,11 @@ export interface RollbackProgress {
 }
 
 /** The snapshots of a volume as one node sees them. */
-export interface SnapshotsReport extends StoreReport, RollbackProgress {
+export interface SnapshotsReport extends StoreReport, RollbackProgress, History {
   /** The number of snapshots that were lost since the replica was opened. */
   readonly droppedTotal: number;
   /** Describes the latest loss, until an administrator creates another snapshot. */
   readonly lastDrop?: string;
-  /** The history to which the data belongs. */
-  readonly lineage?: string;
   /** The store has failed or is silent, and the kernel has not yet finished its operations. */
   readonly hung?: true;
   /** The store of the other replica, while it is connected. */

@@ -75,6 +75,7 @@ export function volumeReport(
     pending: own.pending,
     ...(own.lineage !== "" && { lineage: own.lineage }),
     ...(own.verified && { verified: own.verified }),
+    ...(own.audit?.differs && context.hasPeer && { differs: true }),
     ...(own.discard === true && { discard: true }),
     ...(context.parting.shown !== null && { standAlone: context.parting.shown }),
     ...(context.parting.split !== null && { split: context.parting.split }),

@@ -161,6 +161,8 @@ export interface VolumeReport extends ReplicaReport {
   readonly discard?: boolean;
   /** The last finished verify that this replica led as Primary. */
   readonly verified?: Verified;
+  /** A verification has found a difference that has not been repaired. */
+  readonly differs?: boolean;
   /** Why the own disk is not used any more. */
   readonly failure?: string;
   /** It failed in such a way that writes which it had completed may be lost. */

@@ -24,9 +24,7 @@ import { type ControlMessage, FrameKind } from "../wire/link_frames.ts";
 import { LINK_VERSIONS } from "../wire/link_versions.ts";
 import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
 import { PEER, VolumeContext } from "./context.ts";
-import type { ResyncHost } from "./copying/resync.ts";
-import type { VerifyHost } from "./copying/verify.ts";
-import { isWalk, Walks } from "./copying/walks.ts";
+import { isWalk, Walks, type WalksHost } from "./copying/walks.ts";
 import { dirtyExtents } from "./disk/dirty_extents.ts";
 import { type Metadata, readMetadata } from "./disk/format.ts";
 import { foreignReplica } from "./history/belonging.ts";
@@ -372,7 +370,7 @@ class VolumeMachine implements Volume {
     });
   }
 
-  #walkHost(): ResyncHost & VerifyHost {
+  #walkHost(): WalksHost {
     const source = this.#source;
     return {
       sendFrame: (op, kind, flags, head) => source.sendFrame(op, kind, flags, head),
@@ -382,6 +380,7 @@ class VolumeMachine implements Volume {
       get verifiable() {
         return source.verifiable;
       },
+      recordChanged: () => source.recordChanged(),
       repair: () => source.repair(),
       refresh: (offset, length) => this.#requests.refresh(offset, length),
     };

@@ -1,4 +1,5 @@
 /** The types of the messages that two replicas exchange on a replication link. */
+import type { Audit } from "./audit.ts";
 import type { ReplicationProtocol } from "../config/types.ts";
 import type { SnapshotMessage } from "./snapshot_frames.ts";
 import type { AttachmentMessage } from "./attachment_frames.ts";
@@ -89,6 +90,7 @@ export type ControlMessage =
     readonly discard?: boolean;
     /** No volume of its group has acknowledged a write since `generations.bitmap`. */
     readonly givesWay?: boolean;
+    readonly audit?: Audit;
     /** See the superblock's. */
     readonly mark?: number;
     readonly session: number;
@@ -123,6 +125,7 @@ export type ControlMessage =
     readonly session: number;
     readonly inconsistent: boolean;
     readonly blocks: number;
+    readonly audit?: Audit;
   }
   | { readonly type: "SYNCREADY"; readonly session: number }
   | {
@@ -139,6 +142,7 @@ export type ControlMessage =
     readonly epoch: number;
     readonly generation: string;
     readonly upToDate: readonly string[];
+    readonly audit?: Audit;
     /** To be written down. */
     readonly mark?: number;
   }

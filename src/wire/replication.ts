@@ -24,6 +24,7 @@
  * not, so their codec neither allocates nor throws: an error is a value, and ends the connection.
  */
 import { crc32 } from "node:zlib";
+import { auditShape } from "./audit.ts";
 import { MAX_BATCH_BLOCKS, MAX_HEAD_BYTES } from "./block_frames.ts";
 import { type ControlMessage, FrameKind, type SplitView } from "./link_frames.ts";
 import {
@@ -332,6 +333,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     primarySince: optional(count),
     discard: optional(flag),
     givesWay: optional(flag),
+    audit: optional(auditShape),
     mark: optional(count),
     session: count,
   }, "drop"),
@@ -354,6 +356,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     session: count,
     inconsistent: flag,
     blocks: count,
+    audit: optional(auditShape),
   }, "drop"),
   SYNCREADY: object({ type: oneOf("SYNCREADY"), session: count }, "drop"),
   JOIN: object({ type: oneOf("JOIN"), session: count, epoch: count, generations }, "drop"),
@@ -364,6 +367,7 @@ const SHAPES: { readonly [T in ControlMessage["type"]]: Shape<ControlMessage> } 
     epoch: count,
     generation: hexId,
     upToDate: ids,
+    audit: optional(auditShape),
     mark: optional(count),
   }, "drop"),
   DETACH: object({ type: oneOf("DETACH"), session: count, epoch: count }, "drop"),

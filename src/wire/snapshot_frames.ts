@@ -15,6 +15,14 @@ export interface SnapshotLabel {
   readonly size: number;
   /** The mark of an unfinished rollback, if the snapshot holds such a mixture. */
   readonly rollback?: string;
+  /** The period of the volume's audit in which it was taken. The default is 0. */
+  readonly period?: number;
+  /** For a copy: the generation of its data. */
+  readonly generation?: string;
+  /** For a copy: the replica had left that generation, but had no writes of its own. */
+  readonly apart?: boolean;
+  /** Only in the report of one replica: the snapshot may hold damage that was repaired there. */
+  readonly suspect?: boolean;
 }
 
 /** The state of one replica's snapshot store. */
@@ -28,6 +36,7 @@ export interface StoreReport {
   readonly failure?: string;
   /** The snapshot to which a rollback has begun but not finished. */
   readonly rollback?: string;
+  readonly copied?: Copied;
 }
 
 /** What one replica can ask the other to do with a snapshot. A kind creates one of that kind. */
@@ -59,10 +68,23 @@ export type SnapshotMessage =
 const id = text(1, 32);
 const name = text(1, 64);
 const rollback = optional(text(1, 128));
+const generation = text(1, 128);
+const provenance = {
+  period: optional(count),
+  generation: optional(generation),
+  apart: optional(flag),
+  suspect: optional(flag),
+};
+
+/** Validates {@linkcode Copied}. */
+export const copiedShape = object({ backup: list(generation), offsite: list(generation) }, "drop");
+
+/** The latest generations in which each kind of copy was made. */
+export type Copied = ReturnType<typeof copiedShape>;
 
 /** Validates a {@linkcode SnapshotLabel}. */
 export const labelShape = object(
-  { id, name, at: count, kind: text(1, 32), frozen: flag, size: count, rollback },
+  { id, name, at: count, kind: text(1, 32), frozen: flag, size: count, rollback, ...provenance },
   "drop",
 );
 
@@ -76,6 +98,7 @@ export const SNAPSHOT_SHAPES = {
       sizeBytes: count,
       failure: optional(text(0, TEXT_MAX)),
       rollback,
+      copied: optional(copiedShape),
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),

@@ -3,6 +3,7 @@
  * this node's duty. The nodes need no agreement, because the destination has a lock and shows whether
  * a copy is due. All intervals are measured with the time since boot.
  */
+import { needsRenewal, standsIn } from "../../wire/copy_origin.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
@@ -75,6 +76,7 @@ export class BackupSchedule {
       newestAt: this.#record.newestAt ?? null,
       running: this.#isRunning,
       overdue: isInformed && (newestAt === undefined ? onDuty : this.#ageOf(newestAt)) > warnAfter,
+      ...(this.#judge(needsRenewal) && { suspect: true }),
       damaged: this.#record.damaged ?? [],
       ...(this.#failure && { failure: this.#failure.why }),
     };
@@ -84,6 +86,14 @@ export class BackupSchedule {
   close(): void {
     clearInterval(this.#timer);
     this.#closing.abort("the agent is stopping");
+  }
+
+  /** Tests the newest known copy against the volume's history, if both are known. */
+  #judge(test: typeof standsIn): boolean | undefined {
+    const store = this.parts.report()?.store;
+    if (store?.lineage === undefined || this.#record.newestAt === undefined) return undefined;
+    // The record of an older version states no origin.
+    return test(this.#record.newest ?? { lineage: store.lineage, snapshot: { name: "" } }, store);
   }
 
   #ageOf(at: number): number {
@@ -107,7 +117,7 @@ export class BackupSchedule {
     this.#responsibleSince = duty === "none" ? null : since ?? now;
     if (since === null) this.#forgetFailure();
     await this.#readRecord();
-    const { newestAt } = this.#record;
+    const newestAt = this.#judge(standsIn) === false ? undefined : this.#record.newestAt;
     const late = newestAt === undefined ? Infinity : this.#ageOf(newestAt) - every;
     // The first check is skipped, because the replicas may still be connecting.
     if (since === null || duty === "none" || this.#isRunning || now < this.#retryAt) return;

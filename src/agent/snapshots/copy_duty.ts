@@ -19,6 +19,8 @@ export function dutyOf(
 ): Duty {
   if (report?.store === undefined) return "none";
   const { role, disk, frozen, store: { failure, peer }, peers: [other] } = report;
+  // The passive node takes no snapshots while its replica is known to differ.
+  if (report.differs) return role === "Primary" && !frozen ? "first" : "none";
   if (role === "Secondary") {
     return disk === "UpToDate" && peer !== undefined && failure === undefined ? "first" : "none";
   }

@@ -35,6 +35,7 @@ export class OffsiteCopy implements Disposable {
   readonly #fd: number;
   readonly #held: DisposableStack;
   #update: Update | null = null;
+  #sender: OffsiteState["origin"] = null;
 
   /** The root is never created, because it may be on a file system that is not mounted. */
   constructor(root: string, volume: string, mayCreate: boolean) {
@@ -93,7 +94,9 @@ export class OffsiteCopy implements Disposable {
       );
     }
     this.#applyJournal();
-    if (known === null) this.#save({ origin });
+    this.#sender = origin;
+    // A reset stays in force until an update has replaced the data.
+    if (known === null && this.#state.snapshot === null) this.#save({ origin });
     // After a change by another program, the sender has to compare everything.
     return this.isModified ? { ...this.#state, snapshot: null } : this.#state;
   }
@@ -143,6 +146,7 @@ export class OffsiteCopy implements Disposable {
     syncDirectory(this.#root);
     const pending = journal === null ? 0 : records;
     this.#save({
+      origin: this.#sender,
       snapshot,
       pending,
       modifiedAt: this.#modifiedAt,

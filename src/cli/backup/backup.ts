@@ -30,6 +30,7 @@ import { approveRestore, restoreToFile, restoreToVolume, salvageToFile } from ".
 import { runBackup } from "./run.ts";
 import { supervised } from "./scheduled.ts";
 import { expiryCommands } from "./expiry.ts";
+import { warnIfSuspect } from "./history.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
 
@@ -65,8 +66,7 @@ export const backupCommands: readonly Command[] = [
       ...placeOptions,
       json: option("--json", { description: message`Print the result as JSON.` }),
     }),
-    (options) =>
-      withRepository(options, "list", (repository) => listBackups(repository, options.json)),
+    (options) => withRepository(options, "list", (repository) => listBackups(repository, options)),
   ),
   defineCommand(
     "verify",
@@ -96,12 +96,14 @@ export const backupCommands: readonly Command[] = [
         let manifest!: Manifest;
         await withRepository(options, "list", async (repository) => {
           manifest = await repository.manifest(id);
+          await warnIfSuspect(repository, options);
         });
         await approveRestore(manifest, subjectOf(options), options);
       }
       return await withRepository(options, "read", async (repository) => {
         const manifest = await (salvage ? repository.manifest(id) : restorable(repository, id));
         if (to !== undefined) {
+          await warnIfSuspect(repository, options);
           await (salvage ? salvageToFile : restoreToFile)(repository, manifest, to);
         } else await restoreToVolume(repository, manifest, subjectOf(options), id);
         printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);

@@ -127,7 +127,7 @@ async function deleteByHand(
     const expired = expiredIds(await judge(repository));
     await deleteBackups(repository, expired.filter((id) => approved.includes(id)));
     await informAgent(options, { damaged: await repository.damaged() });
-    await listBackups(repository, false);
+    await listBackups(repository, options);
   });
 }
 

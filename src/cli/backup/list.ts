@@ -3,16 +3,23 @@ import type { Repository } from "../../backup/repository.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { formatTable, printLine } from "../base/output.ts";
 import { consistency, timeOf } from "../snapshot/inventory.ts";
+import { suspectsIn, suspectsText } from "./history.ts";
+import type { PlaceOptions } from "./place.ts";
 
 /** Prints a table or JSON. */
-export async function listBackups(repository: Repository, json: boolean): Promise<void> {
+export async function listBackups(
+  repository: Repository,
+  options: PlaceOptions & { readonly json?: boolean },
+): Promise<void> {
   const [backups, damaged] = [await repository.list(), await repository.damaged()];
-  if (json) {
+  const suspects = await suspectsIn(repository, options);
+  if (options.json) {
     const entries = backups.map(({ id, head, pinned = false }) => ({
       id,
       ...head,
       pinned,
       damaged: damaged.includes(id),
+      suspect: suspects.includes(id),
     }));
     return printLine(JSON.stringify(entries, null, 2));
   }
@@ -25,6 +32,7 @@ export async function listBackups(repository: Repository, json: boolean): Promis
     ]
   );
   for (const line of formatTable(["ID", "CREATED", "SIZE", "CONSISTENCY"], rows)) printLine(line);
+  if (suspects.length > 0) printLine(suspectsText(suspects));
   const pins = backups.filter(({ pinned }) => pinned).map(({ id }) => id);
   if (pins.length > 0) printLine(`These backups are pinned: ${pins.join(", ")}`);
   if (repository.features?.appendOnly) {
@@ -36,7 +44,8 @@ export async function listBackups(repository: Repository, json: boolean): Promis
   const earlier = backups.filter(({ head }) => head !== null && head.lineage !== lineage);
   if (earlier.length === 0) return;
   printLine(
-    "These backups do not expire, because the volume was later created again or promoted by " +
-      `force: ${earlier.map(({ id }) => id).join(", ")}`,
+    "These backups do not expire, because they belong to another history (a volume that was " +
+      "created again, a forced promotion or a split brain): " +
+      earlier.map(({ id }) => id).join(", "),
   );
 }

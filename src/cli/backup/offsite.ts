@@ -9,9 +9,11 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
-import { BackupRecordFile } from "../../agent/snapshots/backup_record.ts";
+import { BackupRecordFile, newestCopy } from "../../agent/snapshots/backup_record.ts";
+import { claimCopy } from "../../backup/offsite/claim.ts";
 import { OffsiteCopy } from "../../backup/offsite/copy.ts";
 import { OffsiteReceiver, OffsiteSender } from "../../backup/offsite/update.ts";
+import { standsIn } from "../../wire/copy_origin.ts";
 import type { Destination, OffsiteSettings } from "../../config/backup_types.ts";
 import { formatDuration } from "../../status/amounts.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
@@ -23,9 +25,10 @@ import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { consistency, subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { findVolume } from "../volume/volume.ts";
+import { historyOf } from "./history.ts";
 import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
 import { isRecent, supervised } from "./scheduled.ts";
-import { lineageOf, withNewSnapshot } from "./source.ts";
+import { withNewSnapshot } from "./source.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
 const directory = argument(path({ metavar: "DIR" }), {
@@ -102,21 +105,21 @@ async function run(
 ): Promise<void> {
   const [subject, settings] = [subjectOf(options), settingsOf(options)];
   const [{ config, node }, { volume, ifDue }] = [subject, options];
-  const lineage = await lineageOf(subject);
+  const { lineage } = await historyOf(subject);
   const record = new BackupRecordFile(config.paths.state, "offsite", volume);
   await using sender = connect(settings);
-  const { snapshot, comparedAt } = await sender.lock(volume, {
+  const { snapshot, comparedAt, own, history } = await claimCopy(sender, volume, {
     cluster: config.cluster.name,
     lineage,
-  });
-  if (snapshot !== null) await record.update({ newestAt: snapshot.at });
-  if (ifDue && snapshot !== null && isRecent(subject, snapshot, settings)) {
+  }, (copy) => historyOf(subject, copy));
+  if (own && snapshot) await record.update(newestCopy({ lineage, snapshot }));
+  if (ifDue && own && snapshot && standsIn(own, history) && isRecent(subject, snapshot, settings)) {
     return printLine(`volume ${volume}: the off-site copy of ${timeOf(snapshot)} is recent enough`);
   }
   const full = options.full ||
     ifDue && Math.abs(Date.now() - comparedAt) >= (settings.verify ?? Infinity);
   const plan = { kind: "offsite", base: snapshot ?? undefined, full } as const;
-  const { at } = await withNewSnapshot(subject, plan, async (source) => {
+  const label = await withNewSnapshot(subject, plan, async (source) => {
     await sender.update(source, source.label, progressOf(source.label.size));
     printLine(
       `volume ${volume}: updated the off-site copy from ${node}; ${
@@ -124,7 +127,7 @@ async function run(
       }`,
     );
   });
-  await record.update({ newestAt: at, succeededAt: Date.now() });
+  await record.update({ ...newestCopy({ lineage, snapshot: label }), succeededAt: Date.now() });
 }
 
 async function status(options: PlaceOptions & { readonly json: boolean }): Promise<void> {

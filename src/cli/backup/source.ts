@@ -1,15 +1,16 @@
 /** Takes the snapshot for a backup or for the off-site copy, and reads it from the local agent. */
 import { randomBytes } from "node:crypto";
 import type { Source } from "../../backup/image.ts";
+import { labelOfCopy } from "../../wire/copy_origin.ts";
 import { BackupError, type Extent, RANGE_BYTES } from "../../backup/patch.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import { NbdConnection } from "../../demo/nbd_connection.ts";
 import type { NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";
-import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
+import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { printError } from "../base/output.ts";
-import { inventoryOf, localSnapshot, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
+import { inventoryOf, localSnapshot, type Subject, tell } from "../snapshot/inventory.ts";
 
 /** The changes of so many bytes are requested at once. */
 const WINDOW_BYTES = 16 * RANGE_BYTES;
@@ -88,8 +89,7 @@ export async function withNewSnapshot(
   try {
     const name = `${kind}-${randomBytes(4).toString("hex")}`;
     await tell(subject, kind, name);
-    const { id, at, frozen, size } = await localSnapshot(subject, name);
-    const label = { id, name, at, kind, frozen, size };
+    const label = labelOfCopy(labelShape(await localSnapshot(subject, name), "snapshot"));
     const connection = await NbdConnection.open(
       snapshotSocket(config.paths.runtime, volume),
       `${volume}@${name}`,
@@ -100,13 +100,6 @@ export async function withNewSnapshot(
   } finally {
     await deleteOthers().catch((error) => printError(`warning: ${error.message}`));
   }
-}
-
-/** Identifies the history of the local replica's data. */
-export async function lineageOf(subject: Subject): Promise<string> {
-  const { lineage } = await storeOf(subject);
-  if (lineage !== undefined) return lineage;
-  throw new BackupError(`the replica on ${subject.node} has not been used yet`);
 }
 
 function unreadable(): never {

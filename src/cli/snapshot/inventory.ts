@@ -21,7 +21,11 @@ export interface Subject {
 /** The snapshots on all connected replicas. */
 export interface Inventory {
   /** The oldest snapshot comes first. */
-  readonly snapshots: readonly (SnapshotLabel & { readonly nodes: readonly string[] })[];
+  readonly snapshots: readonly (SnapshotLabel & {
+    readonly nodes: readonly string[];
+    /** The nodes on which the snapshot may hold damage that was later repaired. */
+    readonly suspectOn?: readonly string[];
+  })[];
   readonly stores: readonly (Omit<StoreReport, "snapshots"> & { readonly node: string })[];
   /** The nodes whose snapshots are unknown. */
   readonly unreachable: readonly string[];
@@ -71,7 +75,15 @@ export async function inventoryOf(subject: Subject): Promise<Inventory> {
   );
   return {
     snapshots: [...Map.groupBy(copies, ({ label }) => label.id).values()]
-      .map((same) => ({ ...same[0]!.label, nodes: same.map((copy) => copy.node) }))
+      .map((same) => {
+        // An older peer omits the newer fields of a label.
+        const { suspect: _, ...label } = (same.find((copy) =>
+          copy.node === node
+        ) ?? same[0]!).label;
+        const suspectOn = same.filter(({ label }) => label.suspect).map((copy) => copy.node);
+        const nodes = same.map((copy) => copy.node);
+        return { ...label, nodes, ...(suspectOn.length > 0 && { suspectOn }) };
+      })
       .sort((one, other) => one.at - other.at),
     stores: known.map(({ node, usedBytes, sizeBytes, failure }) => (
       { node, usedBytes, sizeBytes, ...(failure !== undefined && { failure }) }
@@ -85,7 +97,9 @@ export async function localSnapshot(subject: Subject, name: string): Promise<Sna
   const { node, volume } = subject;
   const named = (await inventoryOf(subject)).snapshots.filter((each) => each.name === name);
   const local = named.find(({ nodes }) => nodes.includes(node));
-  if (local !== undefined) return local;
+  if (local !== undefined) {
+    return local.suspectOn?.includes(node) ? { ...local, suspect: true } : local;
+  }
   throw new CommandError(
     `volume ${volume.name} has no snapshot ${name} on ${node}. ` +
       (named[0]

@@ -102,6 +102,7 @@ async function list(subject: Subject, json: boolean): Promise<number> {
       ? [`volume ${subject.volume.name} has no snapshots`]
       : formatTable(["NAME", "CREATED", "KIND", "CONSISTENCY", "NODES"], rows),
     "",
+    ...snapshots.flatMap(({ name, suspectOn }) => suspectOn ? damageText(name, suspectOn) : []),
     ...stores.map(({ node, usedBytes, sizeBytes, failure }) =>
       `store on ${node}: ${
         failure ?? `${formatBytes(usedBytes)} of ${formatBytes(sizeBytes)} used`
@@ -115,6 +116,10 @@ async function list(subject: Subject, json: boolean): Promise<number> {
   return EXIT.done;
 }
 
+function damageText(name: string, nodes: readonly string[]): string {
+  return `snapshot ${name} on ${nodes.join(" and ")} may contain damage that was later repaired`;
+}
+
 async function remove(subject: Subject, name: string): Promise<number> {
   refuseAttached(subject, name);
   await tell(subject, "delete", name);
@@ -126,7 +131,8 @@ async function remove(subject: Subject, name: string): Promise<number> {
 }
 
 async function attach(subject: Subject, name: string): Promise<number> {
-  await localSnapshot(subject, name);
+  const { suspect } = await localSnapshot(subject, name);
+  if (suspect) printError(`warning: ${damageText(name, [subject.node])}`);
   refuseAttached(subject, name);
   printLine(await deviceOf(subject, name).attach().catch(failed(`cannot attach snapshot ${name}`)));
   return EXIT.done;

@@ -78,6 +78,7 @@ function diskFindings(volume: VolumeStatus): Finding[] {
   return [
     ...(failure === undefined ? [] : [found("disk-failed", name, failure)]),
     ...(fileLost === undefined ? [] : [found("disk-file-lost", name, fileLost)]),
+    ...(volume.differs ? [found("replicas-differ", name)] : []),
     ...(full ? [found("disk-full", name)] : []),
     ...(unresponsive ? [found("disk-unresponsive", name)] : []),
     ...(split === undefined ? [] : [
@@ -135,6 +136,8 @@ function backupFindings({ name, backup, offsite }: VolumeStatus): Finding[] {
     ...(overdue ? [found("backup-overdue", name)] : []),
     ...(damaged.length === 0 ? [] : [found("backup-damaged", name, damaged.join(", "))]),
     ...(offsite?.failure === undefined ? [] : [found("offsite-failed", name)]),
+    ...(backup?.suspect ? [found("backup-suspect", name)] : []),
+    ...(offsite?.suspect ? [found("offsite-suspect", name)] : []),
     ...(offsite?.overdue ? [found("offsite-overdue", name)] : []),
   ];
 }

@@ -2,6 +2,7 @@
 import type { VolumeStatus } from "../types.ts";
 import { attachmentProblems } from "./attachment_problems.ts";
 import { backupProblems } from "./backup_problems.ts";
+import { differenceProblems } from "./difference_problems.ts";
 import { DISCARDED } from "./findings.ts";
 import { confirmed, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import { snapshotProblems } from "./snapshot_problems.ts";
@@ -23,6 +24,7 @@ export function volumeProblems(survey: Survey, volume: VolumeStatus): Problem[] 
     ...causes,
     ...(causes.length > 0 ? [] : replication(survey, volume)),
     ...survey.reports("disk-file-lost", name).map((each) => fileLost(survey, volume, each)),
+    ...differenceProblems(survey, volume),
     ...suspensions(survey, volume),
     ...attachmentProblems(survey, volume),
     ...backupProblems(survey, volume),

@@ -9,9 +9,11 @@
  * little work is repeated after an interruption or a restart.
  */
 
+import type { Audit } from "../../wire/audit.ts";
 import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
+import { nextPeriod, withDifference } from "../history/differences.ts";
 import type { Pace } from "../pace.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
 import { BlockWalk, pick, type WalkHost } from "./block_walk.ts";
@@ -25,6 +27,8 @@ export interface VerifyHost extends WalkHost {
   readonly verifiable: boolean;
   /** Copies what is dirty to the peer. */
   repair(): void;
+  /** Sends the audit to the peer, together with the record. */
+  recordChanged(): void;
   /** Reads a range, with the peer's help, and writes back what was unreadable. */
   refresh(offset: number, length: number): void;
 }
@@ -39,6 +43,8 @@ export class Verify extends BlockWalk {
   #finishing = false;
   /** The replica could not read some blocks: they are dirty, and the resync of them is due. */
   #unread = false;
+  /** The period in which this verification began, or 0 if an earlier agent began it. */
+  #begunIn = 0;
 
   /** Of one volume. */
   constructor(context: VolumeContext, table: OpTable, pace: Pace, host: VerifyHost) {
@@ -58,6 +64,8 @@ export class Verify extends BlockWalk {
     const text = `verification started: comparing all blocks on ${node} and ${peerNode}`;
     this.context.note("info", "verify-begin", text, { repair });
     this.#go(0);
+    this.#beginPeriod({});
+    this.#begunIn = superblock.value.audit?.period ?? 0;
     return null;
   }
 
@@ -157,7 +165,11 @@ export class Verify extends BlockWalk {
       const runs = pick(op.runs, differs);
       for (let i = 0; i < runs.length; i += 2) bitmap.set(runs[i]!, runs[i + 1]!);
       const differing = verify.differing + blocksOf(runs);
-      superblock.update({ verify: { ...verify, differing } });
+      const audit = withDifference(superblock.value.audit);
+      const isNews = audit !== superblock.value.audit;
+      superblock.update({ verify: { ...verify, differing }, audit });
+      // Without its dirty blocks, the difference would count as repaired after a crash.
+      if (isNews) this.context.bitmapWriter.flush(() => this.#tell());
       this.context.changed = true;
       if (verify.differing === 0) {
         const { node, peerNode } = this.context;
@@ -174,6 +186,18 @@ export class Verify extends BlockWalk {
 
   protected settle(): void {
     if (this.active && this.underWay === 0 && !this.more()) this.#finish();
+  }
+
+  /** Only snapshots and their copies need to be related to a verification that finds nothing. */
+  #beginPeriod(change: Partial<Audit>): void {
+    const { superblock, io } = this.context;
+    if (io.layer === undefined || !this.#host.verifiable) return;
+    superblock.update({ audit: nextPeriod(superblock.value.audit, change) });
+    this.#tell();
+  }
+
+  #tell(): void {
+    if (this.#host.verifiable) this.#host.recordChanged();
   }
 
   #go(block: number): void {
@@ -217,6 +241,8 @@ export class Verify extends BlockWalk {
         verify: null,
         verified: { at: wall, differing, repaired: copying && differing > 0, unread },
       });
+      const checked = Math.max(this.#begunIn, superblock.value.audit?.checked ?? 0);
+      if (unread === 0) this.#beginPeriod({ checked });
       const level = differing + unread > 0 ? "error" : "info";
       const found = differing > 0
         ? `${differing} blocks differ on ${node} and ${peerNode}`

@@ -5,13 +5,16 @@ import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.t
 import { Resync, type ResyncHost } from "./resync.ts";
 import { Verify, type VerifyHost } from "./verify.ts";
 
+/** What both walks need of the link. */
+export type WalksHost = ResyncHost & VerifyHost;
+
 /** The resync and the verify of one volume. */
 export class Walks {
   readonly resync: Resync;
   readonly verify: Verify;
 
   /** Of one volume. */
-  constructor(context: VolumeContext, table: OpTable, host: ResyncHost & VerifyHost) {
+  constructor(context: VolumeContext, table: OpTable, host: WalksHost) {
     this.resync = new Resync(context, table, context.pace, host);
     this.verify = new Verify(context, table, context.pace, host);
   }

@@ -18,6 +18,7 @@
  * are stored in the additions, which older versions ignore when reading and drop when writing.
  */
 import { crc32 } from "node:zlib";
+import { type Audit, auditShape } from "../../wire/audit.ts";
 import type { Generations } from "../../wire/link_frames.ts";
 import {
   count,
@@ -30,6 +31,7 @@ import {
   ShapeError,
   text,
 } from "../../wire/shape.ts";
+import { type Copied, copiedShape } from "../../wire/snapshot_frames.ts";
 import type { Verified } from "../types.ts";
 import { LAYOUT_VERSION, META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "./layout.ts";
 
@@ -102,6 +104,12 @@ export interface Superblock {
   readonly rollback?: string | undefined;
   /** Of a shared volume: stays the same as long as no acknowledged write can have been lost. */
   readonly continuity?: string | undefined;
+  /** What verifications have found, see `differences.ts`. */
+  readonly audit?: Audit | undefined;
+  /** The last period in which a resync overwrote a known difference on this replica. */
+  readonly overwritten?: number | undefined;
+  /** See `snapshot/provenance.ts`. */
+  readonly copied?: Copied | undefined;
 }
 
 /** Most characters in {@linkcode Superblock.changed}. */
@@ -163,7 +171,7 @@ const shape = object({
   growing: optional(count),
   vacated: optional(object({ offset: count, bytes: count }, "refuse")),
 }, "refuse");
-const additionsShape = object({
+const ADDITIONS = {
   node: optional(text(0, 255)),
   unwrittenSince: optional(id),
   changed: optional(text(0, CHANGE_REASON_MAX)),
@@ -171,16 +179,21 @@ const additionsShape = object({
   store: optional(id),
   rollback: optional(id),
   continuity: optional(id),
-}, "drop");
+  audit: optional(auditShape),
+  overwritten: optional(count),
+  copied: optional(copiedShape),
+};
+const additionsShape = object(ADDITIONS, "drop");
 
 /** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
-  const { node, unwrittenSince, changed, watch, store, rollback, continuity, ...first } =
-    superblock;
+  const first: Record<string, unknown> = {};
+  const added: Record<string, unknown> = {};
+  for (const [key, value] of Object.entries(superblock)) {
+    (key in ADDITIONS ? added : first)[key] = value;
+  }
   const content = new TextEncoder().encode(JSON.stringify(first));
-  const additions = new TextEncoder().encode(
-    JSON.stringify({ node, unwrittenSince, changed, watch, store, rollback, continuity }),
-  );
+  const additions = new TextEncoder().encode(JSON.stringify(added));
   const bytes = content.length + additions.length;
   if (bytes > META_PAGE_BYTES - HEADER_BYTES) {
     throw new Error(`a superblock of ${bytes} bytes does not fit ${META_PAGE_BYTES}`);

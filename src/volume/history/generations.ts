@@ -22,16 +22,12 @@ export function adopt(tuple: Generations, current: string): Generations {
   };
 }
 
-/** The tuple once every peer shares the present generation: what a joining target adopts whole. */
+/**
+ * The tuple once every peer shares the present generation: what a joining target adopts whole.
+ * `bitmap` does not enter the history, because after a full resync it may name discarded data.
+ */
 export function shared(tuple: Generations): Generations {
-  if (tuple.bitmap === "") return tuple;
-  return {
-    current: tuple.current,
-    bitmap: "",
-    history: tuple.history.includes(tuple.bitmap)
-      ? tuple.history
-      : remember(tuple.history, tuple.bitmap, ""),
-  };
+  return tuple.bitmap === "" ? tuple : { ...tuple, bitmap: "" };
 }
 
 /** Bits are complete with regard to a peer that has this generation: all of them have been set. */

@@ -22,6 +22,8 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   const store = isTracked ? found.store : undefined;
   // Only the layer can remove the mark. It must not block the group when a store is added again.
   const rollback = context.io.layer && found.rollback;
+  // Without the layer, this list would outlast a discard of the data that it describes.
+  const copied = context.io.layer && found.copied;
   // Without a peer, too: the one that the last run had may be configured again.
   for (const extent of metadata.logExtents) {
     const first = extent * EXTENT_BLOCKS;
@@ -41,7 +43,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       const { bootId, node, watch } = init;
       const begun = { clean: false, bootId, node, watch, store, logFrom: log.logFrom, untracked };
       superblock.update(
-        { ...begun, ...storage, ...changeFound(context), rollback, growing: undefined },
+        { ...begun, ...storage, ...changeFound(context), rollback, copied, growing: undefined },
         () => {
           context.note("info", "open", `opened the replica on ${node}`, {
             clean: found.clean,

@@ -10,6 +10,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
+import { concludeRepair, statedAudit } from "../history/differences.ts";
 import { shared } from "../history/generations.ts";
 import {
   type Op,
@@ -129,6 +130,7 @@ export class Joining {
       const agreed = this.peerAgrees && bitmap.count === 0;
       if (agreed && generations !== own) superblock.update({ generations });
     }
+    concludeRepair(this.#context);
     link.say({
       type: "RECORD",
       session: link.session,
@@ -136,6 +138,7 @@ export class Joining {
       generation: own.current,
       upToDate,
       mark: superblock.durable.mark ?? 0,
+      ...statedAudit(this.#context),
     });
     this.join();
   }

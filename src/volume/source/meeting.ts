@@ -5,6 +5,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
+import { learnAudit, statedAudit } from "../history/differences.ts";
 import { trackedFrom } from "../history/generations.ts";
 import { afterSplitBrain } from "../history/split_brain.ts";
 import { decideSync, type SyncDecision } from "../history/sync_decision.ts";
@@ -118,7 +119,8 @@ export class Meeting {
     const inconsistent = !this.#isMember && (bitmap.count > 0 || this.#inconsistent);
     this.#inconsistent = inconsistent;
     const { session } = this.#host;
-    this.#host.say({ type: "SYNC", session, inconsistent, blocks: bitmap.count });
+    const audit = statedAudit(this.#context);
+    this.#host.say({ type: "SYNC", session, inconsistent, blocks: bitmap.count, ...audit });
   }
 
   get #isMember(): boolean {
@@ -181,6 +183,7 @@ export class Meeting {
     this.#theirs = [];
     if (verdict === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
+    learnAudit(context, welcome.audit);
     const known = { ...host.known(), verdict, reason, dirtyBlocks: bitmap.count };
     const text = resyncText(context, decision) + discarded;
     context.note("info", "sync-decision", text, known);

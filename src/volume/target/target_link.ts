@@ -10,14 +10,16 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
+import { expectRepair, learnAudit } from "../history/differences.ts";
 import { sameList } from "../history/learned.ts";
 import { viewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
 import { sendDirty } from "./dirty_list.ts";
-import { consentOf, type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
+import { type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
+import { welcomeOf } from "./welcome.ts";
 
 /** A verify is shown until so long after its last question, milliseconds. */
 const VERIFY_SHOWN = 1500;
@@ -173,6 +175,7 @@ export class TargetLink {
       case "SYNC":
         this.#context.parting.settle();
         this.#declined = "";
+        expectRepair(this.#context, message.audit);
         this.#prepareSync(message.inconsistent, message.blocks);
         break;
       case "JOIN":
@@ -182,6 +185,7 @@ export class TargetLink {
         this.#detach();
         break;
       case "RECORD":
+        learnAudit(this.#context, message.audit);
         this.#record(message);
         break;
       case "RESIZE":
@@ -346,27 +350,10 @@ export class TargetLink {
 
   #welcome(session: number): void {
     const context = this.#context;
-    const own = context.superblock.value;
     this.#session = session;
     this.#open = true;
     context.changed = true;
-    this.#say({
-      type: "WELCOME",
-      epoch: own.epoch,
-      lineage: own.lineage,
-      replicaId: own.replicaId,
-      generations: own.generations,
-      dirtyBlocks: context.bitmap.count,
-      storage: own.storage,
-      inconsistent: own.inconsistent,
-      unclean: own.unclean,
-      blank: own.blank !== "no",
-      lastWrite: context.lastWrite,
-      primarySince: own.primarySince ?? 0,
-      ...consentOf(context),
-      ...(own.mark !== undefined && { mark: own.mark }),
-      session,
-    });
+    this.#say(welcomeOf(context, session));
     sendDirty(context, session);
   }
 

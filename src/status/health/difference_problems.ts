@@ -1,0 +1,52 @@
+/** The problems that follow when a verification finds that the replicas differ. */
+import type { Problem } from "../health_types.ts";
+import type { VolumeStatus } from "../types.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
+import type { Survey } from "./survey.ts";
+
+/** Returns the difference itself, and the copies that have not been renewed since. */
+export function differenceProblems(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const suspect = (kind: "backup" | "offsite", copy: string) =>
+    survey.reports(`${kind}-suspect`, name).slice(0, 1).map(({ node }) =>
+      problem(`${kind}-suspect`, "volume", name, {
+        at: node,
+        summary: `The ${copy} of volume ${name} may contain damage that was found on a replica`,
+        consequence: "A recovery from it could return wrong data",
+        remedies: [remedy(
+          "The schedule makes a new copy at once. If that fails, make one manually",
+          run(node, "Make a copy", `bascule ${kind} run ${name}`),
+        )],
+      })
+    );
+  return [
+    ...unrepaired(survey, volume),
+    ...suspect("backup", "newest backup"),
+    ...suspect("offsite", "off-site copy"),
+  ];
+}
+
+/** Both replicas report the difference until it is repaired. */
+function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const group = survey.groupOf(volume);
+  return survey.reports("replicas-differ", name).slice(0, 1).map(({ node }) => {
+    const active = group?.owner ?? node;
+    const other = survey.replicasOf(volume).find((each) => each !== active) ?? "the other node";
+    return problem("replicas-differ", "volume", name, {
+      summary: `A verification has found that the replicas of volume ${name} differ`,
+      consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +
+        "The next resync keeps the data of the node that is active at that time",
+      remedies: [
+        remedy(
+          `If the data on ${active} is correct, overwrite the differing blocks on ${other}`,
+          run(active, "Repair the replica", `bascule volume verify ${name} --repair`),
+        ),
+        remedy(
+          `If the data on ${other} is correct, overwrite the differing blocks on ${active}`,
+          manual(active, `Run "bascule move ${group?.name ?? "GROUP"} ${other}"`),
+        ),
+      ],
+    });
+  });
+}

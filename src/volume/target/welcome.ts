@@ -1,0 +1,28 @@
+/** The Secondary's description of its replica at the start of a session. */
+import type { ControlMessage } from "../../wire/link_frames.ts";
+import type { VolumeContext } from "../context.ts";
+import { statedAudit } from "../history/differences.ts";
+import { consentOf } from "./objection.ts";
+
+/** Returns the reply to HELLO. */
+export function welcomeOf(context: VolumeContext, session: number): ControlMessage {
+  const own = context.superblock.value;
+  return {
+    type: "WELCOME",
+    epoch: own.epoch,
+    lineage: own.lineage,
+    replicaId: own.replicaId,
+    generations: own.generations,
+    dirtyBlocks: context.bitmap.count,
+    storage: own.storage,
+    inconsistent: own.inconsistent,
+    unclean: own.unclean,
+    blank: own.blank !== "no",
+    lastWrite: context.lastWrite,
+    primarySince: own.primarySince ?? 0,
+    ...consentOf(context),
+    ...(own.mark !== undefined && { mark: own.mark }),
+    ...statedAudit(context),
+    session,
+  };
+}

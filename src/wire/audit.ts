@@ -1,0 +1,28 @@
+/**
+ * What the verifications of a volume have found. Both replicas store it. It divides the life of the
+ * volume into numbered *periods*, so that snapshots and backups can be related to it without a clock.
+ */
+import { count, flag, list, object } from "./shape.ts";
+
+/** Validates the ranges of periods, including both ends, in which the replicas may have differed. */
+export const doubtsShape = list(object({ from: count, to: count }, "drop"));
+
+/** Validates an {@linkcode Audit}. */
+export const auditShape = object({
+  /** Every change begins a new period. */
+  period: count,
+  /** The period in which the last complete verification began. */
+  checked: count,
+  /** A difference was found and has not been repaired. */
+  differs: flag,
+  /** The oldest range comes first. */
+  doubts: doubtsShape,
+}, "drop");
+
+/** The findings of all verifications. */
+export type Audit = ReturnType<typeof auditShape>;
+
+/** Whether a difference was found or repaired after a snapshot of this period was taken. */
+export function isSuperseded(audit: Audit | undefined, period = 0): boolean {
+  return period <= (audit?.doubts.at(-1)?.to ?? -1);
+}
