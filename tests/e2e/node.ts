@@ -34,7 +34,13 @@ export class Node {
     this.directory = `${network.directory}/${name}`;
     this.file = `${network.directory}/bascule.toml`;
     this.enter = network.on(name, []);
+    if (Deno.env.get("BASCULE_TEST_ENGINE") === "epoll") this.forbidIoUring();
     Deno.mkdirSync(this.directory);
+  }
+
+  /** Makes the agent use epoll, which needs python3. The error is that of io_uring_disabled=2. */
+  forbidIoUring(): void {
+    this.enter = [...this.enter, "python3", `${import.meta.dirname}/../os/no_io_uring.py`];
   }
 
   /** Backing file of its replica. */

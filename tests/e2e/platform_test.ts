@@ -19,10 +19,8 @@ e2eTest(
   ["python3"],
   () =>
     withCluster({}, async (cluster) => {
-      // The filter answers EPERM, as the kernel does with kernel.io_uring_disabled=2.
       const { alpha, beta } = cluster;
-      const filter = new URL("../os/no_io_uring.py", import.meta.url).pathname;
-      for (const node of cluster.nodes) node.enter = [...node.enter, "python3", filter];
+      for (const node of cluster.nodes) node.forbidIoUring();
       await cluster.start();
       const data = new Uint8Array(4096).fill(7);
       const writer = await alpha.nbd();

@@ -53,7 +53,7 @@ async function fragmentStores({ alpha }: Cluster): Promise<void> {
 
 e2eTest(
   "snapshots are equal on both replicas, survive a power cut, and give way to writes",
-  SNAPSHOT_TOOLS,
+  [...SNAPSHOT_TOOLS, "python3"],
   () =>
     withCluster({ sizeMiB: 16 }, async (cluster) => {
       const { alpha, beta, witness, network: { directory } } = cluster;
@@ -61,6 +61,8 @@ e2eTest(
         `${when} = { command = ["/bin/sh", "-c", "echo ${when} $BASCULE_NODE $BASCULE_SNAPSHOT ` +
         `>>${directory}/hooks; test $BASCULE_SNAPSHOT != bad"] }`;
       addStores(cluster, 'size = "8MiB"', hook("before"), hook("after"));
+      // Each engine serves both roles, and their snapshots are compared.
+      beta.forbidIoUring();
       await cluster.start();
       await waitForStores(cluster, alpha);
       await fill(alpha, 1, "0 16M");
@@ -119,13 +121,14 @@ e2eTest(
     }),
 );
 
-if (FULL) {
+for (const engine of FULL ? ["io_uring", "epoll"] : []) {
   e2eTest(
-    "a hung store costs neither a write nor redundancy, and does not hold up a switchover",
-    [...SNAPSHOT_TOOLS, "fsfreeze", ...await mountMissing("ext4")],
+    `a hung store costs neither a write nor redundancy, and does not hold up a switchover (${engine})`,
+    [...SNAPSHOT_TOOLS, "fsfreeze", "python3", ...await mountMissing("ext4")],
     () =>
       withCluster({ sizeMiB: 16 }, async (cluster) => {
         const { alpha, beta } = cluster;
+        if (engine === "epoll") beta.forbidIoUring();
         const mount = `${beta.directory}/stores`;
         addStores(cluster, 'size = "12MiB"');
         cluster.reconfigure([`${beta.disk}.store`, `${mount}/store`]);

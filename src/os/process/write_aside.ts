@@ -5,24 +5,15 @@
  *
  * @module
  */
+import { aio, AIOCB, SIGEV } from "../aio.ts";
 import { ERRNO } from "../errno.ts";
 import { libc, negErrno } from "../libc.ts";
 
-/** Places in `struct aiocb`, and its size. */
-const AIOCB = { fd: 0, buffer: 16, length: 24, notify: 44, bytes: 168 } as const;
-const SIGEV_NONE = 1;
 const F_GETFL = 3;
 const F_SETFL = 4;
 const O_APPEND = 0o2000;
 /** All writes together are given so many milliseconds in a second. */
 const MOMENT = 20;
-
-const aio = Deno.dlopen("librt.so.1", {
-  aio_write: { parameters: ["buffer"], result: "i32" },
-  aio_error: { parameters: ["buffer"], result: "i32" },
-  aio_return: { parameters: ["buffer"], result: "i32" },
-  aio_suspend: { parameters: ["buffer", "i32", "buffer"], result: "i32" },
-}).symbols;
 
 /** Their memory is in use until they are seen to be over, also if their owner has given up. */
 const underWay = new Set<WriteAside>();
@@ -45,7 +36,7 @@ export class WriteAside {
     view.setInt32(AIOCB.fd, fd, true);
     view.setBigUint64(AIOCB.buffer, this.#address + BigInt(AIOCB.bytes), true);
     view.setUint32(AIOCB.length, bytes.length, true);
-    view.setInt32(AIOCB.notify, SIGEV_NONE, true);
+    view.setInt32(AIOCB.notify, SIGEV.none, true);
     const begun = negErrno(aio.aio_write(this.#block));
     if (begun < 0) this.#result = begun;
     else underWay.add(this);

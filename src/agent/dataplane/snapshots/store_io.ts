@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { OpenedDisk } from "../../../os/disk/open_aside.ts";
 import { ERRNO } from "../../../os/errno.ts";
+import { DiskAside, type DiskCalls } from "../../../os/io/disk_aside.ts";
 import type { Engine } from "../../../os/io/engine.ts";
 import { Slab } from "../../../os/memory.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../../snapshot/types.ts";
@@ -33,6 +34,7 @@ export class StoreFile implements StoreIo {
   readonly #slab = Slab.allocate(MEMORY_BYTES);
   readonly memory = this.#slab.bytes;
   readonly #plane: PlaneParts;
+  readonly #disk: DiskCalls;
   readonly #links: Replication;
   readonly #dataFd: number;
   #fd = -1;
@@ -48,7 +50,9 @@ export class StoreFile implements StoreIo {
     this.#links = links;
     this.#dataFd = dataFd;
     // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
-    if (plane.engine.name !== "io_uring") this.unusable = "snapshots require io_uring";
+    this.#disk = plane.engine.name === "io_uring"
+      ? plane.engine
+      : new DiskAside(plane.engine, plane.operations);
   }
 
   /** The main thread has opened the store, or has failed to. */
@@ -69,30 +73,28 @@ export class StoreFile implements StoreIo {
   }
 
   read(offset: number, length: number, at: number, done: Done): void {
-    const { engine } = this.#plane;
     this.#enqueue(
       length,
       done,
-      (tag) => engine.read(this.#fd, this.#slab, at, length, offset, tag),
+      (tag) => this.#disk.read(this.#fd, this.#slab, at, length, offset, tag),
     );
   }
 
   write(offset: number, length: number, at: number, done: Done): void {
-    const { engine } = this.#plane;
     this.#enqueue(
       length,
       done,
-      (tag) => engine.write(this.#fd, this.#slab, at, length, offset, true, tag),
+      (tag) => this.#disk.write(this.#fd, this.#slab, at, length, offset, true, tag),
     );
   }
 
   flush(done: Done): void {
-    this.#enqueue(0, done, (tag) => this.#plane.engine.flush(this.#fd, tag));
+    this.#enqueue(0, done, (tag) => this.#disk.flush(this.#fd, tag));
   }
 
   reject(why: string): void {
     this.unusable = why;
-    if (this.#fd >= 0) this.#plane.engine.close(this.#fd);
+    if (this.#fd >= 0) this.#disk.close(this.#fd);
     this.#fd = -1;
   }
 
