@@ -17,6 +17,8 @@ export interface RepositoryPlace extends Destination {
 /** `[volumes.NAME.backup]`. */
 export interface BackupSettings extends RepositoryPlace {
   readonly every?: number;
+  /** A time of day. `every` is then a whole number of days. */
+  readonly at?: string;
   readonly keep: number;
   readonly keepDaily?: number;
   readonly keepWeekly?: number;

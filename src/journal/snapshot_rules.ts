@@ -33,6 +33,9 @@ export const SNAPSHOT_RULES = {
     "Repeat the rollback, if necessary after moving the group to the other node.",
   ),
   "backup-done": news("A scheduled backup has finished, or the other node had already made it."),
+  "backup-cancelled": news(
+    "An administrator has cancelled the backups. The schedule resumes later.",
+  ),
   "backup-error": soon(
     "A scheduled backup has failed. It is retried automatically.",
     "Remove the cause that the message reports, and run `bascule backup run`.",

@@ -6,7 +6,16 @@ export const snapshotCommand = object(
   {
     type: oneOf("snapshot"),
     volume: name,
-    what: oneOf("create", "backup", "offsite", "delete", "rollback", "restore", "abandon"),
+    what: oneOf(
+      "create",
+      "backup",
+      "offsite",
+      "delete",
+      "rollback",
+      "restore",
+      "abandon",
+      "cancel",
+    ),
     name,
     undo: optional(flag),
   },

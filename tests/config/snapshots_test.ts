@@ -7,12 +7,19 @@ const withStores = (path: string) =>
     SAMPLE,
   );
 const STORES = withStores("/var/data.store");
+const BACKUP = `${STORES}\n[volumes.data.backup]\nto = "/a"\n`;
 const TABLE = "\n[volumes.data.snapshots]\n";
 
 Deno.test("a volume has snapshot settings only if its replicas have stores", () => {
   assert.doesNotMatch(JSON.stringify(configOf(SAMPLE)), /snapshots|store/);
   assert.equal(configOf(STORES).volumes[0]!.snapshots!.freeze, true);
   assert.equal(configOf(STORES + TABLE).hash, configOf(STORES).hash);
+});
+
+Deno.test("backups with a time of day are daily by default", () => {
+  const hours = (more: string) =>
+    configOf(`${BACKUP}at = "02:30"\n${more}`).volumes[0]!.backup!.every! / 3_600_000;
+  assert.deepEqual([hours(""), hours('every = "168h"')], [24, 168]);
 });
 
 Deno.test("invalid snapshot settings are explained", () => {
@@ -26,6 +33,10 @@ Deno.test("invalid snapshot settings are explained", () => {
     [`${SAMPLE}\n[volumes.data.offsite]\nto = "/a"`, /need a store on every replica/],
     [`${STORES}\n[volumes.data.offsite]\nto = "lyon:/a"`, /not a valid location/],
     [`${STORES}\n[volumes.data.offsite]\nto = "/a"\nwarn_after = "1m"`, /longer than every/],
+    ...["24:00", "2:30", "02:30 Europe/Nowhere"].map((
+      at,
+    ): [string, RegExp] => [`${BACKUP}at = "${at}"`, /not a time of day/]),
+    [`${BACKUP}at = "02:30"\nevery = "36h"`, /whole number of days/],
   ];
   for (const [text, problem] of cases) assert.match(problemsOf(text).join("\n"), problem);
 });

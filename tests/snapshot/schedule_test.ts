@@ -1,6 +1,7 @@
 /** The schedules of snapshots and copies under wrong clocks, unpushed files and failing nodes. */
 import assert from "node:assert/strict";
 import { dutyOf } from "../../src/agent/snapshots/copy_duty.ts";
+import { intervalAfter, pauseAfter } from "../../src/agent/snapshots/copy_times.ts";
 import { Ages, type Birth } from "../../src/snapshot/ages.ts";
 import { expired, isDue } from "../../src/snapshot/schedule.ts";
 import { againstExpiry } from "../../src/status/expiry.ts";
@@ -57,6 +58,23 @@ Deno.test("stepping clocks and restarts of the agent do not change the pace of a
   }
   assert.deepEqual(taken, Array.from({ length: 300 }, (_, index) => 10 * index));
   assert.ok(saved.length < 300);
+});
+
+Deno.test("a time of day occurs once a day, despite daylight saving and late or early backups", () => {
+  const next = (last: string, days = 1, at = "02:30 Europe/Paris", wait = intervalAfter) => {
+    const time = Date.parse(`2026-${last}Z`);
+    return new Date(time + wait(time, { at, every: days * 86_400_000 })).toISOString().slice(5, 16);
+  };
+  for (const last of ["01:29", "01:30", "20:00"]) {
+    assert.equal(next(`01-10T${last}`), "01-11T01:30");
+  }
+  assert.equal(next("03-28T01:30"), "03-29T01:30");
+  assert.equal(next("03-29T01:30"), "03-30T00:30");
+  assert.equal(next("10-24T00:30"), "10-25T00:30");
+  assert.equal(next("10-25T00:29"), "10-26T01:30");
+  assert.equal(next("10-20T00:30", 7), "10-27T01:30");
+  assert.equal(next("07-01T23:45", 1, "23:45"), "07-02T23:45");
+  assert.equal(next("07-01T09:00", 7, "02:30", pauseAfter), "07-02T02:30");
 });
 
 function cluster(pushed: string | null, ...others: Partial<NodeStatus>[]): StatusDocument {

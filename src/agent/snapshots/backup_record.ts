@@ -16,6 +16,8 @@ const shape = object({
   newest: optional(object({ lineage: name, snapshot: object({ name }, "drop") }, "drop")),
   /** When a run last succeeded on this node. */
   succeededAt: optional(count),
+  /** When `backup cancel` last paused the schedule. */
+  cancelledAt: optional(count),
   verifiedAt: optional(count),
   /** The backups that are known to be damaged. */
   damaged: optional(list(count)),

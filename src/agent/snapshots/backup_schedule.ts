@@ -7,11 +7,13 @@ import { needsRenewal, standsIn } from "../../wire/copy_origin.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
+import { formatDuration } from "../../status/amounts.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.ts";
 import { runCopy } from "./copy_command.ts";
 import { dutyOf } from "./copy_duty.ts";
+import { intervalAfter, pauseAfter } from "./copy_times.ts";
 import type { ScheduleContext } from "./schedule_context.ts";
 
 /** Milliseconds between two checks, and until the first retry. */
@@ -33,6 +35,7 @@ const RULES = {
 export interface Timing {
   readonly kind: CopyKind;
   readonly every: number;
+  readonly at?: string;
   readonly warnAfter: number;
 }
 
@@ -51,12 +54,14 @@ export interface ScheduleParts extends Timing {
 export class BackupSchedule {
   readonly parts: ScheduleParts;
   readonly #timer: ReturnType<typeof setInterval>;
-  readonly #closing = new AbortController();
+  #isClosed = false;
   #record: BackupRecord = {};
   #responsibleSince: number | null = null;
   #failure: { readonly why: string; readonly delay: number } | null = null;
   #isRunning = false;
   #retryAt = -Infinity;
+  #cancelledAt: number | undefined;
+  #attempt = new AbortController();
   #patience: number;
 
   constructor(parts: ScheduleParts) {
@@ -85,7 +90,26 @@ export class BackupSchedule {
   /** Ends the schedule and kills a running backup. */
   close(): void {
     clearInterval(this.#timer);
-    this.#closing.abort("the agent is stopping");
+    this.#isClosed = true;
+    this.#attempt.abort("the agent is stopping");
+  }
+
+  /** Kills a running backup, which is not a failure, and pauses the schedule. */
+  cancel(now: number): void {
+    const { node, note } = this.parts;
+    this.#cancelledAt = now;
+    this.#attempt.abort("it was cancelled");
+    const pause = formatDuration(this.#pauseLeft());
+    note(
+      "info",
+      "backup-cancelled",
+      `backups were cancelled, and ${node} starts none for ${pause}`,
+    );
+  }
+
+  #pauseLeft(): number {
+    const at = this.#cancelledAt ?? this.#record.cancelledAt;
+    return at === undefined ? 0 : pauseAfter(at, this.parts) - this.#ageOf(at);
   }
 
   /** Tests the newest known copy against the volume's history, if both are known. */
@@ -118,10 +142,13 @@ export class BackupSchedule {
     if (since === null) this.#forgetFailure();
     await this.#readRecord();
     const newestAt = this.#judge(standsIn) === false ? undefined : this.#record.newestAt;
-    const late = newestAt === undefined ? Infinity : this.#ageOf(newestAt) - every;
+    const late = newestAt === undefined
+      ? Infinity
+      : this.#ageOf(newestAt) - intervalAfter(newestAt, this.parts);
     // The first check is skipped, because the replicas may still be connecting.
     if (since === null || duty === "none" || this.#isRunning || now < this.#retryAt) return;
     if (late < (duty === "second" ? Math.min(every / 2, HEAD_START) : 0)) return;
+    if (this.#isClosed || this.#pauseLeft() > 0) return;
     this.#isRunning = true;
     await this.#run().finally(() => this.#isRunning = false);
   }
@@ -142,11 +169,12 @@ export class BackupSchedule {
   async #run(): Promise<void> {
     const { context: { config }, kind, node, volume, every, note } = this.parts;
     const [before, patience] = [this.#failure, this.#patience];
+    const { signal } = this.#attempt = new AbortController();
     const { code, text } = await runCopy(
       { config, node, volume, kind, patience },
-      this.#closing.signal,
+      signal,
     );
-    if (this.#closing.signal.aborted) return;
+    if (signal.aborted) return;
     await this.#readRecord();
     // The other node may still be copying. If the lock lasts, the copy is reported as overdue.
     if (code === EXIT_BUSY) {

@@ -16,6 +16,7 @@ import type { CopiesStatus } from "../../status/backup_status.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
 import { BackupSchedule, type Timing } from "./backup_schedule.ts";
 import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -70,6 +71,7 @@ export class Snapshots {
       void thawLeftover(this.#marker(name));
       if (backup?.every !== undefined) {
         this.#scheduleCopies(name, {
+          ...backup,
           kind: "backup",
           every: backup.every,
           warnAfter: 2 * backup.every,
@@ -98,6 +100,7 @@ export class Snapshots {
     if (what === "delete" || what === "restore") {
       return await this.#volumes.operate(volume, { what, name });
     }
+    if (what === "cancel") return await cancelBackups(this.#cancelParts(), volume);
     if (what === "abandon") return await this.#volumes.operate(volume, { what });
     if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
     const report = this.#volumes.report(volume);
@@ -113,7 +116,9 @@ export class Snapshots {
     volume: string,
     { id, what, name }: VolumeAsk & { type: "snapshotWanted" },
   ): Promise<void> {
-    const problem = nameProblem(name) ?? await this.#create(volume, name, kindOf(what));
+    const problem = name === CANCEL_NAME
+      ? await cancelLocally(this.#cancelParts(), volume)
+      : nameProblem(name) ?? await this.#create(volume, name, kindOf(what));
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
@@ -130,6 +135,15 @@ export class Snapshots {
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
     for (const schedule of this.#copies) schedule.close();
+  }
+
+  #cancelParts(): CancelParts {
+    return {
+      node: this.#node,
+      context: this.context,
+      schedules: this.#copies,
+      volumes: this.#volumes,
+    };
   }
 
   #scheduleCopies(volume: string, timing: Timing): void {

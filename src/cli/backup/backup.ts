@@ -28,11 +28,12 @@ import {
 } from "./place.ts";
 import { approveRestore, restoreToFile, restoreToVolume, salvageToFile } from "./restore.ts";
 import { runBackup } from "./run.ts";
-import { supervised } from "./scheduled.ts";
+import { allowCancel, supervised } from "./scheduled.ts";
 import { expiryCommands } from "./expiry.ts";
 import { warnIfSuspect } from "./history.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
+import { cancelCommand } from "./cancel.ts";
 
 /** The members of the command `backup`. */
 export const backupCommands: readonly Command[] = [
@@ -52,6 +53,7 @@ export const backupCommands: readonly Command[] = [
     (given) =>
       supervised(given, (options) => {
         const [subject, settings] = [subjectOf(options), settingsOf(options)];
+        allowCancel(subject);
         return withRepository(
           options,
           "write",
@@ -59,6 +61,7 @@ export const backupCommands: readonly Command[] = [
         );
       }),
   ),
+  cancelCommand,
   defineCommand(
     "list",
     message`List the backups of a volume.`,

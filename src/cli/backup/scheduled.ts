@@ -1,6 +1,8 @@
 /** The part of `backup run` and `offsite run` that cooperates with the agent's schedule. */
 import { openAges, present } from "../../agent/snapshots/age_file.ts";
 import { BY_AGENT } from "../../agent/snapshots/backup_record.ts";
+import { registerRun } from "../../agent/snapshots/backup_runs.ts";
+import { intervalAfter } from "../../agent/snapshots/copy_times.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
@@ -25,6 +27,22 @@ export async function supervised<Options extends GlobalOptions & { readonly volu
   return await work({ ...options, loaded });
 }
 
+/** Lets `backup cancel` end this process. */
+export function allowCancel({ config, volume: { name } }: Subject): void {
+  try {
+    registerRun(config.paths.runtime, name, () => {
+      printError(`volume ${name}: the backup was cancelled`);
+      Deno.exit(EXIT.failed);
+    });
+  } catch (error) {
+    // Without the directory there is no agent, which the backup reports itself.
+    if (error instanceof Deno.errors.NotFound) return;
+    printError(
+      `warning: "bascule backup cancel" cannot end this backup: ${(error as Error).message}`,
+    );
+  }
+}
+
 /** A command that waits for a paused agent would keep the destination locked for the other node. */
 function watchAgent(runtime: string, volume: string): () => void {
   let silentRounds = 0;
@@ -42,10 +60,10 @@ function watchAgent(runtime: string, volume: string): () => void {
 export function isRecent(
   { config, volume }: Subject,
   { at }: { readonly at: number },
-  settings: { readonly every?: number },
+  settings: { readonly every?: number; readonly at?: string },
 ): boolean {
   const age = openAges(config.paths.state, volume.name, "read").of(at, present());
-  return age < (settings.every ?? 0);
+  return age < intervalAfter(at, settings);
 }
 
 /** Whether this run may delete expired backups. If not, it prints the reason. */

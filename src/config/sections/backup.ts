@@ -18,6 +18,7 @@ import type {
   OffsiteSettings,
   RepositoryPlace,
 } from "../backup_types.ts";
+import { DAY, isTimeOfDay } from "../values/time_of_day.ts";
 import { verifyInterval } from "./resync.ts";
 
 /** Completes the message about an invalid location. */
@@ -51,6 +52,16 @@ function location(mayBeBucket: boolean): Reader<string> {
   };
 }
 
+const timeOfDay: Reader<string> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined || isTimeOfDay(written)) return written;
+  return fail(
+    value,
+    'this is not a time of day in a known time zone; write "02:30" for UTC, or "02:30 Europe/Paris"',
+    problems,
+  );
+};
+
 const rate: Reader<number> = (value, problems) => {
   const bytes = size(value, problems);
   if (bytes === undefined || bytes >= 16 << 10) return bytes;
@@ -61,11 +72,11 @@ const rate: Reader<number> = (value, problems) => {
 export function readBackup(section: TomlTable, problems: Problems): BackupSettings | undefined {
   return readTable(section, problems, (reader) => {
     const destination = readRepository(reader, problems);
-    const every = reader.optional("every", duration(1000));
+    const schedule = readSchedule(reader, problems);
     const retention = readRetention(reader);
     const verify = reader.optional("verify", verifyInterval)?.value ?? null;
     return destination &&
-      { ...destination, ...retention, verify, ...(every && { every: every.value }) };
+      { ...destination, ...retention, verify, ...schedule };
   });
 }
 
@@ -82,6 +93,22 @@ export function readOffsite(section: TomlTable, problems: Problems): OffsiteSett
     const verify = reader.optional("verify", verifyInterval)?.value ?? null;
     return destination && { ...destination, every, warnAfter, verify };
   });
+}
+
+function readSchedule(
+  reader: TableReader,
+  problems: Problems,
+): Pick<BackupSettings, "every" | "at"> {
+  const every = reader.optional("every", duration(1000));
+  const at = reader.optional("at", timeOfDay);
+  if (at === undefined) return every ? { every: every.value } : {};
+  if (every !== undefined && every.value % DAY !== 0) {
+    problems.error(
+      every.at,
+      'with at, this must be a whole number of days; write "24h" or a multiple of it',
+    );
+  }
+  return { every: every?.value ?? DAY, at: at.value };
 }
 
 function readRetention(

@@ -99,6 +99,7 @@ export const backups: Feature = {
       return [`snapshot create data ${name}`, `snapshot delete data ${name}`];
     }, true),
     "backup": { begin: ({ bascule, server }) => bascule("backup run data", server) },
+    "backup-cancel": { begin: ({ bascule, server }) => bascule("backup cancel data", server) },
     "offsite": { begin: ({ bascule, server }) => bascule("offsite run data", server) },
   },
   verify({ servers }) {
