@@ -93,7 +93,8 @@ e2eTest(
 
       await alpha.powerCut();
       await cluster.waitForOwner(beta);
-      await fill(beta, 2, "1M 2M");
+      // After a longer run of changes, a slow resync also sends equal blocks, which fill the store.
+      await fill(beta, 2, "1792k 512k");
       await alpha.powerOn();
       await cluster.waitInSync(beta);
       if (FULL) {
