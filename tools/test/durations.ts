@@ -70,6 +70,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/agent_death_test.ts": 37,
   "tests/e2e/all_events_test.ts": 12,
   "tests/e2e/backup_kill_test.ts": 8,
+  "tests/e2e/backup_schedule_test.ts": 20,
   "tests/e2e/backup_test.ts": 18,
   "tests/e2e/busy_clients_test.ts": 20,
   "tests/e2e/changed_disk_test.ts": 8,
