@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { Manifest } from "../../src/backup/manifest.ts";
 import { sumOf } from "../../src/backup/patch.ts";
 import { FULL } from "../size.ts";
-import { withCluster } from "./cluster.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 import {
@@ -21,6 +21,43 @@ import { prepareSsh } from "./vault.ts";
 
 const backup = (node: Node, what: string, ...args: string[]) =>
   must(node.command("backup", what, "data", ...args));
+
+/** A block decays on beta and enters a backup. After the repair, alpha makes the next one. */
+async function repairDamage(cluster: Cluster): Promise<void> {
+  const { alpha, beta, network: { directory } } = cluster;
+  await cluster.waitInSync(alpha);
+  await must([
+    "dd",
+    "if=/dev/urandom",
+    `of=${beta.disk}`,
+    "seek=999",
+    "count=1",
+    "conv=notrunc,fsync",
+  ]);
+  const [, id] = /created backup (\d+)/.exec(await backup(beta, "run", "--full"))!;
+  await must(alpha.command("volume", "verify", "data"));
+  await waitForProblem(cluster, "replicas-differ:data");
+  await cluster.until("the verification ends", async () => !!(await alpha.volume())?.verified);
+  await must(alpha.command("volume", "verify", "data", "--repair"));
+  await cluster.until("the replica is repaired", async () => !(await alpha.volume())?.differs);
+  assert.match(await backup(beta, "list"), new RegExp(`may contain damage.* ${id}$`, "m"));
+  await backup(alpha, "run");
+  const restore = (id: number) =>
+    alpha.bascule(
+      "backup",
+      "restore",
+      "data",
+      `${id}`,
+      "--from",
+      `${directory}/vault`,
+      "--to",
+      `${directory}/image${id}`,
+    );
+  const next = Number(id) + 1;
+  assert.match((await restore(Number(id))).stderr, /may contain damage/);
+  assert.doesNotMatch((await restore(next)).stderr, /may contain damage/);
+  assert.equal(sumOf(await Deno.readFile(`${directory}/image${next}`)), await digest(alpha));
+}
 
 e2eTest(
   "backups over ssh are incremental from either node, survive faults, and can be restored",
@@ -76,6 +113,7 @@ e2eTest(
       await must(alpha.command("start", "web"));
       assert.equal(await digest(alpha), first);
       assert.ok(await cluster.sameData());
+      await repairDamage(cluster);
     }),
 );
 

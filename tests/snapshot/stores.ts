@@ -37,7 +37,7 @@ export class Stores {
     return site.open({
       io,
       init,
-      store: site.store.isConfigured ? this.#storeIo(site.store, node, io) : null,
+      store: site.store.isConfigured ? this.storeIo(site.store, node, io) : null,
       open: (io) => openVolume(io, init, metadata),
       blocks: () => node.disk.cache,
       buffer: (handle) => node.buffers.get(handle)!,
@@ -63,7 +63,8 @@ export class Stores {
     this.sites[index]!.verify(id, Math.floor(block / CHUNK_BLOCKS));
   }
 
-  #storeIo(store: StoreDisk, node: FakeNode, io: VolumeIo): StoreIo {
+  /** The store as the present agent of a node uses it. */
+  storeIo(store: StoreDisk, node: FakeNode, io: VolumeIo): StoreIo {
     const { world } = this;
     const { life, index } = node;
     return store.open({

@@ -48,7 +48,8 @@ export class Cluster {
   readonly #minting: (Minting | null)[] = [null, null];
   /** A request is under way, or nothing was read yet in this run. */
   readonly #busy = [true, true];
-  #generations = 0;
+  /** The number in the name of the latest generation. */
+  generations = 0;
   readonly #served = ["", ""];
   lineage = "line";
   /** Whether leases are given. */
@@ -195,7 +196,7 @@ export class Cluster {
   }
 
   #mint(node: FakeNode, then: (generation: string) => void): void {
-    const generation = `g${++this.#generations}`;
+    const generation = `g${++this.generations}`;
     this.#busy[node.index] = true;
     this.#minting[node.index] = { generation, then: () => then(generation) };
     node.volume!.order({ type: "mint", generation });

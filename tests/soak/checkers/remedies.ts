@@ -47,10 +47,19 @@ async function work(site: Site, { subject }: Problem, { node, text }: Step): Pro
   return isDone;
 }
 
+/** After a split brain, the off-site copy may hold the discarded side. The refusal names the remedy. */
+async function runAndFollow(site: Site, machine: Machine, command: string): Promise<Outcome> {
+  const outcome = await site.run(machine, command);
+  const isOtherHistory = outcome.stderr.includes("not in the history of this volume");
+  if (site.settings.mode !== "survivor" || !isOtherHistory) return outcome;
+  await site.run(machine, `bascule offsite reset data ${site.directory}/offsite --yes`);
+  return await site.run(machine, command);
+}
+
 async function runOn(site: Site, machine: Machine, command: string): Promise<Outcome> {
   site.report.count("commands of remedies");
   const [, verb] = /^systemctl (start|stop|restart) bascule$/.exec(command) ?? [];
-  if (verb === undefined) return await site.run(machine, command);
+  if (verb === undefined) return await runAndFollow(site, machine, command);
   assert.ok(verb === "start" || !site.settings.keepAgents, "the agents must keep running");
   site.report.log(`${machine.name}$ ${command}`);
   if (verb !== "start") await machine.end("stop");

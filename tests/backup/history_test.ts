@@ -1,0 +1,74 @@
+/** Particular histories that the model test does not reach, including those of older versions. */
+import assert from "node:assert/strict";
+import { lastOwn, placeInSeries, suspectIds } from "../../src/backup/series.ts";
+import { adopt, shared, trackedFrom } from "../../src/volume/history/generations.ts";
+import { labelOfCopy, standsIn } from "../../src/wire/copy_origin.ts";
+import type { SnapshotLabel } from "../../src/wire/snapshot_frames.ts";
+import { labelOf, test } from "./images.ts";
+import { Life } from "./model/life.ts";
+import { Replicas } from "./model/replicas.ts";
+
+function backup(id: number, origin: Partial<SnapshotLabel> = {}, lineage = "one") {
+  const snapshot = labelOfCopy({ ...labelOf(new Uint8Array()), ...origin });
+  return { id, head: { cluster: "web", lineage, snapshot, increments: 0 } };
+}
+
+// Breaks when an upgrade abandons the existing backups, or exempts them from a finding.
+Deno.test("backups that state no origin are continued, and are dated by their neighbours", () => {
+  const audit = { period: 6, checked: 3, differs: false, doubts: [{ from: 3, to: 5 }] };
+  const history = { lineage: "one", ancestry: ["g"], audit };
+  assert.equal(placeInSeries([backup(1)], history, "x").lineage, "one");
+  assert.equal(lastOwn([backup(1, {}, "other")], history), undefined);
+  const dated = (id: number, period: number) => backup(id, { generation: "g", period });
+  const backups = [backup(1), dated(2, 2), backup(3), dated(4, 6), backup(5)];
+  assert.deepEqual(suspectIds(backups, history), [3]);
+});
+
+// Breaks when the idle side suppresses the other side's backups, or each backup begins a series.
+Deno.test("both sides of a lasting partition keep their own series", () => {
+  const busy = { lineage: "one", ancestry: ["a", "common"] };
+  const idle = { lineage: "one", ancestry: ["b", "common"], apart: true };
+  const backups = [
+    backup(1, { generation: "a" }),
+    backup(2, { generation: "common", apart: true }, "one+x"),
+  ];
+  assert.deepEqual([busy, idle].map((side) => lastOwn(backups, side)?.id), [1, 2]);
+  assert.deepEqual([busy, idle].map((side) => standsIn(backups[1]!.head, side)), [false, true]);
+});
+
+// Breaks when the copies of discarded data lose their protection after a full resync.
+Deno.test("a generation that was overwritten does not become an ancestor", () => {
+  const own = adopt({ current: "common", bitmap: "", history: [] }, "kept");
+  assert.deepEqual(shared(trackedFrom(own, "discarded")).history, ["common"]);
+});
+
+// Breaks when a finding discredits all backups, or only one node knows of it.
+test("only the backups between the previous verification and the repair are named", async (root) => {
+  const { replicas, copies } = new Life(1, root);
+  const backUp = () => copies.backUp(replicas.primary, { keep: 9 });
+  await backUp();
+  replicas.operate("verify");
+  await backUp();
+  replicas.move();
+  replicas.synchronize();
+  replicas.pair.world.nodes[0].disk.write(5, 7, true);
+  replicas.operate("verify-repair");
+  replicas.synchronize();
+  assert.deepEqual(await copies.suspects(0), [2]);
+  await backUp();
+  assert.deepEqual(await copies.suspects(1), [2]);
+});
+
+// Breaks when a difference is reported for ever, because the Primary does not know the audit.
+Deno.test("a resync from an older Primary repairs a known difference", () => {
+  const replicas = new Replicas(1);
+  const { world } = replicas.pair;
+  world.onDeliver = (_, message) => Reflect.deleteProperty(message, "audit");
+  world.nodes[0].disk.write(5, 7, true);
+  replicas.operate("verify");
+  assert.equal(replicas.report(0).differs, true);
+  replicas.move();
+  replicas.synchronize();
+  assert.equal(replicas.report(0).differs, undefined);
+  assert.notEqual(replicas.pair.superblock(0).overwritten, undefined);
+});
