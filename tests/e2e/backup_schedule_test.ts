@@ -98,6 +98,23 @@ e2eTest(
 );
 
 if (FULL) {
+  e2eTest(
+    "a manual backup to another repository does not replace the scheduled one",
+    [],
+    () =>
+      withCluster({ sizeMiB: 8 }, async (cluster) => {
+        const { beta, network: { directory } } = cluster;
+        for (const name of ["usual", "other"]) await Deno.mkdir(`${directory}/${name}`);
+        addStores(cluster, "[volumes.data.backup]", `to = "${directory}/usual"`, 'every = "24h"');
+        await cluster.start();
+        await waitForStores(cluster, beta);
+        cluster.reconfigure(["/usual", "/other"]);
+        await must(beta.command("backup", "run", "data"));
+        await waitForLog(cluster, beta, /created backup 1/);
+        await Deno.stat(`${directory}/usual/data/backups/1`);
+      }),
+  );
+
   e2eTest("a cancelled backup does not start again after a restart or on the other node", [
     "ssh",
     "sshd",

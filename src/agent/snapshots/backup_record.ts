@@ -1,6 +1,6 @@
 /** The file in which the `backup` or `offsite` commands leave their results for the local agent. */
 import type { CopyKind } from "../../snapshot/names.ts";
-import { count, list, name, object, optional } from "../../wire/shape.ts";
+import { count, list, name, object, optional, text } from "../../wire/shape.ts";
 
 /** The exit code of `run --if-due` while the destination is locked: EX_TEMPFAIL of sysexits.h. */
 export const EXIT_BUSY = 75;
@@ -12,6 +12,8 @@ export const VERIFYING = "verifying the repository";
 const shape = object({
   /** When the snapshot of the newest backup was taken. Times are milliseconds since 1970. */
   newestAt: optional(count),
+  /** The destination that has that copy. */
+  to: optional(text(1, 8192)),
   /** The origin of that backup. */
   newest: optional(object({ lineage: name, snapshot: object({ name }, "drop") }, "drop")),
   /** When a run last succeeded on this node. */
@@ -28,9 +30,10 @@ export type BackupRecord = ReturnType<typeof shape>;
 
 /** The fields that describe the newest copy. */
 export function newestCopy(
+  to: string,
   { lineage, snapshot: { at, name } }: { lineage: string; snapshot: { at: number; name: string } },
 ): BackupRecord {
-  return { newestAt: at, newest: { lineage, snapshot: { name } } };
+  return { to, newestAt: at, newest: { lineage, snapshot: { name } } };
 }
 
 /** The record of one volume. It is only a cache, because the destination has the facts. */

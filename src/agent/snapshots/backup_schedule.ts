@@ -35,6 +35,7 @@ const RULES = {
 export interface Timing {
   readonly kind: CopyKind;
   readonly every: number;
+  readonly to: string;
   readonly at?: string;
   readonly warnAfter: number;
 }
@@ -158,7 +159,9 @@ export class BackupSchedule {
     const { context, kind, volume } = this.parts;
     const record = await new BackupRecordFile(context.config.paths.state, kind, volume).read();
     if (record.succeededAt !== this.#record.succeededAt) this.#forgetFailure();
-    this.#record = record;
+    // A manual run with an edited file may have used another destination.
+    const { newestAt: _, ...withoutCopy } = record;
+    this.#record = (record.to ?? this.parts.to) === this.parts.to ? record : withoutCopy;
   }
 
   #forgetFailure(): void {

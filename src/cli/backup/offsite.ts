@@ -112,7 +112,7 @@ async function run(
     cluster: config.cluster.name,
     lineage,
   }, (copy) => historyOf(subject, copy));
-  if (own && snapshot) await record.update(newestCopy({ lineage, snapshot }));
+  if (own && snapshot) await record.update(newestCopy(settings.to, { lineage, snapshot }));
   if (ifDue && own && snapshot && standsIn(own, history) && isRecent(subject, snapshot, settings)) {
     return printLine(`volume ${volume}: the off-site copy of ${timeOf(snapshot)} is recent enough`);
   }
@@ -127,7 +127,10 @@ async function run(
       }`,
     );
   });
-  await record.update({ ...newestCopy({ lineage, snapshot: label }), succeededAt: Date.now() });
+  await record.update({
+    ...newestCopy(settings.to, { lineage, snapshot: label }),
+    succeededAt: Date.now(),
+  });
 }
 
 async function status(options: PlaceOptions & { readonly json: boolean }): Promise<void> {

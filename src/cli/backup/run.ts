@@ -36,7 +36,7 @@ export async function runBackup(
   }
   const history = await historyOf(subject, last?.head);
   const { id, head } = lastOwn(backups, history) ?? {};
-  if (head) await record.update(newestCopy(head));
+  if (head) await record.update(newestCopy(settings.to, head));
   if (ifDue && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
     return printLine(`volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`);
@@ -66,7 +66,7 @@ export async function runBackup(
   });
   if (await mayExpire(subject)) await expireBackups(repository, settings);
   await record.update({
-    ...newestCopy({ lineage, snapshot }),
+    ...newestCopy(settings.to, { lineage, snapshot }),
     succeededAt: Date.now(),
     damaged: await repository.damaged(),
   });
