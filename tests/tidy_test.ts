@@ -35,7 +35,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   status: [...PURE, "config", "os", "resource"],
   agent: [...PURE, "config", "os", "resource", "status"],
   sim: [...PURE, "config", "resource"],
-  backup: ["wire", "os", "agent"],
+  backup: ["nbd", "resource", "wire", "os", "agent"],
   import: ["config"],
   cli: [...PURE, "config", "backup", "import", "resource", "status", "agent", "sim", "demo"],
   demo: [...PURE, "config", "resource", "status", "agent", "cli"],

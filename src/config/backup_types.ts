@@ -24,6 +24,14 @@ export interface BackupSettings extends RepositoryPlace {
   readonly keepWeekly?: number;
   readonly keepMonthly?: number;
   readonly verify: number | null;
+  readonly test?: RestoreTestSettings;
+}
+
+/** `[volumes.NAME.backup.test]`. */
+export interface RestoreTestSettings {
+  readonly every?: number;
+  readonly command?: readonly string[];
+  readonly timeout: number;
 }
 
 /** `[volumes.NAME.offsite]`. */

@@ -194,6 +194,8 @@ const TABLE = {
   "snapshot-lost": warning("A snapshot was dropped, usually because its store was full."),
   "backup-failed": warning("The last attempt at a scheduled backup has failed."),
   "backup-overdue": warning("A volume has not been backed up for twice the configured interval."),
+  "restore-test-failed": warning("The last restore test of a volume has failed."),
+  "restore-test-overdue": warning("No restore test has passed for twice its interval."),
   "backup-damaged": warning("A verification has found backups that cannot be restored."),
   "backup-suspect": warning("The newest backup may contain damage that was found on a replica."),
   "offsite-suspect": warning("The off-site copy may contain damage that was found on a replica."),

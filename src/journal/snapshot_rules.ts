@@ -40,6 +40,11 @@ export const SNAPSHOT_RULES = {
     "A scheduled backup has failed. It is retried automatically.",
     "Remove the cause that the message reports, and run `bascule backup run`.",
   ),
+  "restore-test-done": news("A backup has passed the scheduled restore test."),
+  "restore-test-error": soon(
+    "A scheduled restore test has failed. It is retried automatically.",
+    "Run `bascule backup test`, which shows the complete output of the check.",
+  ),
   "offsite-done": news("The off-site copy is being updated again after a failure."),
   "offsite-error": soon(
     "An update of the off-site copy has failed. It is retried automatically.",

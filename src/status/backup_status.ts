@@ -15,8 +15,22 @@ export interface BackupStatus {
   readonly failure?: string;
 }
 
+/** A node reports this if it is responsible for the restore tests, or has run one. */
+export interface RestoreTestStatus {
+  /** When a test last passed on this node, in milliseconds since 1970. */
+  readonly passedAt: number | null;
+  /** The backup that passed that test. */
+  readonly backup: number | null;
+  readonly running: boolean;
+  /** Whether no test has passed for twice `every`. */
+  readonly overdue: boolean;
+  /** Why the last test failed. */
+  readonly failure?: string;
+}
+
 /** The scheduled copies of one volume. */
 export interface CopiesStatus {
   readonly backup?: BackupStatus;
   readonly offsite?: BackupStatus;
+  readonly restoreTest?: RestoreTestStatus;
 }

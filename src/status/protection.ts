@@ -13,14 +13,17 @@ export const protectionShape = object({
   sizeBytes: number,
   backup: optional(copy),
   offsite: optional(copy),
+  restoreTest: optional(copy),
 }, "drop");
 
 /** The summary of one replica. */
 export type Protection = ReturnType<typeof protectionShape>;
 
 /** Returns undefined for a replica without a store. */
-export function protectionOf({ store, backup, offsite }: VolumeStatus): Protection | undefined {
-  const summary = ({ newestAt, running, failure }: BackupStatus) => ({
+export function protectionOf(
+  { store, backup, offsite, restoreTest }: VolumeStatus,
+): Protection | undefined {
+  const summary = ({ newestAt, running, failure }: Omit<BackupStatus, "damaged">) => ({
     newestAt,
     running,
     failed: failure !== undefined,
@@ -31,13 +34,15 @@ export function protectionOf({ store, backup, offsite }: VolumeStatus): Protecti
     sizeBytes: store.sizeBytes,
     ...(backup && { backup: summary(backup) }),
     ...(offsite && { offsite: summary(offsite) }),
+    ...(restoreTest &&
+      { restoreTest: summary({ ...restoreTest, newestAt: restoreTest.passedAt }) }),
   };
 }
 
 /** One phrase for the store and one for each scheduled copy. `now` is milliseconds since 1970. */
 export function protectionLines(protection: Protection | undefined, now: number): string[] {
   if (protection === undefined) return [];
-  const { snapshots, usedBytes, sizeBytes, backup, offsite } = protection;
+  const { snapshots, usedBytes, sizeBytes, backup, offsite, restoreTest } = protection;
   const age = (what: string, { newestAt, running, failed }: ReturnType<typeof copy>) =>
     [
       newestAt === null
@@ -54,5 +59,16 @@ export function protectionLines(protection: Protection | undefined, now: number)
       } used`,
     ...(backup ? [age("backup", backup)] : []),
     ...(offsite ? [age("off-site copy", offsite)] : []),
+    ...(restoreTest ? [restoreLine(restoreTest, now)] : []),
   ];
+}
+
+function restoreLine({ newestAt, running, failed }: ReturnType<typeof copy>, now: number): string {
+  return [
+    newestAt === null
+      ? "no restore test has passed yet"
+      : `restore test passed ${formatDuration(Math.max(0, now - newestAt))} ago`,
+    ...(failed ? ["last test failed"] : []),
+    ...(running ? ["test in progress"] : []),
+  ].join(", ");
 }

@@ -104,6 +104,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["replicas", "volumes data replicas node1", {}],
   ["snapshots", "volumes data snapshots", {}],
   ["backup", "volumes data backup", { to: '"/backup"' }],
+  ["backup.test", "volumes data backup", { to: '"/backup"' }],
   ["offsite", "volumes data offsite", { to: '"/offsite"' }],
   ["export", "volumes data export", EXPORT],
   ["tls", "volumes data export", { ...EXPORT, tls: TLS }],
@@ -126,8 +127,9 @@ const WITHOUT_URL = ["Webhook channels", "notify channels hook", { kind: '"slack
 function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value): string[] {
   const resource = RESOURCES[path];
   const at = path.split(" ");
+  const inner = { "tls": ["tls"], "backup.test": ["test"] }[heading] ?? [];
   const whole = resource === undefined
-    ? merge(merge(BASE, at, needs), heading === "tls" ? [...at, "tls"] : at, change)
+    ? merge(merge(BASE, at, needs), [...at, ...inner], change)
     : merge(BASE, ["groups", "web"], {
       resources: `[${path === "volume" || path === "vm" ? "" : '"volume:data", '}${
         toToml(merge({ kind: `"${path}"`, ...resource as object }, [], change))

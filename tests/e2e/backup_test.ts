@@ -61,16 +61,18 @@ async function repairDamage(cluster: Cluster): Promise<void> {
 
 e2eTest(
   "backups over ssh are incremental from either node, survive faults, and can be restored",
-  [...SNAPSHOT_TOOLS, "ssh", "sshd"],
+  [...SNAPSHOT_TOOLS, "ssh", "sshd", "/dev/fuse"],
   () =>
     withCluster({ sizeMiB: 16 }, async (cluster) => {
       const { alpha, beta, network: { directory: dir } } = cluster;
-      addStores(cluster, 'size = "32MiB"', ...await prepareSsh(cluster, "backup"));
+      const check = 'test.command = ["/bin/sh", "-c", "sha256sum $BASCULE_IMAGE"]';
+      addStores(cluster, 'size = "32MiB"', ...await prepareSsh(cluster, "backup"), check);
       await cluster.start();
       await waitForStores(cluster, alpha);
       await fill(alpha, 1, "0 9M");
       const first = await digest(alpha);
       assert.match(await backup(beta, "run"), /created backup 1 on beta; read 16 MiB/);
+      assert.match((await beta.bascule("backup", "test", "data")).stderr, new RegExp(first));
       const client = await alpha.nbd();
       await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
       await Deno.writeTextFile(`${dir}/fault`, `mount -t tmpfs -o size=64k full ${dir}/vault`);
@@ -114,6 +116,8 @@ e2eTest(
       assert.equal(await digest(alpha), first);
       assert.ok(await cluster.sameData());
       await repairDamage(cluster);
+      await cluster.until("beta shows its restore test", async () =>
+        (await beta.volume())?.restoreTest?.backup === 1);
     }),
 );
 

@@ -153,12 +153,13 @@ async function dashboard(prometheus: Prometheus): Promise<void> {
 
 e2eTest(
   "Prometheus sees a link fail, maintenance, standby, a restart, a failover and a resync",
-  ["prometheus", "curl", ...NUT],
+  ["prometheus", "curl", "/dev/fuse", ...NUT],
   () =>
     withCluster({ resources: [APP] }, async (cluster) => {
       cluster.reconfigure(["[groups.web]\n", TABLES]);
       const daily = `to = "${cluster.network.directory}"\nevery = "24h"`;
-      addStores(cluster, "[volumes.data.backup]", daily, "[volumes.data.offsite]", daily);
+      const test = 'test = { every = "24h", command = ["/bin/true"] }';
+      addStores(cluster, "[volumes.data.backup]", daily, test, "[volumes.data.offsite]", daily);
       await using ups = new Nut(CLIENT_ADDRESS, 3493, cluster.network.on("client", []));
       await ups.start();
       const prometheus = await Prometheus.start(cluster);

@@ -228,13 +228,21 @@ Deno.test("the snapshots of the off-site copy do not hide a schedule that has st
 });
 
 testWith("promtool")("promtool accepts the format and the name of every metric", async () => {
+  const restoreTest = { passedAt: 1, backup: 1, running: false, overdue: false };
   const backup = { newestAt: 1, running: false, overdue: false, damaged: [] };
   const store = { snapshots: [], usedBytes: 0, sizeBytes: 1 << 20, droppedTotal: 0 };
   const attachment = { group: "web", node: "a", epoch: 1, state: "attached", waiting: 0 } as const;
   const shared = { primary: "a", attachments: [attachment] };
   const text = metricsText({
     ...full,
-    volumes: full.volumes.map((each) => ({ ...each, shared, store, backup, offsite: backup })),
+    volumes: full.volumes.map((each) => ({
+      ...each,
+      shared,
+      store,
+      backup,
+      offsite: backup,
+      restoreTest,
+    })),
   });
   assert.equal(text.match(/^# TYPE /gm)?.length, Object.keys(METRICS).length);
   const file = await Deno.makeTempFile();

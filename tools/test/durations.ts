@@ -13,6 +13,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/agent/volume_create_test.ts": 5,
   "tests/agent/watchdog_test.ts": 6,
   "tests/backup/model_test.ts": 6,
+  "tests/backup/recovery_test.ts": 9,
   "tests/cli/check_host_test.ts": 4,
   "tests/cli/cli_test.ts": 28,
   "tests/cli/completions_test.ts": 4,

@@ -16,6 +16,8 @@ export interface CopyOrder {
   readonly node: string;
   readonly volume: string;
   readonly kind: CopyKind;
+  /** Another subcommand than `run`, with its arguments. */
+  readonly words?: readonly string[];
   /** The command counts as hung after so many milliseconds without a line of output. */
   readonly patience: number;
 }
@@ -30,6 +32,7 @@ export interface CopyResult {
 /** Never rejects, and does not wait for a hung command that the kernel cannot kill yet. */
 export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<CopyResult> {
   const { config, config: { file, paths }, node, volume, kind, patience } = order;
+  const { words = ["run", volume, "--if-due"] } = order;
   const places = ["--config", file, "--state-dir", paths.state, "--runtime-dir", paths.runtime];
   const [hung, over] = [Promise.withResolvers<CopyResult>(), new AbortController()];
   const watch = (limit: number) =>
@@ -39,7 +42,7 @@ export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<Co
   let stopWatching = watch(patience);
   let [results, error] = [[] as string[], ""];
   const ended = runCommand({
-    command: ["nice", ...selfCommand(), kind, "run", volume, "--if-due", "--node", node, ...places],
+    command: ["nice", ...selfCommand(), kind, ...words, "--node", node, ...places],
     title: `the ${kind} command`,
     environment: { [BY_AGENT]: "1" },
     input: JSON.stringify(config, (_, value) => value === Infinity ? Number.MAX_VALUE : value),

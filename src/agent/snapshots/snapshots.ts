@@ -17,7 +17,8 @@ import type { SnapshotCommand } from "../../status/snapshot_command.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
-import { BackupSchedule, type Timing } from "./backup_schedule.ts";
+import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
+import { RestoreSchedule } from "./restore_schedule.ts";
 import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
@@ -45,6 +46,7 @@ export class Snapshots {
   /** What the schedules know about the cluster. */
   readonly context: ScheduleContext;
   readonly #copies: BackupSchedule[] = [];
+  readonly #tests = new Map<string, RestoreSchedule>();
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
@@ -77,6 +79,7 @@ export class Snapshots {
           warnAfter: 2 * backup.every,
         });
       }
+      if (backup) this.#tests.set(name, new RestoreSchedule(this.#partsOf(name), backup.test));
       if (offsite !== undefined) this.#scheduleCopies(name, { ...offsite, kind: "offsite" });
       const { every, keep } = snapshots;
       if (every === undefined) continue;
@@ -124,17 +127,19 @@ export class Snapshots {
 
   /** The state of those scheduled copies of a volume for which this node is responsible. */
   copiesOf(volume: string): CopiesStatus {
-    return Object.fromEntries(
+    const restoreTest = this.#tests.get(volume)?.status;
+    const copies = Object.fromEntries(
       this.#copies.filter(({ parts }) => parts.volume === volume).flatMap(({ parts, status }) =>
         status ? [[parts.kind, status]] : []
       ),
     );
+    return { ...copies, ...(restoreTest && { restoreTest }) };
   }
 
   /** Ends the schedules. */
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
-    for (const schedule of this.#copies) schedule.close();
+    for (const schedule of [...this.#copies, ...this.#tests.values()]) schedule.close();
   }
 
   #cancelParts(): CancelParts {
@@ -147,15 +152,17 @@ export class Snapshots {
   }
 
   #scheduleCopies(volume: string, timing: Timing): void {
-    const schedule = new BackupSchedule({
+    this.#copies.push(new BackupSchedule({ ...this.#partsOf(volume), ...timing }));
+  }
+
+  #partsOf(volume: string): Omit<ScheduleParts, keyof Timing> {
+    return {
       context: this.context,
       node: this.#node,
       volume,
-      ...timing,
       report: () => this.#volumes.report(volume),
       note: (level, rule, text) => this.#log(rule, volume, text, level),
-    });
-    this.#copies.push(schedule);
+    };
   }
 
   async #followSchedule(volume: string, every: number, keep: number): Promise<void> {

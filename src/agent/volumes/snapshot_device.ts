@@ -41,31 +41,10 @@ export class SnapshotDevice {
   }
 
   /** Resolves to the path of the new device. */
-  async attach(): Promise<string> {
-    await loadNbdModule();
+  attach(): Promise<string> {
     const { volumes, paths } = this.#config;
-    const spared = volumes.flatMap(({ device = "auto" }) =>
-      device === "auto" ? [] : indexOf(device)
-    );
-    const fd = unixSocket();
-    try {
-      const offer = negotiate(fd, snapshotSocket(paths.runtime, this.#volume), this.#export);
-      for (let attempt = 1;; attempt++) {
-        const device = { index: this.#owner.free(spared), backend: this.#owner.backend };
-        try {
-          await connectNbd({ ...device, ...offer, fd, blockSize: 512, reconnect: 0 });
-          this.#owner.remember(device.index);
-          return `/dev/nbd${device.index}`;
-        } catch (error) {
-          if (!(error instanceof OsError) || error.code !== "EBUSY" || attempt === ATTEMPTS) {
-            throw error;
-          }
-          spared.push(device.index);
-        }
-      }
-    } finally {
-      closeQuietly(fd);
-    }
+    const socket = snapshotSocket(paths.runtime, this.#volume);
+    return attachExport(this.#owner, socket, this.#export, volumes);
   }
 
   /** Rejects if the device is mounted or open. */
@@ -74,6 +53,36 @@ export class SnapshotDevice {
       await whenUnused(`/dev/nbd${index}`, complain);
       await disconnectNbd({ index, backend: this.#owner.backend });
     }
+  }
+}
+
+/** Connects an export to a device that none of the volumes reserves, and resolves to its path. */
+export async function attachExport(
+  owner: DeviceOwner,
+  socket: string,
+  name: string,
+  volumes: Config["volumes"],
+): Promise<string> {
+  await loadNbdModule();
+  const spared = volumes.flatMap(({ device = "auto" }) => device === "auto" ? [] : indexOf(device));
+  const fd = unixSocket();
+  try {
+    const offer = negotiate(fd, socket, name);
+    for (let attempt = 1;; attempt++) {
+      const device = { index: owner.free(spared), backend: owner.backend };
+      try {
+        await connectNbd({ ...device, ...offer, fd, blockSize: 512, reconnect: 0 });
+        owner.remember(device.index);
+        return `/dev/nbd${device.index}`;
+      } catch (error) {
+        if (!(error instanceof OsError) || error.code !== "EBUSY" || attempt === ATTEMPTS) {
+          throw error;
+        }
+        spared.push(device.index);
+      }
+    }
+  } finally {
+    closeQuietly(fd);
   }
 }
 

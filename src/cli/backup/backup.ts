@@ -8,13 +8,11 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
-import type { Manifest } from "../../backup/manifest.ts";
 import { BackupReceiver } from "../../backup/receiver.ts";
 import type { Repository } from "../../backup/repository.ts";
-import { restorable } from "../../backup/transfer.ts";
 import { count } from "../../status/amounts.ts";
 import { type Command, defineCommand } from "../base/command.ts";
-import { CommandError, EXIT } from "../base/exit.ts";
+import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import { subjectOf } from "../snapshot/inventory.ts";
 import {
@@ -26,11 +24,12 @@ import {
   settingsOf,
   withRepository,
 } from "./place.ts";
-import { approveRestore, restoreToFile, restoreToVolume, salvageToFile } from "./restore.ts";
+import { attachCommands } from "./attach.ts";
+import { runRestore } from "./restore.ts";
+import { testCommand } from "./trial.ts";
 import { runBackup } from "./run.ts";
 import { allowCancel, supervised } from "./scheduled.ts";
 import { expiryCommands } from "./expiry.ts";
-import { warnIfSuspect } from "./history.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
 import { cancelCommand } from "./cancel.ts";
@@ -79,40 +78,23 @@ export const backupCommands: readonly Command[] = [
   ),
   defineCommand(
     "restore",
-    message`Write a backup to the volume of a stopped group, or to a file.`,
+    message`Write a backup to the volume of a stopped group, to a file or to a block device.`,
     object({
       ...placeOptions,
       id: backupId,
       to: optional(option("--to", path({ metavar: "FILE" }), {
-        description: message`Create this image file, and leave the volume unchanged.`,
+        description:
+          message`Create this image file or overwrite this block device, and leave the volume unchanged.`,
       })),
       salvage: option("--salvage", {
         description: message`With --to, replace damaged data with zeroes. The exit code is then 1.`,
       }),
       yes: option("--yes", { description: message`Do not ask for confirmation.` }),
     }),
-    async (options) => {
-      const { volume, id, to, salvage } = options;
-      if (to === undefined) {
-        if (salvage) throw new CommandError("--salvage requires --to FILE", EXIT.usage);
-        // The receiver would not keep a session open while the question is unanswered.
-        let manifest!: Manifest;
-        await withRepository(options, "list", async (repository) => {
-          manifest = await repository.manifest(id);
-          await warnIfSuspect(repository, options);
-        });
-        await approveRestore(manifest, subjectOf(options), options);
-      }
-      return await withRepository(options, "read", async (repository) => {
-        const manifest = await (salvage ? repository.manifest(id) : restorable(repository, id));
-        if (to !== undefined) {
-          await warnIfSuspect(repository, options);
-          await (salvage ? salvageToFile : restoreToFile)(repository, manifest, to);
-        } else await restoreToVolume(repository, manifest, subjectOf(options), id);
-        printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
-      });
-    },
+    runRestore,
   ),
+  ...attachCommands,
+  testCommand,
   ...expiryCommands,
   keyCommand,
   defineCommand(

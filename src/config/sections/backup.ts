@@ -19,6 +19,7 @@ import type {
   RepositoryPlace,
 } from "../backup_types.ts";
 import { DAY, isTimeOfDay } from "../values/time_of_day.ts";
+import { restoreTest } from "./restore_trial.ts";
 import { verifyInterval } from "./resync.ts";
 
 /** Completes the message about an invalid location. */
@@ -73,10 +74,11 @@ export function readBackup(section: TomlTable, problems: Problems): BackupSettin
   return readTable(section, problems, (reader) => {
     const destination = readRepository(reader, problems);
     const schedule = readSchedule(reader, problems);
+    const test = reader.optional("test", restoreTest)?.value;
     const retention = readRetention(reader);
     const verify = reader.optional("verify", verifyInterval)?.value ?? null;
     return destination &&
-      { ...destination, ...retention, verify, ...schedule };
+      { ...destination, ...retention, verify, ...schedule, ...(test && { test }) };
   });
 }
 

@@ -45,6 +45,9 @@ export function furtherFiles(config: Config): NamedFile[] {
         "command" in check ? files("script", [node], scriptsIn(check.command)) : []
       )
     ),
+    ...volumes.flatMap(({ replicas, backup }) =>
+      files("script", replicas.map(({ node }) => node), scriptsIn(backup?.test?.command))
+    ),
     ...volumes.flatMap(({ replicas, export: { tcp } }) =>
       files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))
     ),

@@ -35,6 +35,7 @@ export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[
       })
     );
   return [
+    ...restoreTestProblems(survey, name),
     ...stale("offsite-failed", `The last update of the off-site copy of volume ${name} failed`),
     ...stale("offsite-overdue", `The off-site copy of volume ${name} is out of date`),
     ...late("backup-failed", `The last backup of volume ${name} failed`),
@@ -52,4 +53,22 @@ export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[
       })
     ),
   ];
+}
+
+function restoreTestProblems(survey: Survey, name: string): Problem[] {
+  return (["restore-test-failed", "restore-test-overdue"] as const).flatMap((code) =>
+    survey.reports(code, name).map(({ node }) =>
+      problem(code, "volume", name, {
+        at: node,
+        summary: code === "restore-test-failed"
+          ? `The last restore test of volume ${name} failed on ${node}`
+          : `No restore test of volume ${name} has passed for twice its interval`,
+        consequence: "The newest backup may not be usable",
+        remedies: [remedy(
+          "Run the test manually, which shows the cause",
+          run(node, "Test the newest backup", `bascule backup test ${name}`),
+        )],
+      })
+    )
+  );
 }

@@ -129,7 +129,7 @@ function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
 }
 
 /** The cause of a failure is left out, because it quotes the configured location. */
-function backupFindings({ name, backup, offsite }: VolumeStatus): Finding[] {
+function backupFindings({ name, backup, offsite, restoreTest }: VolumeStatus): Finding[] {
   const { failure, overdue, damaged = [] } = backup ?? {};
   return [
     ...(failure === undefined ? [] : [found("backup-failed", name)]),
@@ -139,6 +139,8 @@ function backupFindings({ name, backup, offsite }: VolumeStatus): Finding[] {
     ...(backup?.suspect ? [found("backup-suspect", name)] : []),
     ...(offsite?.suspect ? [found("offsite-suspect", name)] : []),
     ...(offsite?.overdue ? [found("offsite-overdue", name)] : []),
+    ...(restoreTest?.failure === undefined ? [] : [found("restore-test-failed", name)]),
+    ...(restoreTest?.overdue ? [found("restore-test-overdue", name)] : []),
   ];
 }
 

@@ -1,7 +1,7 @@
 /** The metrics of the snapshot stores on the scraped node. */
 import { SCHEDULED } from "../../snapshot/schedule.ts";
 import type { SnapshotsReport } from "../../volume/layer_types.ts";
-import type { BackupStatus, CopiesStatus } from "../backup_status.ts";
+import type { CopiesStatus } from "../backup_status.ts";
 import { counter, gauge, type Metrics, type Scope } from "./metric.ts";
 
 const STORES: Scope<SnapshotsReport> = {
@@ -10,7 +10,9 @@ const STORES: Scope<SnapshotsReport> = {
     volumes.flatMap(({ name, store }) => store ? [[[name], store] as const] : []),
 };
 
-const copies = (kind: keyof CopiesStatus): Scope<BackupStatus> => ({
+const copies = <Kind extends keyof CopiesStatus>(
+  kind: Kind,
+): Scope<NonNullable<CopiesStatus[Kind]>> => ({
   labels: ["volume"],
   items: ({ volumes }) =>
     volumes.flatMap(({ name, [kind]: status }) => status ? [[[name], status] as const] : []),
@@ -48,5 +50,10 @@ export const SNAPSHOT_METRICS: Metrics = {
     copies("backup"),
     "Time of the newest backup, or 0 if none is known.",
     ({ newestAt }) => (newestAt ?? 0) / 1000,
+  ),
+  restore_test_timestamp_seconds: gauge(
+    copies("restoreTest"),
+    "Time at which a restore test last passed on this node, or 0 if none has.",
+    ({ passedAt }) => (passedAt ?? 0) / 1000,
   ),
 };

@@ -130,6 +130,12 @@ async function backUpAndRestore(lab: Lab): Promise<void> {
     await checkImage(heir, "/vault/image", expected);
     await heir.must("rm /vault/image");
   }
+  const attached = (await heir.must("TMPDIR=/run bascule backup attach data 2 2>/dev/null")).trim();
+  assert.match(attached, /^\/dev\/nbd\d+$/);
+  await heir.must(`mount ${attached} /snap && touch /snap/new &&
+    ! bascule backup detach data 2 && umount /snap`);
+  await checkImage(heir, attached, rows);
+  await heir.must("bascule backup detach data 2");
   await lab.witness.must(`${PSQL} -c 'drop table rows'`);
   await heir.must("bascule stop web && bascule backup restore data 2 --yes");
   await checkImage(heir, "/run/bascule/data.dev", rows);

@@ -10,6 +10,8 @@ import type { Feature, Turn } from "../types.ts";
 import { reversible } from "./groups.ts";
 import * as toml from "./toml.ts";
 
+const RESTORE_TEST = '{ every = "120s", command = ["/bin/sh", "-c", "cksum $BASCULE_IMAGE"] }';
+
 const holdsDisk = ({ server }: Turn) => [`disk of ${server.name}`];
 
 /** An encrypted volume with direct I/O, and everything that concerns any volume. */
@@ -89,7 +91,7 @@ export const backups: Feature = {
       "data",
       `export = { address = "tcp://${VIRTUAL_ADDRESS}:10809", tls = "none", allow = ["10.88.0.0/24"] }
       snapshots = { size = "80MiB", every = "15s", keep = 3 }
-      backup = { to = "${site.directory}/backups", every = "90s", keep = 8 }
+      backup = { to = "${site.directory}/backups", every = "90s", keep = 8, test = ${RESTORE_TEST} }
       offsite = { to = "${site.directory}/offsite", every = "60s" }`,
     );
   },
@@ -100,6 +102,7 @@ export const backups: Feature = {
     }, true),
     "backup": { begin: ({ bascule, server }) => bascule("backup run data", server) },
     "backup-cancel": { begin: ({ bascule, server }) => bascule("backup cancel data", server) },
+    "restore-test": { begin: ({ bascule, server }) => bascule("backup test data", server) },
     "offsite": { begin: ({ bascule, server }) => bascule("offsite run data", server) },
   },
   verify({ servers }) {

@@ -1,0 +1,50 @@
+/** The file in which a restore test leaves its result for the local agent. */
+import { count, object, optional, text } from "../../wire/shape.ts";
+
+const LONGEST_FAILURE = 500;
+
+const shape = object({
+  /** When a test last passed, in milliseconds since 1970, and which backup it has restored. */
+  passedAt: optional(count),
+  backup: optional(count),
+  /** Why the last test failed. */
+  failure: optional(text(0, 4 * LONGEST_FAILURE)),
+}, "drop");
+
+/** The results of the restore tests of one volume on this node. */
+export type RestoreRecord = ReturnType<typeof shape>;
+
+/** The record of one volume. It survives a restart, so that a failure stays visible. */
+export class RestoreRecordFile {
+  readonly #path: string;
+
+  constructor(state: string, volume: string) {
+    this.#path = `${state}/restore-test-${volume}.json`;
+  }
+
+  /** A missing or damaged file counts as empty. */
+  async read(): Promise<RestoreRecord> {
+    try {
+      return shape(JSON.parse(await Deno.readTextFile(this.#path)), "record");
+    } catch {
+      return {};
+    }
+  }
+
+  /** Records that this backup has just passed the test. */
+  passed(backup: number): Promise<void> {
+    return this.#write({ passedAt: Date.now(), backup });
+  }
+
+  /** Records a failure, and keeps the time of the last success. */
+  async failed(why: string): Promise<void> {
+    await this.#write({ ...await this.read(), failure: why.slice(0, LONGEST_FAILURE) });
+  }
+
+  async #write(record: RestoreRecord): Promise<void> {
+    // A manual test may end at the same time as a scheduled one.
+    const temporary = `${this.#path}.${Deno.pid}`;
+    await Deno.writeTextFile(temporary, JSON.stringify(record));
+    await Deno.rename(temporary, this.#path);
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Checks the file system in a backup, or runs a command on it. The check has its own mount and PID
+ * namespaces, so the kernel removes its mounts, loop devices and processes however it ends.
+ */
+import { findSignatures, HEAD_BYTES } from "../../agent/disk/signatures.ts";
+import { FuseFile } from "../../os/device/fuse_file.ts";
+import { afterRunning, watchPauses } from "../../os/process/running_time.ts";
+import { spawnOrdinary } from "../../os/process/scheduling.ts";
+import { forEachLine } from "../../resource/process/output/lines.ts";
+import type { BackupView } from "./view.ts";
+
+/** Each check mounts its own tmpfs on this directory, which stays empty for all other processes. */
+const PLACE = "/run/bascule-restore-test";
+const [IMAGE, MOUNT] = [`${PLACE}/image`, `${PLACE}/mount`];
+/** Milliseconds for closing the repository after a timeout. */
+const CLOSING = 5000;
+/** Where the superblock of ext4 has the UUID of a journal on another device. */
+const EXTERNAL_JOURNAL = 1024 + 0xd0;
+
+/**
+ * The script reports that its namespace exists, and waits until the image is mounted there. Slave
+ * propagation lets the agent still unmount its volumes.
+ */
+const ENCLOSURE = `mkdir -p ${PLACE}; mount -n -t tmpfs -o mode=755 bascule ${PLACE}
+mkdir ${MOUNT}; : >${IMAGE}; echo; read -r mounted
+exec </dev/null >&2
+exec unshare --pid --kill-child --mount-proc --propagation slave sh -ec "$0" sh "$@"`;
+
+/** The shell commands for one type of file system. */
+export interface FileSystem {
+  readonly mount?: string;
+  /** Recovers as after a crash, and then checks everything without repairing it. */
+  readonly check: string;
+}
+
+const mountAs = (type: string, option: string) =>
+  `mount -n -t ${type} -o loop,nosuid,nodev,${option} ${IMAGE} ${MOUNT}`;
+
+const EXT4: FileSystem = {
+  mount: mountAs("ext4", "errors=remount-ro"),
+  check: `e2fsck -p ${IMAGE} || [ $? -lt 4 ]; e2fsck -fn ${IMAGE}`,
+};
+
+const FILE_SYSTEMS: Readonly<Record<string, FileSystem>> = {
+  "an ext2, ext3 or ext4 file system": EXT4,
+  "an XFS file system": {
+    mount: mountAs("xfs", "nouuid"),
+    check: `${mountAs("xfs", "nouuid")}; umount -n ${MOUNT}; xfs_repair -n -f ${IMAGE}`,
+  },
+  // The kernel could confuse a mounted copy with the volume, which has the same UUID.
+  "a Btrfs file system": { check: `btrfs check --readonly --force ${IMAGE}` },
+};
+
+/** The file system in a backup, or undefined if there is none that can be checked. */
+export async function fileSystemOf(view: BackupView): Promise<FileSystem | undefined> {
+  const head = await view.read(0, Math.min(view.size, HEAD_BYTES));
+  const found = findSignatures(head, new Uint8Array(), view.size)
+    .map((name) => FILE_SYSTEMS[name]).findLast((each) => each !== undefined);
+  // A recovery would replay and reset the journal of the running volume.
+  const isPartial = head.subarray(EXTERNAL_JOURNAL, EXTERNAL_JOURNAL + 16).some(Boolean);
+  return found === EXT4 && isPartial ? undefined : found;
+}
+
+/** One run. It needs a file system or a command. */
+export interface Trial {
+  readonly fileSystem: FileSystem | undefined;
+  readonly command: readonly string[] | undefined;
+  readonly environment: Readonly<Record<string, string>>;
+  readonly onLine: (line: string) => void;
+  /** Kills all processes of the check. */
+  readonly signal: AbortSignal;
+}
+
+/** Resolves to the reason for the failure, or to null. */
+export async function runTrial(view: BackupView, trial: Trial): Promise<string | null> {
+  const { fileSystem: { mount, check = "false" } = {}, command, environment, signal } = trial;
+  signal.throwIfAborted();
+  // The shell stays as the first process of the namespace, which does not receive ordinary signals.
+  const script = command ? `${mount ?? ":"}; "$@"; exit` : check;
+  let [lastLine, ioError] = ["", null as string | null];
+  view.onError = (why) => ioError ??= why;
+  await using file = new FuseFile(view);
+  const enclosed = "--pdeathsig KILL unshare --mount --propagation slave sh -ec".split(" ");
+  const child = spawnOrdinary("setpriv", {
+    args: [...enclosed, ENCLOSURE, script, ...command ?? []],
+    env: {
+      ...environment,
+      PATH: `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`,
+      BASCULE_IMAGE: IMAGE,
+      // If this were empty, a command that appends a path would examine the node's own files.
+      BASCULE_MOUNT: MOUNT,
+    },
+    stdin: "piped",
+    stderr: "piped",
+    stdout: "piped",
+  });
+  const kill = () => {
+    file.close();
+    child.kill("SIGKILL");
+  };
+  signal.addEventListener("abort", kill);
+  const [{ code }] = await Promise.all([
+    child.status.finally(() => signal.removeEventListener("abort", kill)),
+    mountImage(file, child),
+    forEachLine(child.stderr, (line) => {
+      lastLine = line.trim() || lastLine;
+      trial.onLine(line);
+    }),
+  ]);
+  if (code === 0 || ioError !== null) return ioError;
+  const what = command?.[0] ?? "the check of the file system";
+  return `${what} exited with code ${code}${lastLine && `: ${lastLine}`}`;
+}
+
+async function mountImage(file: FuseFile, child: Deno.ChildProcess): Promise<void> {
+  const input = child.stdin.getWriter();
+  try {
+    for await (const _ready of child.stdout) {
+      await file.mount(IMAGE, child.pid);
+      await input.write(Uint8Array.of(10));
+    }
+  } finally {
+    await input.close().catch(() => {});
+  }
+}
+
+/** Aborts `work` with the reason `late`, and soon rejects even if it waits for a hung repository. */
+export async function withTimeLimit(
+  timeout: number,
+  late: Error,
+  work: (signal: AbortSignal) => Promise<unknown>,
+): Promise<void> {
+  const [limit, abandoned] = [new AbortController(), Promise.withResolvers<never>()];
+  using timers = new DisposableStack();
+  timers.use(watchPauses());
+  timers.defer(afterRunning(timeout, () => limit.abort(late)));
+  timers.defer(afterRunning(timeout + CLOSING, () => abandoned.reject(late)));
+  await Promise.race([work(limit.signal), abandoned.promise]);
+}
