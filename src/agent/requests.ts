@@ -68,10 +68,7 @@ export class Requests {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
     if (command.type === "snapshot") {
-      const { what, volume } = command;
-      const overwrites = what === "rollback" || what === "restore";
-      const refusal = overwrites ? await againstRollback(state, volumes, volume) : null;
-      return refusal ?? volumes.snapshots.command(command);
+      return volumes.snapshots.command(command, (name) => againstRollback(state, volumes, name));
     }
     const unfinished = command.type === "start" && againstStart(state, volumes, command.group);
     if (unfinished) return unfinished;

@@ -24,7 +24,7 @@ export class Coordinator {
 
   /** Carries out an order of the agent. */
   order(
-    order: Exclude<SnapshotOrder, { what: "rollback" | "restore" | "abandon" }>,
+    order: Exclude<SnapshotOrder, { what: "rollback" | "restore" | "abandon" | "hold" }>,
     done: Outcome,
   ): void {
     switch (order.what) {
@@ -34,7 +34,13 @@ export class Coordinator {
         return this.#delete(order.name, done);
       case "forward":
         return this.#ask(
-          { type: "SNAPSHOT", id: this.#id(), what: order.action, name: order.name },
+          {
+            type: "SNAPSHOT",
+            id: this.#id(),
+            what: order.action,
+            name: order.name,
+            ...(order.together && { together: order.together }),
+          },
           done,
         );
       case "reply":

@@ -7,6 +7,7 @@
  * - `keeper.ts` enforces the time limits, and `coordinator.ts` talks to the other replica.
  * - `safeguard.ts` takes the snapshot before a resync, and `rollback.ts` returns to a snapshot.
  * - `provenance.ts` relates the snapshots to generations and to repairs.
+ * - `request_hold.ts` lets several volumes be cut at one moment.
  * - This file inserts them between the data plane and the volume, in both directions.
  *
  * @module
@@ -31,8 +32,10 @@ import { historyReport, Provenance } from "./provenance.ts";
 import type { ChunkReceiver } from "./reader.ts";
 import type { RestoreGrant, RestoreRequest } from "./restore_access.ts";
 import { FIRST_REQUEST, Rollback } from "./rollback.ts";
+import { HOLD_ENDED, RequestHold } from "./request_hold.ts";
+import type { SnapshotOrder } from "../volume/layer_types.ts";
 import { Safeguard } from "./safeguard.ts";
-import type { StoreIo } from "./types.ts";
+import type { Outcome, StoreIo } from "./types.ts";
 
 /** Added to the tag of an operation that changes data, so that its completion is recognized. */
 const CHANGES = TAG_LIMIT;
@@ -46,6 +49,7 @@ export class SnapshotLayer implements Volume {
   readonly #safeguard: Safeguard;
   readonly #rollback: Rollback;
   readonly #volume: Volume;
+  readonly #requests = new RequestHold();
   readonly #provenance = new Provenance({
     port: () => this.#keeper.port,
     snapshots: () => this.snapshots,
@@ -72,7 +76,7 @@ export class SnapshotLayer implements Volume {
   /** Whether writes are being held back. Their time limits then need frequent ticks. */
   get isWaiting(): boolean {
     const { heldSince, cutSince } = this.#keeper.gate;
-    return Math.min(heldSince, cutSince) < Infinity;
+    return Math.min(heldSince, cutSince) < Infinity || this.#requests.snapshot !== null;
   }
 
   /** The snapshots that this replica has. */
@@ -120,6 +124,9 @@ export class SnapshotLayer implements Volume {
     }
     // TRIM is only a hint. One run of fstrim would otherwise copy all free space to the stores.
     if (kind === RequestKind.Trim && this.#hasSnapshots) length = 0;
+    if (this.#requests.snapshot !== null) {
+      return this.#holdRequest(id, kind, offset, length, fua, buffer, bufferOffset);
+    }
     this.#volume.request(id, kind, offset, length, fua, buffer, bufferOffset);
   }
 
@@ -169,18 +176,15 @@ export class SnapshotLayer implements Volume {
   order(order: VolumeOrder): void {
     if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
     if (order.type === "demote") this.#rollback.restore.revoke();
-    if (order.type !== "snapshot") return this.#volume.order(order);
+    if (order.type !== "snapshot") {
+      // A demotion, for example, must find all requests that have been accepted.
+      this.#requests.release();
+      return this.#volume.order(order);
+    }
     this.#provenance.review();
     const { id } = order;
-    const done = (error: string | null) => this.#io.ask({ type: "operated", id, error });
-    if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done);
-    else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
-    else if (order.what === "abandon") this.#rollback.abandon(done);
-    else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
-    else if (order.what === "cut" && this.#keeper.port.rollback() !== undefined) {
-      // A restore may have begun while the agent was running the hook for this snapshot.
-      done("a rollback or restore has not finished");
-    } else this.#coordinator.order(order, done);
+    this.#carryOut(order, (error) => this.#io.ask({ type: "operated", id, error }));
+    if (order.what === "cut") this.#requests.release();
   }
 
   lease(epoch: number, until: number): void {
@@ -191,6 +195,7 @@ export class SnapshotLayer implements Volume {
     this.#keeper.tick(running);
     this.#safeguard.review();
     this.#volume.tick(now, running);
+    this.#requests.tick(running);
     this.#coordinator.review();
     this.#provenance.review();
     this.#rollback.review();
@@ -202,6 +207,27 @@ export class SnapshotLayer implements Volume {
 
   report(): VolumeReport {
     return this.#extended(this.#volume.report());
+  }
+
+  #carryOut(order: SnapshotOrder, done: Outcome): void {
+    if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done, order.stage);
+    else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
+    else if (order.what === "abandon") this.#rollback.abandon(done);
+    else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
+    else if (order.what === "hold") {
+      this.#requests.begin(order.snapshot);
+      done(null);
+    } else if (order.what === "cut" && order.held && this.#requests.snapshot !== order.label.id) {
+      done(HOLD_ENDED);
+    } else if (order.what === "cut" && this.#keeper.port.rollback() !== undefined) {
+      // A restore may have begun while the agent was running the hook for this snapshot.
+      done("a rollback or restore has not finished");
+    } else this.#coordinator.order(order, done);
+  }
+
+  /** A closure in `request` itself would allocate memory for every request. */
+  #holdRequest(...request: Parameters<Volume["request"]>): void {
+    this.#requests.add(() => this.#volume.request(...request));
   }
 
   get #hasSnapshots(): boolean {

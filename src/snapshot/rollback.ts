@@ -5,7 +5,7 @@
  * From before the first write until the last one is durable, the superblocks of both replicas carry
  * a mark, which keeps the group from being started on a mixture of two states.
  */
-import type { RollbackProgress } from "../volume/layer_types.ts";
+import type { RollbackProgress, RollbackStage } from "../volume/layer_types.ts";
 import { diskErrorText } from "../volume/disk/disk_error.ts";
 import { RequestKind, type VolumeIo } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -26,6 +26,7 @@ const CHUNKS_AT_ONCE = 64;
 interface Run {
   readonly store: Store;
   readonly snapshot: Snapshot;
+  readonly stage: RollbackStage | undefined;
   /** Waits until the rollback has begun or was refused. */
   waiter: Outcome | null;
   problem: string | null;
@@ -77,7 +78,7 @@ export class Rollback {
   }
 
   /** Calls `begun` when the first write is about to start. `undo`: the present state is kept. */
-  begin(name: string, undo: boolean, begun: Outcome): void {
+  begin(name: string, undo: boolean, begun: Outcome, stage?: RollbackStage): void {
     const { store, node } = this.#keeper;
     const snapshot = store.ready.find(({ label }) => label.name === name);
     if (this.#refusal !== null) return begun(this.#refusal);
@@ -86,7 +87,7 @@ export class Rollback {
       return begun(suspectText(name, node));
     }
     this.restore.revoke();
-    this.#run = { store, snapshot, waiter: begun, problem: null, done: 0, total: 0 };
+    this.#run = { store, snapshot, stage, waiter: begun, problem: null, done: 0, total: 0 };
     store.medium.run(this.#running(this.#run, undo));
   }
 
@@ -154,9 +155,10 @@ export class Rollback {
     const { name } = run.snapshot.label;
     // The state that an unfinished rollback has left is not worth keeping.
     yield* this.#preparing(run, undo && port.rollback() === undefined);
-    if (run.problem !== null) return this.#end(run, run.problem);
+    if (run.problem !== null || run.stage === "check") return this.#end(run, run.problem);
     yield (next) => this.#coordinator.mark(name, next);
     if (run.problem !== null) return;
+    if (run.stage === "mark") return this.#end(run, null);
     port.note("info", "rollback", `rolling back to snapshot ${name}`);
     run.waiter!(null);
     run.waiter = null;
@@ -191,7 +193,7 @@ export class Rollback {
       run.problem =
         `the store on ${node} needs ${Math.ceil(missing / 2 ** 20)} MiB more for this ` +
         `rollback. Delete other snapshots${undo ? ", or add --no-undo" : ""}`;
-    } else if (undo) {
+    } else if (undo && run.stage !== "check") {
       yield (next) =>
         this.#keepPresent("before-rollback", (problem) => {
           run.problem ??= problem;

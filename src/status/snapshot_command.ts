@@ -1,5 +1,5 @@
 /** The command about snapshots in the agent's API. */
-import { flag, name, object, oneOf, optional } from "../wire/shape.ts";
+import { flag, list, name, object, oneOf, optional } from "../wire/shape.ts";
 
 /** Validates the command. */
 export const snapshotCommand = object(
@@ -17,6 +17,8 @@ export const snapshotCommand = object(
       "cancel",
     ),
     name,
+    /** All volumes of the group that are cut or rolled back together, including `volume`. */
+    together: optional(list(name)),
     undo: optional(flag),
   },
   "refuse",

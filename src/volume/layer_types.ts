@@ -89,20 +89,40 @@ export interface SnapshotsReport extends StoreReport, RollbackProgress, History 
   readonly peer?: StoreReport;
 }
 
+/** Ends a rollback before it writes: after its checks, or after it has marked the volume. */
+export type RollbackStage = "check" | "mark";
+
 /** An order of the agent to the layer. */
 export type SnapshotOrder =
   /** Takes a snapshot on the Primary, and on the Secondary if it is in sync. */
-  | { readonly what: "cut"; readonly label: Omit<SnapshotLabel, "size"> }
+  | {
+    readonly what: "cut";
+    readonly label: Omit<SnapshotLabel, "size">;
+    /** The cut is refused unless the hold for it has lasted until now. */
+    readonly held?: boolean;
+  }
+  /** Holds new requests until the cut of the snapshot with this id, for a limited time. */
+  | { readonly what: "hold"; readonly snapshot: string }
   /** Does nothing. Its reply shows that an earlier cut has its place among the writes. */
   | { readonly what: "ping" }
   | { readonly what: "delete"; readonly name: string }
   /** Begins a rollback. With `undo`, the present state is first kept as a snapshot. */
-  | { readonly what: "rollback"; readonly name: string; readonly undo: boolean }
+  | {
+    readonly what: "rollback";
+    readonly name: string;
+    readonly undo: boolean;
+    readonly stage?: RollbackStage;
+  }
   /** Sets the mark of a rollback for the restore of the backup with this id. */
   | { readonly what: "restore"; readonly name: string }
   /** Removes the mark of an unfinished rollback. */
   | { readonly what: "abandon" }
   /** Asks the agent of the Primary to create a snapshot. */
-  | { readonly what: "forward"; readonly action: SnapshotAction; readonly name: string }
+  | {
+    readonly what: "forward";
+    readonly action: SnapshotAction;
+    readonly name: string;
+    readonly together?: readonly string[];
+  }
   /** The result of a `snapshotWanted`. */
   | { readonly what: "reply"; readonly to: string; readonly problem: string | null };

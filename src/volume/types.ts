@@ -258,6 +258,7 @@ export type VolumeAsk =
     readonly id: string;
     readonly what: string;
     readonly name: string;
+    readonly together?: readonly string[];
   }
   /** Clean mark written; the Worker may end. */
   | { readonly type: "closed" };

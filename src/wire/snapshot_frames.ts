@@ -59,6 +59,8 @@ export type SnapshotMessage =
     readonly id: string;
     readonly what: SnapshotAction;
     readonly name: string;
+    /** All volumes that are to be cut at one moment. An older Primary ignores this. */
+    readonly together?: readonly string[];
   }
   /** From the Primary: asks for a reply once `rollback` of its last STORE is in the superblock. */
   | { readonly type: "ROLLBACK"; readonly id: string }
@@ -103,7 +105,13 @@ export const SNAPSHOT_SHAPES = {
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),
   SNAPSHOT: object(
-    { type: oneOf("SNAPSHOT"), id, what: oneOf("create", "backup", "offsite", "delete"), name },
+    {
+      type: oneOf("SNAPSHOT"),
+      id,
+      what: oneOf("create", "backup", "offsite", "delete"),
+      name,
+      together: optional(list(text(1, 255))),
+    },
     "drop",
   ),
   ROLLBACK: object({ type: oneOf("ROLLBACK"), id }, "drop"),

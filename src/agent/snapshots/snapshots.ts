@@ -4,18 +4,24 @@
  *
  * @module
  */
-import { randomBytes } from "node:crypto";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
-import { thawLeftover, whileFrozen } from "../../resource/mount/freeze.ts";
+import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { BEFORE_RESYNC, isCopyKind, nameProblem } from "../../snapshot/names.ts";
 import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
 import type { CopiesStatus } from "../../status/backup_status.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
-import type { SnapshotOrder } from "../../volume/layer_types.ts";
-import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import { groupVolumes, scheduledSet, servicesOf } from "../../config/ties/volume_sets.ts";
+import {
+  type CutPlan,
+  cutTogether,
+  orderAll,
+  rollBackTogether,
+  type SnapshotVolumes,
+} from "./group_cut.ts";
+import type { VolumeAsk } from "../../volume/types.ts";
 import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
 import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
 import { RestoreSchedule } from "./restore_schedule.ts";
@@ -31,16 +37,6 @@ export function timeName(): string {
   return new Date().toISOString().replace(/[-:]|\.\d+/g, "");
 }
 
-/** What snapshots need from the volumes of this node. */
-export interface SnapshotVolumes {
-  /** The newest report of a volume. */
-  report(volume: string): VolumeReport | null;
-  /** The block device of a volume. */
-  device(volume: string): { readonly path: string | null } | null;
-  /** Resolves to null, or to an error that begins with the name of the volume. */
-  operate(volume: string, order: SnapshotOrder): Promise<string | null>;
-}
-
 /** The snapshots of all volumes that have a store on this node. */
 export class Snapshots {
   /** What the schedules know about the cluster. */
@@ -54,6 +50,7 @@ export class Snapshots {
   readonly #settings = new Map<string, SnapshotSettings>();
   readonly #busy = new Map<string, Promise<unknown>>();
   readonly #attempts = new Map<string, number>();
+  readonly #setAttempts = new Map<string, number>();
   readonly #timers: ReturnType<typeof setInterval>[] = [];
 
   constructor(
@@ -94,12 +91,20 @@ export class Snapshots {
   }
 
   /** Carries out an administrator's command. Resolves to an error or null. */
-  async command({ volume, what, name, undo = true }: SnapshotCommand): Promise<string | null> {
-    if (!this.#settings.has(volume)) {
-      return `the agent on ${this.#node} has no snapshot store for volume ${volume}`;
-    }
-    const problem = nameProblem(name);
+  async command(
+    { volume, what, name, together, undo = true }: SnapshotCommand,
+    againstOverwriting: (volume: string) => Promise<string | null>,
+  ): Promise<string | null> {
+    const members = membersOf(volume, together);
+    const obstacle = async () =>
+      (await Promise.all(members.map(againstOverwriting))).find((each) => each !== null) ?? null;
+    const problem = this.#againstMembers(members) ?? nameProblem(name) ??
+      (what === "rollback" || what === "restore" ? await obstacle() : null);
     if (problem !== null) return problem;
+    if (members.length > 1 && what !== "create" && !isCopyKind(what)) {
+      if (what !== "rollback") return `${what} applies to one volume at a time`;
+      return await rollBackTogether(this.#volumes, { members, name, undo }, obstacle);
+    }
     if (what === "delete" || what === "restore") {
       return await this.#volumes.operate(volume, { what, name });
     }
@@ -108,20 +113,27 @@ export class Snapshots {
     if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });
     const report = this.#volumes.report(volume);
     if (report?.role !== "Primary" && report?.store?.peer !== undefined) {
-      return await this.#volumes.operate(volume, { what: "forward", action: what, name });
+      return await this.#volumes.operate(volume, {
+        what: "forward",
+        action: what,
+        name,
+        ...(together && { together }),
+      });
     }
-    const failure = await this.#create(volume, name, kindOf(what));
-    return failure && `volume ${volume}: ${failure}`;
+    return await this.#create({ members, name, kind: kindOf(what) });
   }
 
   /** Creates a snapshot for an administrator on the other node. */
   async wanted(
     volume: string,
-    { id, what, name }: VolumeAsk & { type: "snapshotWanted" },
+    { id, what, name, together }: VolumeAsk & { type: "snapshotWanted" },
   ): Promise<void> {
-    const problem = name === CANCEL_NAME
+    const members = membersOf(volume, together);
+    const error = name === CANCEL_NAME
       ? await cancelLocally(this.#cancelParts(), volume)
-      : nameProblem(name) ?? await this.#create(volume, name, kindOf(what));
+      : this.#againstMembers(members) ?? nameProblem(name) ??
+        await this.#create({ members, name, kind: kindOf(what) });
+    const problem = error && error.replace(`volume ${volume}: `, "");
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
@@ -174,7 +186,7 @@ export class Snapshots {
     const ageOf = this.context.agesOf(volume, store);
     if (isDue(store, every, ageOf) && sinceAttempt >= Math.min(every, RETRY)) {
       this.#attempts.set(volume, performance.now());
-      await this.#create(volume, `${SCHEDULED}-${timeName()}`, SCHEDULED);
+      await this.#createScheduled(volume, every);
     }
     const current = this.#volumes.report(volume)?.store ?? store;
     for (const name of expired(current, this.context.kept(keep), ageOf)) {
@@ -182,33 +194,75 @@ export class Snapshots {
     }
   }
 
-  /** The snapshots of one volume are taken one after the other. */
-  async #create(volume: string, name: string, kind: string): Promise<string | null> {
-    while (this.#busy.has(volume)) await this.#busy.get(volume);
-    const refusal = this.#refusal(volume, name);
-    if (refusal !== null) return refusal;
-    const work = this.#take(volume, name, kind).finally(() => this.#busy.delete(volume));
-    this.#busy.set(volume, work);
+  /** A volume whose set cannot be cut gets a snapshot of its own. */
+  async #createScheduled(volume: string, every: number): Promise<void> {
+    const members = scheduledSet(this.context.config, volume, "snapshots");
+    const [name, now] = [`${SCHEDULED}-${timeName()}`, performance.now()];
+    // A volume that keeps losing its snapshots must not use up the `keep` of the others.
+    if (members.length > 1 && now - (this.#setAttempts.get(volume) ?? -Infinity) >= 0.9 * every) {
+      for (const member of members) this.#setAttempts.set(member, now);
+      const error = await this.#create({ members, name, kind: SCHEDULED });
+      if (error === null) return members.forEach((member) => this.#attempts.set(member, now));
+      this.#log("snapshot-failed", volume, `snapshot ${name} does not cover the group: ${error}`);
+    }
+    await this.#create({ members: [volume], name, kind: SCHEDULED });
+  }
+
+  /** The snapshots of one volume are taken one after the other. An error names its volume. */
+  async #create(plan: CutPlan): Promise<string | null> {
+    const { members, name } = plan;
+    while (members.some((volume) => this.#busy.has(volume))) {
+      await Promise.all(members.map((volume) => this.#busy.get(volume)));
+    }
+    for (const volume of members) {
+      const refusal = this.#refusal(volume, name);
+      if (refusal !== null) return `volume ${volume}: ${refusal}`;
+    }
+    const work = this.#take(plan).finally(() => members.forEach((each) => this.#busy.delete(each)));
+    for (const volume of members) this.#busy.set(volume, work);
     return await work;
   }
 
-  async #take(volume: string, name: string, kind: string): Promise<string | null> {
+  async #take(plan: CutPlan): Promise<string | null> {
+    const { members, name, kind } = plan;
+    const prepared: string[] = [];
     try {
-      await this.#hook("before", volume, name);
-      return await this.#freezeAndCut(volume, name, kind);
+      for (const volume of members.filter((each) => !this.#isStopped(each))) {
+        prepared.unshift(volume);
+        await this.#hook("before", volume, name);
+      }
+      return await this.#freezeAndCut(plan);
     } catch (error) {
-      const why = (error as Error).message;
+      const [why, volume] = [(error as Error).message, prepared[0] ?? members[0]!];
       if (kind === SCHEDULED) {
         this.#log("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
-        return await this.#cut(volume, name, kind, false);
+        return await cutTogether(this.#volumes, plan);
       }
       const text = `snapshot ${name} was not created: ${why}`;
       this.#log("snapshot-failed", volume, text);
-      return text;
+      return `volume ${volume}: ${text}`;
     } finally {
-      await this.#hook("after", volume, name)
-        .catch((error) => this.#log("snapshot-hook", volume, error.message));
+      for (const volume of prepared) {
+        await this.#hook("after", volume, name)
+          .catch((error) => this.#log("snapshot-hook", volume, error.message));
+      }
     }
+  }
+
+  /** A stopped service cannot be paused, and a hook that talks to it would fail. */
+  #isStopped(volume: string): boolean {
+    const { config, document } = this.context;
+    return servicesOf(config, volume).every(({ name }) =>
+      document?.groups.find((group) => group.name === name)?.state === "stopped"
+    );
+  }
+
+  #againstMembers(members: readonly string[]): string | null {
+    const lacking = members.find((volume) => !this.#settings.has(volume));
+    if (lacking) return `the agent on ${this.#node} has no snapshot store for volume ${lacking}`;
+    const group = groupVolumes(this.context.config, members[0]!).map(({ name }) => name);
+    if (members.every((volume) => group.includes(volume))) return null;
+    return `the volumes ${members.join(", ")} are not in one group in the running configuration`;
   }
 
   /** Finds the obvious obstacles before an application is disturbed. */
@@ -227,30 +281,24 @@ export class Snapshots {
     return exists ? `snapshot ${name} already exists` : null;
   }
 
-  async #freezeAndCut(volume: string, name: string, kind: string): Promise<string | null> {
-    const path = this.#settings.get(volume)!.freeze ? await this.#mountPoint(volume) : undefined;
-    if (path === undefined) return await this.#cut(volume, name, kind, false);
+  async #freezeAndCut(plan: CutPlan): Promise<string | null> {
+    const paths = new Map<string, string>();
+    for (const volume of plan.members) {
+      const path = this.#settings.get(volume)!.freeze && await this.#mountPoint(volume);
+      if (path) paths.set(volume, path);
+    }
     let result!: Promise<string | null>;
-    const stayedFrozen = await whileFrozen(path, this.#marker(volume), () => {
-      result = this.#cut(volume, name, kind, true);
-      // The file system does not wait for the stores.
-      return this.#volumes.operate(volume, { what: "ping" });
-    });
-    if (stayedFrozen || await result !== null) return await result;
-    await this.#volumes.operate(volume, { what: "delete", name });
-    throw new Error(`${path} was thawed too early`);
-  }
-
-  async #cut(volume: string, name: string, kind: string, frozen: boolean): Promise<string | null> {
-    const label = {
-      id: randomBytes(8).toString("hex"),
-      name,
-      at: Date.now(),
-      kind,
-      frozen,
-    };
-    const error = await this.#volumes.operate(volume, { what: "cut", label });
-    return error && error.replace(`volume ${volume}: `, "");
+    const thawed = await whileAllFrozen(
+      [...paths].map(([volume, path]) => ({ path, marker: this.#marker(volume) })),
+      // The file systems do not wait for the stores.
+      () =>
+        new Promise<void>((placed) => {
+          result = cutTogether(this.#volumes, plan, [...paths.keys()], placed);
+        }),
+    );
+    if (thawed.length === 0 || await result !== null) return await result;
+    await orderAll(this.#volumes, plan.members, { what: "delete", name: plan.name });
+    throw new Error(`${thawed[0]} was thawed too early`);
   }
 
   async #mountPoint(volume: string): Promise<string | undefined> {
@@ -282,6 +330,10 @@ export class Snapshots {
     const text = `volume ${volume}: ${what}`;
     this.#note({ level, rule, node: this.#node, text, known: { volume } });
   }
+}
+
+function membersOf(volume: string, together: readonly string[] = []): string[] {
+  return [...new Set([volume, ...together])].sort();
 }
 
 function kindOf(action: string): string {

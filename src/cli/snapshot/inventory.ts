@@ -118,10 +118,11 @@ export async function tell(
   { config, volume }: Subject,
   what: SnapshotCommand["what"],
   name: string,
+  more: Pick<SnapshotCommand, "together" | "undo"> = {},
 ): Promise<void> {
   const problem = nameProblem(name);
   if (problem !== null) throw new CommandError(problem, EXIT.usage);
-  const command = { type: "snapshot", volume: volume.name, what, name };
+  const command = { type: "snapshot", volume: volume.name, what, name, ...more };
   await askAgent(config.paths.runtime, "POST", "/v1/command", command);
 }
 

@@ -16,7 +16,16 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
-import { localSnapshot, servedHere, type Subject, subjectOf, timeOf } from "./inventory.ts";
+import { groupOption, namesOf, selectMembers, serviceName, volumesText } from "./group.ts";
+import {
+  localSnapshot,
+  servedHere,
+  storeOf,
+  type Subject,
+  subjectOf,
+  tell,
+  timeOf,
+} from "./inventory.ts";
 
 /** Milliseconds between two requests for the status, and between two lines of progress. */
 const POLL = 200;
@@ -33,6 +42,7 @@ export const rollbackCommand = defineCommand(
     name: argument(string({ metavar: "NAME" }), {
       description: message`The name of the snapshot.`,
     }),
+    group: groupOption,
     noUndo: option("--no-undo", {
       description: message`Do not keep the present state as a snapshot. This needs less space.`,
     }),
@@ -43,26 +53,48 @@ export const rollbackCommand = defineCommand(
   }),
   async (options) => {
     const subject = subjectOf(options);
-    const { config } = subject;
-    const { volume, name, noUndo, abandon, yes } = options;
-    const { group } = await servedHere(subject);
-    const question = abandon
-      ? `Volume ${volume} may be a mixture of two states. Allow ${group.name} to start on it?`
-      : `OVERWRITE volume ${volume} with its state of ${
-        timeOf(await localSnapshot(subject, name))
-      }?`;
-    confirm(question, yes);
-    const what = abandon ? "abandon" : "rollback";
-    const command = { type: "snapshot", volume, what, name, undo: !noUndo };
-    await askAgent(config.paths.runtime, "POST", "/v1/command", command);
-    if (!abandon) await follow(subject);
-    const result = abandon ? "abandoned the rollback" : `rolled back to snapshot ${name}`;
+    await servedHere(subject);
+    const members = selectMembers(subject, "snapshots", options.group);
+    await (options.abandon ? abandon : rollBack)(members, options);
+    const result = options.abandon
+      ? "abandoned the rollback"
+      : `rolled back to snapshot ${options.name}`;
     printLine(
-      `volume ${volume}: ${result}. To resume the service, run "bascule start ${group.name}"`,
+      `${volumesText(namesOf(members))}: ${result}. To resume the service, run ` +
+        `"bascule start ${serviceName(subject)}"`,
     );
     return EXIT.done;
   },
 );
+
+interface Choice {
+  readonly name: string;
+  readonly noUndo: boolean;
+  readonly yes: boolean;
+}
+
+async function rollBack(members: readonly Subject[], { name, noUndo, yes }: Choice): Promise<void> {
+  const labels = await Promise.all(members.map((member) => localSnapshot(member, name)));
+  const [together, isGroup] = [namesOf(members), members.length > 1];
+  const state = `${isGroup ? "their" : "its"} state of ${timeOf(labels[0]!)}`;
+  confirm(`OVERWRITE ${volumesText(together)} with ${state}?`, yes);
+  await tell(members[0]!, "rollback", name, { undo: !noUndo, ...(isGroup && { together }) });
+  for (const member of members) await follow(member);
+}
+
+async function abandon(members: readonly Subject[], { name, yes }: Choice): Promise<void> {
+  const first = members[0]!;
+  const what = volumesText(namesOf(members));
+  confirm(
+    `The data of ${what} may be a mixture of two states. Allow ${
+      serviceName(first)
+    } to start on it?`,
+    yes,
+  );
+  const stores = await Promise.all(members.map(storeOf));
+  const marked = members.filter((_, index) => stores[index]!.rollback !== undefined);
+  for (const member of marked.length > 0 ? marked : [first]) await tell(member, "abandon", name);
+}
 
 async function follow({ config, volume: { name } }: Subject): Promise<void> {
   for (let waited = POLL;; waited += POLL) {

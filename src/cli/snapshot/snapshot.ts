@@ -24,6 +24,14 @@ import {
   tell,
   timeOf,
 } from "./inventory.ts";
+import {
+  groupOf,
+  groupOption,
+  namesOf,
+  selectMembers,
+  takeTogether,
+  volumesText,
+} from "./group.ts";
 
 const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
@@ -38,8 +46,9 @@ export const snapshotCommands: readonly Command[] = [
   defineCommand(
     "create",
     message`Take a snapshot on all replicas that are in sync. Its default name is the time in UTC.`,
-    object({ volume, name: optional(name) }),
-    (options) => create(subjectOf(options), options.name),
+    object({ volume, name: optional(name), group: groupOption }),
+    (options) =>
+      create(selectMembers(subjectOf(options), "snapshots", options.group), options.name),
   ),
   defineCommand(
     "list",
@@ -50,8 +59,8 @@ export const snapshotCommands: readonly Command[] = [
   defineCommand(
     "delete",
     message`Delete a snapshot on all connected replicas.`,
-    object({ volume, name }),
-    (options) => remove(subjectOf(options), options.name),
+    object({ volume, name, group: groupOption }),
+    (options) => (options.group ? removeFromGroup : remove)(subjectOf(options), options.name),
   ),
   defineCommand(
     "attach",
@@ -67,11 +76,18 @@ export const snapshotCommands: readonly Command[] = [
   ),
 ];
 
-async function create(
-  subject: Subject,
-  name = timeName(),
-): Promise<number> {
-  await tell(subject, "create", name);
+async function create(members: readonly Subject[], name = timeName()): Promise<number> {
+  if (!await takeTogether(members, "create", name)) {
+    throw new CommandError(
+      `snapshot ${name} could not be taken of ${volumesText(namesOf(members))} at one moment, ` +
+        'because an agent has not been upgraded or a store has dropped it. See "bascule health"',
+    );
+  }
+  for (const member of members) await reportCreation(member, name);
+  return EXIT.done;
+}
+
+async function reportCreation(subject: Subject, name: string): Promise<void> {
   const { snapshots, stores, unreachable } = await inventoryOf(subject);
   const made = snapshots.find((each) => each.name === name);
   const prefix = `volume ${subject.volume.name}:`;
@@ -88,19 +104,28 @@ async function create(
   for (const node of unreachable) {
     printError(`warning: ${node} does not have the snapshot: its store is not connected`);
   }
-  return EXIT.done;
 }
 
 async function list(subject: Subject, json: boolean): Promise<number> {
   const inventory = await inventoryOf(subject);
-  const { snapshots, stores, unreachable } = inventory;
-  const rows = snapshots.map((
-    each,
-  ) => [each.name, timeOf(each), each.kind, consistency(each), each.nodes.join(", ")]);
+  const { stores, unreachable } = inventory;
+  const members = groupOf(subject, "snapshots");
+  // Another volume of the group may not be open.
+  const all = await Promise.all(members.map((each) => inventoryOf(each).catch(() => null)));
+  const snapshots = inventory.snapshots.map((label) => {
+    const volumes = namesOf(members)
+      .filter((_, index) => all[index]?.snapshots.some(({ id }) => id === label.id));
+    return { ...label, ...(members.length > 1 && { volumes }) };
+  });
+  const rows = snapshots.map((each) => [
+    ...[each.name, timeOf(each), each.kind, consistency(each), each.nodes.join(", ")],
+    ...each.volumes ? [each.volumes.join(", ")] : [],
+  ]);
+  const more = members.length > 1 ? ["VOLUMES"] : [];
   const lines = [
     ...rows.length === 0
       ? [`volume ${subject.volume.name} has no snapshots`]
-      : formatTable(["NAME", "CREATED", "KIND", "CONSISTENCY", "NODES"], rows),
+      : formatTable(["NAME", "CREATED", "KIND", "CONSISTENCY", "NODES", ...more], rows),
     "",
     ...snapshots.flatMap(({ name, suspectOn }) => suspectOn ? damageText(name, suspectOn) : []),
     ...stores.map(({ node, usedBytes, sizeBytes, failure }) =>
@@ -112,12 +137,26 @@ async function list(subject: Subject, json: boolean): Promise<number> {
       `store on ${node}: not connected, so its snapshots are not listed`
     ),
   ];
-  for (const line of json ? [JSON.stringify(inventory, null, 2)] : lines) printLine(line);
+  for (const line of json ? [JSON.stringify({ ...inventory, snapshots }, null, 2)] : lines) {
+    printLine(line);
+  }
   return EXIT.done;
 }
 
 function damageText(name: string, nodes: readonly string[]): string {
   return `snapshot ${name} on ${nodes.join(" and ")} may contain damage that was later repaired`;
+}
+
+/** Volumes that lack the snapshot are skipped, so that the command can be repeated. */
+async function removeFromGroup(subject: Subject, name: string): Promise<number> {
+  const holders: Subject[] = [];
+  for (const member of groupOf(subject, "snapshots")) {
+    refuseAttached(member, name);
+    const { snapshots } = await inventoryOf(member);
+    if (snapshots.some((each) => each.name === name)) holders.push(member);
+  }
+  for (const member of holders.length > 0 ? holders : [subject]) await remove(member, name);
+  return EXIT.done;
 }
 
 async function remove(subject: Subject, name: string): Promise<number> {

@@ -15,6 +15,7 @@ import {
 import type { TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
+import { momentWarnings } from "../ties/volume_sets.ts";
 import { readBackup, readOffsite } from "./backup.ts";
 
 /** The smallest store, in bytes. */
@@ -86,13 +87,17 @@ export function readSnapshots(
   });
 }
 
-/** Refuses a store that is on a file system of a group, where writes would wait for themselves. */
+/**
+ * Refuses a store that is on a file system of a group, where writes would wait for themselves. Warns
+ * about a group whose volumes cannot be copied at one moment.
+ */
 export function checkStores(
   groups: readonly GroupConfig[],
   volumes: readonly VolumeConfig[],
   groupsAt: Place | undefined,
   problems: Problems,
 ): void {
+  for (const text of momentWarnings({ groups, volumes })) problems.warning(groupsAt!, text);
   const stores = new Set(
     volumes.flatMap(({ replicas }) => replicas.flatMap((it) => it.store ?? [])),
   );

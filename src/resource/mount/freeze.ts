@@ -69,6 +69,36 @@ export async function whileFrozen(
   return (await ended).success;
 }
 
+/**
+ * Like {@linkcode whileFrozen} for any number of file systems, which are frozen in parallel. Resolves
+ * to the paths of those that did not stay frozen.
+ */
+export async function whileAllFrozen(
+  mounts: readonly { readonly path: string; readonly marker: string }[],
+  work: () => Promise<unknown>,
+): Promise<string[]> {
+  const over = Promise.withResolvers<void>();
+  const ends: Promise<string[]>[] = [];
+  const freezes = mounts.map(({ path, marker }) =>
+    new Promise<void>((frozen, failed) => {
+      const end = whileFrozen(path, marker, () => {
+        frozen();
+        return over.promise;
+      });
+      end.catch(failed);
+      ends.push(end.then((stayed) => stayed ? [] : [path], () => [path]));
+    })
+  );
+  try {
+    await Promise.all(freezes);
+    await work();
+  } finally {
+    over.resolve();
+    await Promise.all(ends);
+  }
+  return (await Promise.all(ends)).flat();
+}
+
 /** Waits until no snapshot keeps the file system busy, or until the signal is aborted. */
 export async function whenThawed(path: string, signal: AbortSignal): Promise<void> {
   while (held.has(path) && !signal.aborted) await pause(20, signal);

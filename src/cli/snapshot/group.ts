@@ -1,0 +1,93 @@
+/** Applies a command to all volumes of a group. */
+import { message } from "@optique/core/message";
+import { option } from "@optique/core/primitives";
+import { groupVolumes, servicesOf } from "../../config/ties/volume_sets.ts";
+import { writtenName } from "../../config/ties/instances.ts";
+import { attachedVolumes } from "../../config/ties/shared.ts";
+import { pause } from "../../resource/process/process_group.ts";
+import type { CopyKind } from "../../snapshot/names.ts";
+import { CommandError } from "../base/exit.ts";
+import { printError } from "../base/output.ts";
+import { inventoryOf, type Subject, tell } from "./inventory.ts";
+
+/** A new snapshot is looked for so many times, so many milliseconds apart. */
+const [CHECKS, INTERVAL] = [30, 100];
+
+/** The option `--group`. */
+export const groupOption = option("--group", {
+  description: message`Include the other volumes of the volume's group.`,
+});
+
+/** The group that an administrator stops and starts in order to overwrite this volume. */
+export function serviceName({ config, volume }: Subject): string {
+  return writtenName(servicesOf(config, volume.name)[0]!.name);
+}
+
+/** The names of these volumes. */
+export function namesOf(members: readonly Subject[]): string[] {
+  return members.map(({ volume }) => volume.name);
+}
+
+/** "volume data" or "volumes data, wal". */
+export function volumesText(names: readonly string[]): string {
+  return `volume${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
+}
+
+/** The volumes of the subject's group that have this table, sorted by name. */
+export function groupOf(subject: Subject, table: "snapshots" | CopyKind): Subject[] {
+  return groupVolumes(subject.config, subject.volume.name).filter((volume) => volume[table])
+    .map((volume) => ({ ...subject, volume }));
+}
+
+/** The volumes on which a command acts. It warns about those that the service uses besides. */
+export function selectMembers(
+  subject: Subject,
+  table: "snapshots" | "backup",
+  wholeGroup: boolean,
+): Subject[] {
+  const { config, volume: { name } } = subject;
+  const possible = groupOf(subject, table);
+  const members = wholeGroup ? possible : [subject];
+  const used = servicesOf(config, name).flatMap((group) => [
+    ...group.resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []),
+    ...attachedVolumes(group),
+  ]);
+  const omitted = [...new Set(used).difference(new Set(namesOf(members)))];
+  if (omitted.length === 0) return members;
+  printError(
+    `warning: this leaves out ${volumesText(omitted)} of group ${serviceName(subject)}, so data ` +
+      "that spans the volumes may not match. " +
+      (possible.length > members.length ? "To avoid that, add --group" : 'See "bascule check"'),
+  );
+  return members;
+}
+
+/**
+ * Takes a snapshot of all members at one moment. Resolves to false if an agent is too old for that or
+ * a store has dropped the snapshot. It then deletes what the first member has got.
+ */
+export async function takeTogether(
+  members: readonly Subject[],
+  what: "create" | CopyKind,
+  name: string,
+): Promise<boolean> {
+  const first = members[0]!;
+  if (members.length === 1) return await tell(first, what, name).then(() => true);
+  try {
+    await tell(first, what, name, { together: namesOf(members) });
+  } catch (error) {
+    if (error instanceof CommandError && /unknown field together/.test(error.message)) return false;
+    throw error;
+  }
+  // On the passive node, the reply for one volume can overtake the reports of the others.
+  for (let check = 1;; check++, await pause(INTERVAL)) {
+    const labels = (await Promise.all(members.map(inventoryOf)))
+      .map(({ snapshots }) => snapshots.find((each) => each.name === name));
+    const taken = members.filter((_, index) => labels[0] && labels[index]?.id === labels[0].id);
+    const isLocal = labels.every((label) => label?.nodes.includes(first.node));
+    if (taken.length === members.length && (isLocal || check === CHECKS)) return true;
+    if (check < CHECKS) continue;
+    for (const member of taken) await tell(member, "delete", name);
+    return false;
+  }
+}
