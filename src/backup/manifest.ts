@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { doubtsShape } from "../wire/audit.ts";
 import { concat, encode, uint32 } from "../wire/link_messages.ts";
-import { count, name, object, optional } from "../wire/shape.ts";
+import { count, list, name, object, optional } from "../wire/shape.ts";
 import { labelShape } from "../wire/snapshot_frames.ts";
 import { RANGE_BYTES, SUM_BYTES, sumOf } from "./patch.ts";
 
@@ -22,6 +22,12 @@ const headShape = object({
   increments: count,
   /** The periods in which the replicas may have differed, as known when the backup began. */
   doubts: optional(doubtsShape),
+  /** Present if other volumes of the group are backed up too. See `sets.ts`. */
+  group: optional(object({
+    volumes: list(name),
+    /** Only in a set: this volume's backup in the last complete set before it, or 0. */
+    lastSet: optional(count),
+  }, "drop")),
 }, "drop");
 
 /** The first line of a manifest. */

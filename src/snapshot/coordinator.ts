@@ -101,7 +101,7 @@ export class Coordinator {
 
   /** Sends the state of the local store to the peer. */
   announce(): void {
-    this.#keeper.io.send({ type: "STORE", store: this.#keeper.store.report });
+    this.#keeper.io.send({ type: "STORE", store: { ...this.#keeper.store.report, sets: true } });
   }
 
   /** The connection has ended or has been replaced. */

@@ -67,6 +67,7 @@ export class Keeper implements StoreHost {
   get report(): SnapshotsReport {
     return {
       ...this.store.report,
+      sets: true,
       ...(this.#failure !== null && { failure: this.#failure.why }),
       ...(this.#isHung && { hung: true }),
       droppedTotal: this.#droppedTotal,

@@ -37,6 +37,8 @@ export interface StoreReport {
   /** The snapshot to which a rollback has begun but not finished. */
   readonly rollback?: string;
   readonly copied?: Copied;
+  /** The agent can cut several volumes at one moment. Version 0.2.0 cannot. */
+  readonly sets?: boolean;
 }
 
 /** What one replica can ask the other to do with a snapshot. A kind creates one of that kind. */
@@ -101,6 +103,7 @@ export const SNAPSHOT_SHAPES = {
       failure: optional(text(0, TEXT_MAX)),
       rollback,
       copied: optional(copiedShape),
+      sets: optional(flag),
     }, "drop"),
   }, "drop"),
   CUT: object({ type: oneOf("CUT"), id, session: count, label: labelShape }, "drop"),

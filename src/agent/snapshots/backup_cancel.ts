@@ -1,4 +1,5 @@
 /** Carries out `bascule backup cancel` on both data nodes. */
+import { scheduledSet } from "../../config/ties/volume_sets.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
@@ -41,9 +42,11 @@ export async function cancelBackups(parts: CancelParts, volume: string): Promise
 /** Pauses this node's schedule, ends its runs, and deletes their snapshots. */
 export async function cancelLocally(parts: CancelParts, volume: string): Promise<string | null> {
   const { node, context: { config: { paths } }, schedules } = parts;
-  const names = [volume];
+  const names = scheduledSet(parts.context.config, volume, "backup");
   try {
-    const runs = runsIn(paths.runtime).filter((run) => names.includes(run.volume));
+    const runs = runsIn(paths.runtime).filter((run) =>
+      run.volumes.some((name) => names.includes(name))
+    );
     const paused = schedules.filter(({ parts }) =>
       parts.kind === "backup" && names.includes(parts.volume)
     );

@@ -14,16 +14,20 @@ const [CHECKS, INTERVAL] = [60, 50];
 
 /** A running command. `since` is the time since boot. */
 export interface BackupRun extends ProcessIdentity {
-  readonly volume: string;
+  readonly volumes: readonly string[];
   readonly since: number;
 }
 
 /** Registers this process until it exits. `cancelled` must end the process. */
-export function registerRun(runtime: string, volume: string, cancelled: () => never): void {
+export function registerRun(
+  runtime: string,
+  volumes: readonly string[],
+  cancelled: () => never,
+): void {
   Deno.addSignalListener("SIGUSR2", cancelled);
   // This removes the files of earlier runs.
   runsIn(runtime);
-  const run: BackupRun = { ...identityOf(Deno.pid)!, volume, since: boottimeMs() };
+  const run: BackupRun = { ...identityOf(Deno.pid)!, volumes, since: boottimeMs() };
   // A symbolic link appears together with its content, and needs no free block.
   Deno.symlinkSync(JSON.stringify(run), `${runtime}/backup-run@${run.pid}`);
 }

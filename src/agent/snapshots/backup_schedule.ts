@@ -47,6 +47,8 @@ export interface ScheduleParts extends Timing {
   readonly volume: string;
   /** The newest report of the volume. */
   report(): VolumeReport | null;
+  /** Whether a scheduled run for any volume of the same set is in progress on this node. */
+  isSetRunning?(): boolean;
   /** Logs an event of the volume. */
   note(level: Note["level"], rule: Note["rule"], text: string): void;
 }
@@ -80,12 +82,17 @@ export class BackupSchedule {
     const isInformed = onDuty > Math.min(warnAfter, FIRST_RETRY);
     return {
       newestAt: this.#record.newestAt ?? null,
-      running: this.#isRunning,
+      running: this.#isRunning || this.parts.isSetRunning?.() === true,
       overdue: isInformed && (newestAt === undefined ? onDuty : this.#ageOf(newestAt)) > warnAfter,
       ...(this.#judge(needsRenewal) && { suspect: true }),
       damaged: this.#record.damaged ?? [],
       ...(this.#failure && { failure: this.#failure.why }),
     };
+  }
+
+  /** Whether a run that this schedule has started is in progress. */
+  get isRunning(): boolean {
+    return this.#isRunning;
   }
 
   /** Ends the schedule and kills a running backup. */
@@ -149,7 +156,7 @@ export class BackupSchedule {
     // The first check is skipped, because the replicas may still be connecting.
     if (since === null || duty === "none" || this.#isRunning || now < this.#retryAt) return;
     if (late < (duty === "second" ? Math.min(every / 2, HEAD_START) : 0)) return;
-    if (this.#isClosed || this.#pauseLeft() > 0) return;
+    if (this.#isClosed || this.#pauseLeft() > 0 || this.parts.isSetRunning?.()) return;
     this.#isRunning = true;
     await this.#run().finally(() => this.#isRunning = false);
   }

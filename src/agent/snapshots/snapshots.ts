@@ -164,7 +164,12 @@ export class Snapshots {
   }
 
   #scheduleCopies(volume: string, timing: Timing): void {
-    this.#copies.push(new BackupSchedule({ ...this.#partsOf(volume), ...timing }));
+    const isSetRunning = () =>
+      this.#copies.some(({ parts, isRunning }) =>
+        isRunning && parts.kind === timing.kind &&
+        scheduledSet(this.context.config, volume, timing.kind).includes(parts.volume)
+      );
+    this.#copies.push(new BackupSchedule({ ...this.#partsOf(volume), ...timing, isSetRunning }));
   }
 
   #partsOf(volume: string): Omit<ScheduleParts, keyof Timing> {

@@ -3,6 +3,9 @@
  * snapshot. An update goes to the journal, is committed by replacing the state, and only then reaches
  * the image. The first copy has nothing to protect, and is written directly.
  *
+ * The copies of a group use a two-phase commit. All updates are prepared, and then committed, each time
+ * in the order of `group`. After an interruption, the others follow the outcome of the first one.
+ *
  * @module
  */
 import { contentOf } from "../../agent/disk/disk_content.ts";
@@ -21,6 +24,7 @@ interface Update {
   readonly snapshot: SnapshotLabel;
   readonly journal: Deno.FsFile | null;
   records: number;
+  isPrepared?: true;
 }
 
 /** A locked copy. Its methods must be called one at a time. */
@@ -28,6 +32,7 @@ export class OffsiteCopy implements Disposable {
   /** The path of the image. */
   readonly path: string;
   readonly #root: string;
+  readonly #volume: string;
   readonly #statePath: string;
   readonly #journalPath: string;
   readonly #image: Deno.FsFile;
@@ -41,6 +46,7 @@ export class OffsiteCopy implements Disposable {
   constructor(root: string, volume: string, mayCreate: boolean) {
     const path = this.path = `${root}/${volume}.img`;
     this.#root = root;
+    this.#volume = volume;
     this.#statePath = `${root}/${volume}.state`;
     this.#journalPath = `${root}/${volume}.journal`;
     if (!exists(root)) throw new BackupError(`the directory ${root} does not exist`);
@@ -85,6 +91,7 @@ export class OffsiteCopy implements Disposable {
       });
       if (content !== null) throw new BackupError(`${this.path} holds ${content}. ${RESET}`);
     }
+    this.#settle();
     const { finished, origin: known } = this.#state;
     if (finished) throw new BackupError(`the copy has been finished for use. ${RESET}`);
     if (known !== null && (known.cluster !== origin.cluster || known.lineage !== origin.lineage)) {
@@ -126,6 +133,7 @@ export class OffsiteCopy implements Disposable {
   /** Adds the compressed patch of the range at `start` to the update. */
   put(start: number, sum: string, packed: Uint8Array): void {
     const update = this.#begun;
+    if (update.isPrepared) throw new BackupError("the update has already been prepared");
     const extents = unpack(sum, packed);
     if (
       !extents?.every(({ offset, data }) => start + offset + data.length <= update.snapshot.size)
@@ -137,26 +145,34 @@ export class OffsiteCopy implements Disposable {
     update.records++;
   }
 
+  /** Makes an update durable without committing it. See `commit` for the arguments. */
+  prepare(patches: number, compared: boolean, group: readonly string[]): void {
+    this.#save({ group, prepared: this.#completed(patches, compared) });
+    this.#begun.isPrepared = true;
+  }
+
   /** Completes an update that consists of so many patches. `compared`: it has covered every range. */
-  commit(patches: number, compared: boolean): void {
-    const { snapshot, journal, records } = this.#begun;
-    if (records !== patches) throw new BackupError("the update is incomplete");
+  commit(patches: number, compared: boolean, group?: readonly string[]): void {
+    const change = this.#completed(patches, compared);
     this.#update = null;
-    (journal ?? this.#image).syncSync();
-    syncDirectory(this.#root);
-    const pending = journal === null ? 0 : records;
-    this.#save({
-      origin: this.#sender,
-      snapshot,
-      pending,
-      modifiedAt: this.#modifiedAt,
-      ...(compared && { comparedAt: snapshot.at }),
-    });
+    this.#save({ ...change, prepared: null, ...(group && { group }) });
     this.#applyJournal();
+  }
+
+  /** The other copies of the group, and whether each of them is of the same moment as this one. */
+  get partners(): { volume: string; matches: boolean; finished: boolean }[] {
+    const { group = [], snapshot } = this.#state;
+    const stateOf = (volume: string) => OffsiteCopy.stateOf(this.#root, volume) ?? EMPTY;
+    return group.filter((volume) => volume !== this.#volume).map((volume) => {
+      const { prepared, finished, snapshot: held } = stateOf(volume);
+      const matches = [held, prepared?.snapshot].some((each) => each?.id === snapshot?.id);
+      return { volume, matches, finished };
+    });
   }
 
   /** Makes the image usable, refuses further updates, and returns the snapshot that it holds. */
   finish(): SnapshotLabel {
+    this.#settle();
     const { snapshot } = this.#state;
     if (snapshot === null) {
       throw new BackupError(`${this.path} is not usable, because its first copy has not finished`);
@@ -169,9 +185,11 @@ export class OffsiteCopy implements Disposable {
   /** Lets any sender overwrite the image. An intact copy stays usable until it has been replaced. */
   reset(): void {
     try {
+      this.#settle();
       this.#applyJournal();
       if (!this.#state.finished) return this.#save({ origin: null });
     } catch (error) {
+      if (error instanceof BusyError) throw error;
       if (!(error instanceof BackupError || error instanceof Deno.errors.NotFound)) throw error;
     }
     writeState(this.#statePath, EMPTY);
@@ -192,6 +210,35 @@ export class OffsiteCopy implements Disposable {
 
   get #modifiedAt(): number {
     return this.#isDevice ? 0 : this.#image.statSync().mtime!.getTime();
+  }
+
+  /** Flushes the update, and returns the change of the state that commits it. */
+  #completed(patches: number, compared: boolean): NonNullable<OffsiteState["prepared"]> {
+    const { snapshot, journal, records } = this.#begun;
+    if (records !== patches) throw new BackupError("the update is incomplete");
+    (journal ?? this.#image).syncSync();
+    syncDirectory(this.#root);
+    return {
+      origin: this.#sender,
+      snapshot,
+      pending: journal === null ? 0 : records,
+      modifiedAt: this.#modifiedAt,
+      comparedAt: compared ? snapshot.at : this.#state.comparedAt,
+    };
+  }
+
+  /** Commits or discards an update that an earlier session has prepared. */
+  #settle(): void {
+    const { prepared, group: [first = this.#volume] = [] } = this.#state;
+    if (!prepared) return;
+    const deciding = () => OffsiteCopy.stateOf(this.#root, first);
+    if (first !== this.#volume && deciding()?.prepared?.snapshot.id === prepared.snapshot.id) {
+      // The lock shows that no session can still commit that update.
+      using copy = new OffsiteCopy(this.#root, first, false);
+      copy.#settle();
+    }
+    const isCommitted = deciding()?.snapshot?.id === prepared.snapshot.id;
+    this.#save({ ...(isCommitted && prepared), prepared: null });
   }
 
   #save(change: Partial<OffsiteState>): void {

@@ -1,10 +1,11 @@
 /** The file that describes an off-site copy. Replacing it is the commit of an update. */
 import { writeFileAtomically } from "../../os/disk/files.ts";
 import { encode } from "../../wire/link_messages.ts";
-import { count, flag, name, object, oneOf, optional, orNull } from "../../wire/shape.ts";
+import { count, flag, list, name, object, oneOf, optional, orNull } from "../../wire/shape.ts";
 import { labelShape } from "../../wire/snapshot_frames.ts";
 import { exists } from "../image.ts";
 import { BackupError } from "../patch.ts";
+import { volumeShape } from "../session.ts";
 
 /** Validates the identity of the data. A rebuilt cluster has the same name, but a new lineage. */
 export const originShape = object({ cluster: name, lineage: name }, "drop");
@@ -25,6 +26,20 @@ const stateShape = object({
   finished: flag,
   /** No replica has been created on the image since it was finished. */
   unused: optional(flag),
+  /** The volumes whose copies are updated together. The commit of the first one decides for all. */
+  group: optional(list(volumeShape)),
+  /** The fields that the commit of an update will set. All its data has arrived. */
+  prepared: optional(
+    orNull(
+      object({
+        origin: orNull(originShape),
+        snapshot: labelShape,
+        pending: count,
+        modifiedAt: count,
+        comparedAt: count,
+      }, "drop"),
+    ),
+  ),
 }, "drop");
 
 /** The content of the file. Times are milliseconds since 1970. */

@@ -1,11 +1,41 @@
 /** Both ends of the session that updates an off-site copy. */
-import { count, flag, object } from "../../wire/shape.ts";
+import { count, flag, list, object, optional } from "../../wire/shape.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { forEachRange, type Progress, type Source } from "../image.ts";
 import { BackupError, encodePatch, pack, sumOf, unmatched } from "../patch.ts";
-import { type Receiver, Session, sumShape, volumeShape } from "../session.ts";
+import { type Receiver, RefusedError, Session, sumShape, volumeShape } from "../session.ts";
 import { OffsiteCopy } from "./copy.ts";
 import { type OffsiteState, originShape } from "./state.ts";
+
+const endShape = object(
+  { patches: count, compared: flag, group: optional(list(volumeShape)) },
+  "drop",
+);
+
+/** Describes an update whose data has been sent. */
+export type SentUpdate = ReturnType<typeof endShape>;
+
+/**
+ * Commits the updates of a group, which must be in the order of their `group`. Resolves to false if
+ * the receiver is too old to make that atomic.
+ */
+export async function commitTogether(
+  updates: readonly (readonly [OffsiteSender, SentUpdate])[],
+): Promise<boolean> {
+  let isAtomic = true;
+  try {
+    for (const [sender, sent] of updates.length > 1 ? updates : []) {
+      await sender.call("PREPARE", sent);
+    }
+  } catch (error) {
+    if (!(error instanceof RefusedError && error.message.includes("PREPARE is not supported"))) {
+      throw error;
+    }
+    isAtomic = false;
+  }
+  for (const [sender, sent] of updates) await sender.call("COMMIT", sent);
+  return isAtomic;
+}
 
 /** The sending end. */
 export class OffsiteSender extends Session {
@@ -21,6 +51,11 @@ export class OffsiteSender extends Session {
 
   /** The source's changes must be those since the snapshot that `lock` has reported. */
   async update(source: Source, snapshot: SnapshotLabel, progress: Progress): Promise<void> {
+    await this.call("COMMIT", await this.send(source, snapshot, progress));
+  }
+
+  /** Like `update`, but without the commit. */
+  async send(source: Source, snapshot: SnapshotLabel, progress: Progress): Promise<SentUpdate> {
     await this.call("BEGIN", snapshot);
     let patches = 0;
     await forEachRange(snapshot.size, progress, async (offset, length) => {
@@ -31,7 +66,7 @@ export class OffsiteSender extends Session {
       patches++;
       await this.call("PUT", { offset, sum: sumOf(patch) }, pack(patch));
     });
-    await this.call("COMMIT", { patches, compared: source.readChanges === null });
+    return { patches, compared: source.readChanges === null };
   }
 }
 
@@ -64,12 +99,12 @@ export class OffsiteReceiver implements Receiver {
       const { offset, sum } = object({ offset: count, sum: sumShape }, "drop")(argument, type);
       return copy.put(offset, sum, data);
     }
-    if (type !== "COMMIT") throw new BackupError(`the request ${type} is not supported`);
-    const { patches, compared } = object({ patches: count, compared: flag }, "drop")(
-      argument,
-      type,
-    );
-    return copy.commit(patches, compared);
+    if (type !== "COMMIT" && type !== "PREPARE") {
+      throw new BackupError(`the request ${type} is not supported`);
+    }
+    const { patches, compared, group } = endShape(argument, type);
+    if (type === "PREPARE") return copy.prepare(patches, compared, group ?? []);
+    return copy.commit(patches, compared, group);
   }
 
   #lock(argument: unknown): OffsiteState {

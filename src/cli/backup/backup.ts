@@ -14,21 +14,21 @@ import { count } from "../../status/amounts.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
-import { subjectOf } from "../snapshot/inventory.ts";
+import { groupOption } from "../snapshot/group.ts";
+import { listSets } from "./sets.ts";
 import {
   backupId,
   informAgent,
   type PlaceOptions,
   placeOptions,
   serve,
-  settingsOf,
   withRepository,
 } from "./place.ts";
 import { attachCommands } from "./attach.ts";
 import { runRestore } from "./restore.ts";
 import { testCommand } from "./trial.ts";
 import { runBackup } from "./run.ts";
-import { allowCancel, supervised } from "./scheduled.ts";
+import { supervised } from "./scheduled.ts";
 import { expiryCommands } from "./expiry.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
@@ -41,6 +41,7 @@ export const backupCommands: readonly Command[] = [
     message`Take a snapshot, copy it from this node to the repository, and delete expired backups.`,
     object({
       volume: placeOptions.volume,
+      group: groupOption,
       full: option("--full", {
         description: message`Read the whole volume, not only its changes.`,
       }),
@@ -49,16 +50,7 @@ export const backupCommands: readonly Command[] = [
           message`Follow the configured schedule, as the agent does. The exit code is 75 if another command is using the destination.`,
       }),
     }),
-    (given) =>
-      supervised(given, (options) => {
-        const [subject, settings] = [subjectOf(options), settingsOf(options)];
-        allowCancel(subject);
-        return withRepository(
-          options,
-          "write",
-          (repository) => runBackup(subject, settings, repository, options),
-        );
-      }),
+    (given) => supervised(given, runBackup),
   ),
   cancelCommand,
   defineCommand(
@@ -66,9 +58,13 @@ export const backupCommands: readonly Command[] = [
     message`List the backups of a volume.`,
     object({
       ...placeOptions,
+      group: groupOption,
       json: option("--json", { description: message`Print the result as JSON.` }),
     }),
-    (options) => withRepository(options, "list", (repository) => listBackups(repository, options)),
+    (options) =>
+      options.group
+        ? listSets(options)
+        : withRepository(options, "list", (repository) => listBackups(repository, options)),
   ),
   defineCommand(
     "verify",
@@ -82,9 +78,10 @@ export const backupCommands: readonly Command[] = [
     object({
       ...placeOptions,
       id: backupId,
+      group: groupOption,
       to: optional(option("--to", path({ metavar: "FILE" }), {
         description:
-          message`Create this image file or overwrite this block device, and leave the volume unchanged.`,
+          message`Create this image file or overwrite this block device, and leave the volume unchanged. With --group, create VOLUME.img for each volume in this directory.`,
       })),
       salvage: option("--salvage", {
         description: message`With --to, replace damaged data with zeroes. The exit code is then 1.`,

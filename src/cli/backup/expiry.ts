@@ -5,7 +5,10 @@ import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
 import type { Repository } from "../../backup/repository.ts";
-import { expiredIds, judgeBackups, type Retention, type Verdict } from "../../backup/retention.ts";
+import { expiredIds, type Retention, type Verdict } from "../../backup/retention.ts";
+import { judgeWithSets } from "../../backup/sets.ts";
+import { groupOption } from "../snapshot/group.ts";
+import { selectBackups } from "./sets.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
@@ -72,34 +75,51 @@ export const expiryCommands: readonly Command[] = [
       deleteByHand(
         options,
         async (repository) =>
-          judgeBackups(await repository.list(), await repository.damaged(), options, () => true),
+          judgeWithSets(await repository.list(), await repository.damaged(), options, () => true),
       ),
   ),
   defineCommand(
     "pin",
     message`Keep a backup until it is unpinned.`,
-    object({ ...placeOptions, id: backupId }),
+    object({ ...placeOptions, id: backupId, group: groupOption }),
     (options) => setPin(options, true),
   ),
   defineCommand(
     "unpin",
     message`Let a pinned backup expire again.`,
-    object({ ...placeOptions, id: backupId }),
+    object({ ...placeOptions, id: backupId, group: groupOption }),
     (options) => setPin(options, false),
   ),
 ];
 
 /** Applies the retention after a new backup. On an append-only server, that is the server's job. */
-export async function expireBackups(repository: Repository, retention: Retention): Promise<void> {
+export async function expireBackups(
+  repository: Repository,
+  retention: Retention,
+  isCompleteSet = false,
+): Promise<void> {
   if (repository.features?.appendOnly) return;
-  await deleteBackups(repository, expiredIds(await judgeHistory(repository, retention)));
+  await deleteBackups(
+    repository,
+    expiredIds(await judgeHistory(repository, retention, isCompleteSet)),
+  );
 }
 
 /** Only the backups in the history of the newest one can expire. */
-async function judgeHistory(repository: Repository, retention: Retention): Promise<Verdict[]> {
+async function judgeHistory(
+  repository: Repository,
+  retention: Retention,
+  isCompleteSet = false,
+): Promise<Verdict[]> {
   const [backups, damaged] = [await repository.list(), await repository.damaged()];
   const newest = backups.findLast(({ head }) => head !== null)?.head;
-  return judgeBackups(backups, damaged, retention, ({ lineage }) => lineage === newest?.lineage);
+  return judgeWithSets(
+    backups,
+    damaged,
+    retention,
+    ({ lineage }) => lineage === newest?.lineage,
+    isCompleteSet,
+  );
 }
 
 async function deleteByHand(
@@ -140,9 +160,15 @@ async function deleteBackups(repository: Repository, ids: readonly number[]): Pr
   printError(`These expired backups are kept ${until}: ${spared.join(", ")}`);
 }
 
-function setPin(options: PlaceOptions & { readonly id: number }, pinned: boolean): Promise<number> {
-  return withRepository(options, "read", async (repository) => {
-    await repository.pin(options.id, pinned);
-    printLine(`volume ${options.volume}: ${pinned ? "pinned" : "unpinned"} backup ${options.id}`);
-  });
+async function setPin(
+  options: PlaceOptions & { readonly id: number; readonly group: boolean },
+  pinned: boolean,
+): Promise<number> {
+  for (const each of await selectBackups(options)) {
+    await withRepository(each, "read", async (repository) => {
+      await repository.pin(each.id, pinned);
+      printLine(`volume ${each.volume}: ${pinned ? "pinned" : "unpinned"} backup ${each.id}`);
+    });
+  }
+  return EXIT.done;
 }

@@ -12,9 +12,15 @@ import { path } from "@optique/run/valueparser";
 import { BackupRecordFile, newestCopy } from "../../agent/snapshots/backup_record.ts";
 import { claimCopy } from "../../backup/offsite/claim.ts";
 import { OffsiteCopy } from "../../backup/offsite/copy.ts";
-import { OffsiteReceiver, OffsiteSender } from "../../backup/offsite/update.ts";
+import {
+  commitTogether,
+  OffsiteReceiver,
+  OffsiteSender,
+  type SentUpdate,
+} from "../../backup/offsite/update.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import type { Destination, OffsiteSettings } from "../../config/backup_types.ts";
+import { scheduledSet } from "../../config/ties/volume_sets.ts";
 import { formatDuration } from "../../status/amounts.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { type Command, defineCommand } from "../base/command.ts";
@@ -28,7 +34,7 @@ import { findVolume } from "../volume/volume.ts";
 import { historyOf } from "./history.ts";
 import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
 import { isRecent, supervised } from "./scheduled.ts";
-import { withNewSnapshot } from "./source.ts";
+import { withNewSnapshots } from "./source.ts";
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
 const directory = argument(path({ metavar: "DIR" }), {
@@ -40,7 +46,7 @@ const yes = option("--yes", { description: message`Do not ask for confirmation.`
 export const offsiteCommands: readonly Command[] = [
   defineCommand(
     "run",
-    message`Take a snapshot, and update the off-site copy to it from this node.`,
+    message`Take a snapshot, and update the off-site copy to it from this node. The copies of a group are updated together.`,
     object({
       volume,
       full: option("--full", { description: message`Compare the whole volume with the copy.` }),
@@ -78,6 +84,7 @@ export const offsiteCommands: readonly Command[] = [
         if (copy.isModified) {
           printError(`warning: ${copy.path} has been modified since its last update`);
         }
+        reportPartners(copy, directory);
       }),
   ),
   defineCommand(
@@ -100,37 +107,84 @@ export const offsiteCommands: readonly Command[] = [
   ),
 ];
 
-async function run(
-  options: PlaceOptions & { readonly ifDue: boolean; readonly full: boolean },
-): Promise<void> {
+type RunOptions = PlaceOptions & { readonly ifDue: boolean; readonly full: boolean };
+
+/** An update of a single volume would destroy the only state in which the group's copies match. */
+async function run(options: RunOptions): Promise<void> {
+  const { config, node } = subjectOf(options);
+  const group = scheduledSet(config, options.volume, "offsite");
+  await using sessions = new AsyncDisposableStack();
+  const jobs: Awaited<ReturnType<typeof claim>>[] = [];
+  for (const volume of group) {
+    const own = { ...options, volume, full: options.full && volume === options.volume };
+    const sender = sessions.use(connect(settingsOf(own)));
+    await explained(volume, async () => void jobs.push(await claim(own, sender)), options.ifDue);
+  }
+  if (options.ifDue && jobs.every(({ isCurrent }) => isCurrent)) {
+    const time = timeOf(jobs[group.indexOf(options.volume)]!.base!);
+    return printLine(`volume ${options.volume}: the off-site copy of ${time} is recent enough`);
+  }
+  await withNewSnapshots("offsite", jobs, async (sources) => {
+    const updates: [OffsiteSender, SentUpdate][] = [];
+    for (const [index, source] of sources.entries()) {
+      const { sender } = jobs[index]!;
+      await explained(group[index]!, async () => {
+        const sent = await sender.send(source, source.label, progressOf(source.label.size));
+        updates.push([sender, { ...sent, group }]);
+      });
+    }
+    if (!await commitTogether(updates)) {
+      printLine(
+        "warning: an interrupted update can leave copies of different moments until bascule is " +
+          "upgraded on the remote machine",
+      );
+    }
+    for (const [index, job] of jobs.entries()) {
+      job.base = sources[index]!.label;
+      const amounts = sources[index]!.summary(job.sender.sentBytes);
+      printLine(`volume ${group[index]}: updated the off-site copy from ${node}; ${amounts}`);
+    }
+  });
+  for (const job of jobs) await job.recordSuccess(job.base!);
+}
+
+/** Locks the copy of one volume, and plans its update. */
+async function claim(options: RunOptions, sender: OffsiteSender) {
   const [subject, settings] = [subjectOf(options), settingsOf(options)];
-  const [{ config, node }, { volume, ifDue }] = [subject, options];
+  const [{ config }, { volume, ifDue }] = [subject, options];
   const { lineage } = await historyOf(subject);
   const record = new BackupRecordFile(config.paths.state, "offsite", volume);
-  await using sender = connect(settings);
   const { snapshot, comparedAt, own, history } = await claimCopy(sender, volume, {
     cluster: config.cluster.name,
     lineage,
   }, (copy) => historyOf(subject, copy));
   if (own && snapshot) await record.update(newestCopy(settings.to, { lineage, snapshot }));
-  if (ifDue && own && snapshot && standsIn(own, history) && isRecent(subject, snapshot, settings)) {
-    return printLine(`volume ${volume}: the off-site copy of ${timeOf(snapshot)} is recent enough`);
+  return {
+    subject,
+    sender,
+    base: snapshot ?? undefined,
+    full: options.full ||
+      ifDue && Math.abs(Date.now() - comparedAt) >= (settings.verify ?? Infinity),
+    isCurrent: own && snapshot && standsIn(own, history) && isRecent(subject, snapshot, settings),
+    recordSuccess: (snapshot: SnapshotLabel) =>
+      record.update({ ...newestCopy(settings.to, { lineage, snapshot }), succeededAt: Date.now() }),
+  };
+}
+
+function reportPartners({ partners }: OffsiteCopy, directory: string): void {
+  for (const { volume, matches, finished } of partners) {
+    if (!matches) {
+      printError(
+        `warning: the copy of volume ${volume} is NOT of the same moment, so data that spans ` +
+          "the volumes may be unusable",
+      );
+    } else if (!finished) {
+      printLine(
+        `The copy of volume ${volume} is of the same moment. Before you use it, run ` +
+          `"bascule offsite finish ${volume} ${directory}"`,
+      );
+    }
   }
-  const full = options.full ||
-    ifDue && Math.abs(Date.now() - comparedAt) >= (settings.verify ?? Infinity);
-  const plan = { kind: "offsite", base: snapshot ?? undefined, full } as const;
-  const label = await withNewSnapshot(subject, plan, async (source) => {
-    await sender.update(source, source.label, progressOf(source.label.size));
-    printLine(
-      `volume ${volume}: updated the off-site copy from ${node}; ${
-        source.summary(sender.sentBytes)
-      }`,
-    );
-  });
-  await record.update({
-    ...newestCopy(settings.to, { lineage, snapshot: label }),
-    succeededAt: Date.now(),
-  });
 }
 
 async function status(options: PlaceOptions & { readonly json: boolean }): Promise<void> {

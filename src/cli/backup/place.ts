@@ -109,12 +109,36 @@ export async function withRepository(
     await work(repository);
     return EXIT.done;
   } catch (error) {
-    if (error instanceof CommandError) throw error;
-    throw new CommandError(
-      `volume ${volume}: ${(error as Error).message} (repository ${destination.to})`,
-      exitCodeOf(error, options.ifDue),
-    );
+    throw failureOf(options, error);
   }
+}
+
+/** Like {@linkcode withRepository} for several repositories, which are opened in this order. */
+export async function withRepositories(
+  [first, ...rest]: readonly PlaceOptions[],
+  access: Access,
+  work: (repositories: Repository[]) => Promise<void>,
+): Promise<void> {
+  if (first === undefined) return await work([]);
+  await withRepository(
+    first,
+    access,
+    (one) => withRepositories(rest, access, (others) => work([one, ...others])),
+  );
+}
+
+/** Makes a failure of `work` name this repository, although others are open too. */
+export function concerning<Result>(options: PlaceOptions, work: Promise<Result>): Promise<Result> {
+  return work.catch((error) => Promise.reject(failureOf(options, error)));
+}
+
+function failureOf(options: PlaceOptions, error: unknown): CommandError {
+  if (error instanceof CommandError) return error;
+  const { volume, from = settingsOf(options).to, ifDue } = options;
+  return new CommandError(
+    `volume ${volume}: ${(error as Error).message} (repository ${from})`,
+    exitCodeOf(error, ifDue),
+  );
 }
 
 async function transportToBucket(

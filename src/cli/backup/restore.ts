@@ -11,7 +11,15 @@ import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { servedHere, type Subject, subjectOf, tell, timeOf } from "../snapshot/inventory.ts";
 import { warnIfSuspect } from "./history.ts";
-import { type PlaceOptions, progressOf, withRepository } from "./place.ts";
+import {
+  concerning,
+  type PlaceOptions,
+  progressOf,
+  withRepositories,
+  withRepository,
+} from "./place.ts";
+import { selectBackups } from "./sets.ts";
+import { serviceName } from "../snapshot/group.ts";
 import { claimDevice, deviceAt } from "./restore_device.ts";
 import { openFile, openMarkedVolume, type Target } from "./restore_target.ts";
 
@@ -19,41 +27,76 @@ import { openFile, openMarkedVolume, type Target } from "./restore_target.ts";
 export interface RestoreOptions extends PlaceOptions {
   readonly id: number;
   readonly to: string | undefined;
+  readonly group: boolean;
   readonly salvage: boolean;
   readonly yes: boolean;
 }
 
-/** Runs `backup restore`. */
+/** Runs `backup restore`. Nothing is written until all selected backups are approved and checked. */
 export async function runRestore(options: RestoreOptions): Promise<number> {
-  const { volume, id, to, salvage } = options;
-  if (salvage && to === undefined) {
-    throw new CommandError("--salvage requires --to FILE", EXIT.usage);
+  const { to, salvage, group } = options;
+  if (salvage && (to === undefined || group)) {
+    throw new CommandError("--salvage requires --to FILE, and applies to one volume", EXIT.usage);
   }
-  const isDevice = to !== undefined && deviceAt(to) !== null;
+  if (group && to !== undefined && !(await Deno.stat(to).catch(() => null))?.isDirectory) {
+    throw new CommandError("with --group, --to must be an existing directory", EXIT.usage);
+  }
+  const selected = (await selectBackups(options))
+    .map((each) => group && to !== undefined ? { ...each, to: `${to}/${each.volume}.img` } : each);
   using held = new DisposableStack();
-  const overwrites = to === undefined || isDevice;
-  if (overwrites) {
-    // The receiver would not keep a session open while the question is unanswered.
-    let manifest!: Manifest;
-    await withRepository(options, "list", async (repository) => {
-      manifest = await repository.manifest(id);
-      await warnIfSuspect(repository, options);
-    });
-    if (to === undefined) await approveRestore(manifest, subjectOf(options), options);
-    else held.use(await claimDevice(to, manifest.head.snapshot.size, options));
-  }
-  return await withRepository(options, "read", async (repository) => {
-    const manifest = await (salvage ? repository.manifest(id) : restorable(repository, id));
-    const write = isDevice ? restoreToDevice : restoreToFile;
-    if (!overwrites) await warnIfSuspect(repository, options);
-    else if (!salvage) {
-      await refuseDamage(repository, manifest, options);
+  for (const each of selected) await approve(each, held);
+  await withRepositories(selected, "read", async (repositories) => {
+    const manifests: Manifest[] = [];
+    for (const [index, each] of selected.entries()) {
+      manifests.push(await concerning(each, checked(repositories[index]!, each)));
     }
-    if (to === undefined) await restoreToVolume(repository, manifest, subjectOf(options), id);
-    else if (salvage) await salvageToFile(repository, manifest, to, write);
-    else await write(repository, manifest, to);
-    printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
+    // All volumes are marked as in a rollback, so that their group cannot start before the end.
+    for (const each of to === undefined ? selected : []) {
+      await tell(subjectOf(each), "restore", String(each.id));
+    }
+    for (const [index, each] of selected.entries()) {
+      await concerning(each, writeBackup(repositories[index]!, manifests[index]!, each));
+    }
   });
+  return EXIT.done;
+}
+
+function overwrites({ to }: RestoreOptions): boolean {
+  return to === undefined || deviceAt(to) !== null;
+}
+
+async function approve(options: RestoreOptions, held: DisposableStack): Promise<void> {
+  const { id, to } = options;
+  if (!overwrites(options)) return await refuseExisting(to!);
+  // The receiver would not keep a session open while the question is unanswered.
+  let manifest!: Manifest;
+  await withRepository(options, "list", async (repository) => {
+    manifest = await repository.manifest(id);
+    await warnIfSuspect(repository, options);
+  });
+  if (to === undefined) await approveRestore(manifest, subjectOf(options), options);
+  else held.use(await claimDevice(to, manifest.head.snapshot.size, options));
+}
+
+async function checked(repository: Repository, options: RestoreOptions): Promise<Manifest> {
+  const { id, salvage } = options;
+  const manifest = await (salvage ? repository.manifest(id) : restorable(repository, id));
+  if (!overwrites(options)) await warnIfSuspect(repository, options);
+  else if (!salvage) await refuseDamage(repository, manifest, options);
+  return manifest;
+}
+
+async function writeBackup(
+  repository: Repository,
+  manifest: Manifest,
+  options: RestoreOptions,
+): Promise<void> {
+  const { volume, id, to, salvage } = options;
+  const write = overwrites(options) ? restoreToDevice : restoreToFile;
+  if (to === undefined) await restoreToVolume(repository, manifest, subjectOf(options), id);
+  else if (salvage) await salvageToFile(repository, manifest, to, write);
+  else await write(repository, manifest, to);
+  printLine(`volume ${volume}: restored backup ${id}${to === undefined ? "" : ` to ${to}`}`);
 }
 
 /** Existing data is overwritten only if the restore can be completed. */
@@ -93,9 +136,7 @@ async function restoreToFile(
   if (/^\/dev\/(?!shm\/)/.test(resolve(path))) {
     throw new CommandError(`${path} is not a block device`);
   }
-  if (await Deno.lstat(path).catch(() => null) !== null) {
-    throw new CommandError(`${path} already exists. Remove it, or choose another name`);
-  }
+  await refuseExisting(path);
   const partial = `${path}.bascule-partial`;
   using file = await Deno.open(partial, { write: true, create: true, mode: 0o600 });
   await file.truncate(manifest.head.snapshot.size);
@@ -103,6 +144,11 @@ async function restoreToFile(
   await Deno.rename(partial, path);
   using directory = await Deno.open(dirname(path));
   await directory.sync();
+}
+
+async function refuseExisting(path: string): Promise<void> {
+  if (await Deno.lstat(path).catch(() => null) === null) return;
+  throw new CommandError(`${path} already exists. Remove it, or choose another name`);
 }
 
 /** Restores the intact ranges of a backup to a file. It then throws if any range was left out. */
@@ -137,20 +183,19 @@ async function approveRestore(
     throw new CommandError(`backup ${id} has ${snapshot.size} bytes. Enlarge volume ${name} first`);
   }
   if (before.group.state === "running") {
-    const group = before.group.name;
+    const group = serviceName(subject);
     throw new CommandError(`group ${group} is not stopped. Run "bascule stop ${group}" first`);
   }
   confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
 }
 
-/** The volume is marked as in a rollback, so that its group cannot start before the end. */
+/** Fills a marked volume, and removes the mark. */
 async function restoreToVolume(
   repository: Repository,
   manifest: Manifest,
   subject: Subject,
   id: number,
 ): Promise<void> {
-  await tell(subject, "restore", String(id));
   await fill(repository, manifest, await openMarkedVolume(subject, id));
   await tell(subject, "abandon", String(id));
 }

@@ -1,30 +1,113 @@
-/** Makes one backup from a new snapshot on this node. */
+/** Makes the backups of one or several volumes from new snapshots on this node. */
 import { randomBytes } from "node:crypto";
-import { BackupRecordFile, newestCopy, VERIFYING } from "../../agent/snapshots/backup_record.ts";
+import {
+  BackupRecordFile,
+  EXIT_BUSY,
+  newestCopy,
+  VERIFYING,
+} from "../../agent/snapshots/backup_record.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../backup/series.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import { BackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { backUp } from "../../backup/transfer.ts";
-import type { BackupSettings } from "../../config/backup_types.ts";
+import type { Listed } from "../../backup/folder.ts";
+import type { BackupHead } from "../../backup/manifest.ts";
+import { lastCompleteSet } from "../../backup/sets.ts";
+import { scheduledSet } from "../../config/ties/volume_sets.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { groupOf, namesOf, selectMembers } from "../snapshot/group.ts";
 import { printError, printLine } from "../base/output.ts";
-import { type Subject, timeOf } from "../snapshot/inventory.ts";
+import { subjectOf, timeOf } from "../snapshot/inventory.ts";
 import { historyOf, suspectsText } from "./history.ts";
-import { progressOf } from "./place.ts";
-import { isRecent, mayExpire } from "./scheduled.ts";
-import { withNewSnapshot } from "./source.ts";
+import {
+  concerning,
+  type PlaceOptions,
+  progressOf,
+  settingsOf,
+  withRepositories,
+} from "./place.ts";
+import { allowCancel, isRecent, mayExpire } from "./scheduled.ts";
+import { type CopyPlan, type SnapshotSource, withNewSnapshots } from "./source.ts";
 import { expireBackups } from "./expiry.ts";
 
 /** One backup in so many reads the whole volume, so that no undetected difference lasts. */
 const FULL_EVERY = 30;
 
-/** With `ifDue`, it follows `every` and `verify`. The repository must be open for writing. */
-export async function runBackup(
-  subject: Subject,
-  settings: BackupSettings,
+type RunOptions = PlaceOptions & Readonly<Record<"ifDue" | "full" | "group", boolean>>;
+
+/** The backup of one volume, whose repository is locked. */
+interface Job extends CopyPlan {
+  readonly options: RunOptions;
+  /** Lists the backups that are not known to be damaged. */
+  intact(): Promise<Listed[]>;
+  copy(source: SnapshotSource, group: BackupHead["group"]): Promise<void>;
+  /** Deletes the expired backups, and records the success. */
+  finish(isSet: boolean): Promise<void>;
+}
+
+/** Runs `backup run`. With `ifDue`, it follows `every` and `verify`. */
+export async function runBackup(options: RunOptions): Promise<number> {
+  const [subject, { volume, ifDue, group }] = [subjectOf(options), options];
+  settingsOf(options);
+  const names = ifDue && !group
+    ? scheduledSet(subject.config, volume, "backup")
+    : namesOf(selectMembers(subject, "backup", group));
+  allowCancel(subject, names);
+  let hasBegun = false;
+  try {
+    await backUpAll(options, names, () => hasBegun = true);
+  } catch (error) {
+    const isBusy = error instanceof CommandError && error.code === EXIT_BUSY;
+    // Another volume's failure must not leave this one without backups, but it is still reported.
+    if (ifDue && names.length > 1 && !hasBegun && !isBusy) await backUpAll(options, [volume]);
+    throw error;
+  }
+  return EXIT.done;
+}
+
+/**
+ * The repositories are locked in the order of `names`, so that one of two runs gets all of them. The
+ * named volume is copied first, so that its retries do not fill the others' `keep` while it fails.
+ */
+function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Promise<void> {
+  const places = names.map((volume) => ({ ...options, volume }));
+  return withRepositories(places, "write", async (repositories) => {
+    const [jobs, intact] = [[] as Job[], new Map<string, Listed[]>()];
+    for (const index of new Set([names.indexOf(options.volume), ...names.keys()])) {
+      const place = places[index]!;
+      const job = await concerning(place, prepare(place, repositories[index]!, jobs.length > 0));
+      if (job === null) return;
+      jobs.push(job);
+      if (names.length > 1) intact.set(place.volume, await concerning(place, job.intact()));
+    }
+    const volumes = namesOf(groupOf(jobs[0]!.subject, "backup"));
+    let isComplete = false;
+    await withNewSnapshots("backup", jobs, async (sources, isSet) => {
+      onBegin();
+      for (const [index, job] of jobs.entries()) {
+        const group = isSet
+          ? { volumes: names, lastSet: lastCompleteSet(intact, job.options.volume) }
+          : { volumes };
+        await concerning(
+          job.options,
+          job.copy(sources[index]!, volumes.length > 1 ? group : undefined),
+        );
+        job.base = sources[index]!.label;
+      }
+      isComplete = isSet;
+    });
+    for (const job of jobs) await concerning(job.options, job.finish(isComplete));
+  });
+}
+
+/** Resolves to null if no backup is due. `isWanted`: the backup of another volume is due. */
+async function prepare(
+  options: RunOptions,
   repository: Repository,
-  { ifDue, full }: { readonly ifDue: boolean; readonly full: boolean },
-): Promise<void> {
+  isWanted: boolean,
+): Promise<Job | null> {
+  const [subject, settings, { ifDue, full }] = [subjectOf(options), settingsOf(options), options];
   const { config: { cluster: { name: cluster }, paths }, node, volume: { name: volume } } = subject;
   const record = new BackupRecordFile(paths.state, "backup", volume);
   const backups = await repository.list();
@@ -37,9 +120,11 @@ export async function runBackup(
   const history = await historyOf(subject, last?.head);
   const { id, head } = lastOwn(backups, history) ?? {};
   if (head) await record.update(newestCopy(settings.to, head));
-  if (ifDue && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
+  const mayWait = ifDue && !isWanted;
+  if (mayWait && head && standsIn(head, history) && isRecent(subject, head.snapshot, settings)) {
     await record.update({ damaged: await repository.damaged() });
-    return printLine(`volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`);
+    printLine(`volume ${volume}: backup ${id} of ${timeOf(head.snapshot)} is recent enough`);
+    return null;
   }
   // The verification comes first, so that the new backup does not refer to damaged objects.
   const { verifiedAt = 0 } = await record.read();
@@ -54,20 +139,24 @@ export async function runBackup(
   const suspects = suspectIds(backups, history);
   const remark = suspects.length > 0 ? `. ${suspectsText(suspects)}` : "";
   const next = (head?.increments ?? 0) + 1;
-  const plan = { kind: "backup", base: head?.snapshot, full: full || next >= FULL_EVERY } as const;
-  const snapshot = await withNewSnapshot(subject, plan, async (source) => {
-    const { label: snapshot, readChanges } = source;
-    const head = { cluster, ...place, snapshot, increments: readChanges === null ? 0 : next };
-    const id = await backUp(repository, source, head, previous, progressOf(snapshot.size));
-    printLine(
-      `volume ${volume}: created backup ${id} on ${node}; ${source.summary(repository.sentBytes)}` +
-        remark,
-    );
-  });
-  if (await mayExpire(subject)) await expireBackups(repository, settings);
-  await record.update({
-    ...newestCopy(settings.to, { lineage, snapshot }),
-    succeededAt: Date.now(),
-    damaged: await repository.damaged(),
-  });
+  return {
+    options,
+    subject,
+    base: head?.snapshot,
+    full: full || next >= FULL_EVERY,
+    intact: () => repository.damaged().then((ids) => backups.filter(({ id }) => !ids.includes(id))),
+    async copy(source, group) {
+      const { label: snapshot, readChanges } = source;
+      const increments = readChanges === null ? 0 : next;
+      const head = { cluster, ...place, snapshot, increments, ...(group && { group }) };
+      const id = await backUp(repository, source, head, previous, progressOf(snapshot.size));
+      const amounts = source.summary(repository.sentBytes);
+      printLine(`volume ${volume}: created backup ${id} on ${node}; ${amounts}${remark}`);
+      await record.update(newestCopy(settings.to, { lineage, snapshot }));
+    },
+    async finish(isSet) {
+      if (await mayExpire(subject)) await expireBackups(repository, settings, isSet);
+      await record.update({ succeededAt: Date.now(), damaged: await repository.damaged() });
+    },
+  };
 }

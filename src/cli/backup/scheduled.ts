@@ -27,10 +27,13 @@ export async function supervised<Options extends GlobalOptions & { readonly volu
   return await work({ ...options, loaded });
 }
 
-/** Lets `backup cancel` end this process. */
-export function allowCancel({ config, volume: { name } }: Subject): void {
+/** Lets `backup cancel` for any of these volumes end this process. */
+export function allowCancel(
+  { config, volume: { name } }: Subject,
+  volumes: readonly string[],
+): void {
   try {
-    registerRun(config.paths.runtime, name, () => {
+    registerRun(config.paths.runtime, volumes, () => {
       printError(`volume ${name}: the backup was cancelled`);
       Deno.exit(EXIT.failed);
     });

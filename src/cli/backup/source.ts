@@ -9,7 +9,8 @@ import type { NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
-import { printError } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
+import { namesOf, takeTogether, volumesText } from "../snapshot/group.ts";
 import { inventoryOf, localSnapshot, type Subject, tell } from "../snapshot/inventory.ts";
 
 /** The changes of so many bytes are requested at once. */
@@ -66,40 +67,61 @@ export class SnapshotSource implements Source {
   }
 }
 
+/** One volume's part in a run. */
+export interface CopyPlan {
+  readonly subject: Subject;
+  /** The snapshot that the destination holds. The run updates it as soon as the copy is complete. */
+  base: SnapshotLabel | undefined;
+  /** The source does not offer the changes since `base`. */
+  readonly full: boolean;
+}
+
 /**
- * Runs `copy` on a new snapshot. `base` is the snapshot that the destination holds. Unless `full` is
- * set, the source offers the changes since then. Only the snapshot that was copied last is kept.
+ * Runs `copy` on a new snapshot for each plan. `isSet`: there are several, and they are of one moment.
+ * Only the snapshot that was copied last is kept.
  */
-export async function withNewSnapshot(
-  subject: Subject,
-  { kind, base, full }: {
-    readonly kind: CopyKind;
-    readonly base: SnapshotLabel | undefined;
-    readonly full: boolean;
-  },
-  copy: (source: SnapshotSource) => Promise<void>,
-): Promise<SnapshotLabel> {
-  const { config, volume: { name: volume } } = subject;
-  const deleteOthers = async () => {
+export async function withNewSnapshots(
+  kind: CopyKind,
+  plans: readonly CopyPlan[],
+  copy: (sources: SnapshotSource[], isSet: boolean) => Promise<void>,
+): Promise<void> {
+  const deleteOthers = async ({ subject, base }: CopyPlan) => {
     for (const each of (await inventoryOf(subject)).snapshots) {
       if (each.kind === kind && each.id !== base?.id) await tell(subject, "delete", each.name);
     }
   };
-  await deleteOthers();
-  try {
-    const name = `${kind}-${randomBytes(4).toString("hex")}`;
-    await tell(subject, kind, name);
+  await using cleanup = new AsyncDisposableStack();
+  for (const plan of plans) {
+    await deleteOthers(plan);
+    cleanup.defer(() =>
+      deleteOthers(plan).catch(({ message }) => printError(`warning: ${message}`))
+    );
+  }
+  const { name, isSet } = await takeSnapshots(kind, plans.map(({ subject }) => subject));
+  const sources: SnapshotSource[] = [];
+  for (const { subject, subject: { config, volume }, base, full } of plans) {
     const label = labelOfCopy(labelShape(await localSnapshot(subject, name), "snapshot"));
     const connection = await NbdConnection.open(
-      snapshotSocket(config.paths.runtime, volume),
-      `${volume}@${name}`,
+      snapshotSocket(config.paths.runtime, volume.name),
+      `${volume.name}@${name}`,
       { contexts: base === undefined || full ? [] : [CHANGED_CONTEXT + base.id] },
     );
-    await copy(new SnapshotSource(label, connection)).finally(() => connection.close());
-    return base = label;
-  } finally {
-    await deleteOthers().catch((error) => printError(`warning: ${error.message}`));
+    cleanup.defer(() => connection.close());
+    sources.push(new SnapshotSource(label, connection));
   }
+  await copy(sources, isSet);
+}
+
+/** During an upgrade, separate copies are better than none. */
+async function takeSnapshots(kind: CopyKind, members: readonly Subject[]) {
+  const name = `${kind}-${randomBytes(4).toString("hex")}`;
+  if (await takeTogether(members, kind, name)) return { name, isSet: members.length > 1 };
+  printLine(
+    `warning: the copies of ${volumesText(namesOf(members))} are of different moments until all ` +
+      "agents have been upgraded",
+  );
+  for (const member of members) await tell(member, kind, name);
+  return { name, isSet: false };
 }
 
 function unreadable(): never {

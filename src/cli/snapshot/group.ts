@@ -6,9 +6,10 @@ import { writtenName } from "../../config/ties/instances.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
-import { CommandError } from "../base/exit.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../base/ask_agent.ts";
 import { printError } from "../base/output.ts";
-import { inventoryOf, type Subject, tell } from "./inventory.ts";
+import { storeOf, type Subject, tell } from "./inventory.ts";
 
 /** A new snapshot is looked for so many times, so many milliseconds apart. */
 const [CHECKS, INTERVAL] = [30, 100];
@@ -62,10 +63,7 @@ export function selectMembers(
   return members;
 }
 
-/**
- * Takes a snapshot of all members at one moment. Resolves to false if an agent is too old for that or
- * a store has dropped the snapshot. It then deletes what the first member has got.
- */
+/** Takes a snapshot of all members at one moment. Resolves to false if an agent is too old for that. */
 export async function takeTogether(
   members: readonly Subject[],
   what: "create" | CopyKind,
@@ -73,21 +71,15 @@ export async function takeTogether(
 ): Promise<boolean> {
   const first = members[0]!;
   if (members.length === 1) return await tell(first, what, name).then(() => true);
-  try {
-    await tell(first, what, name, { together: namesOf(members) });
-  } catch (error) {
-    if (error instanceof CommandError && /unknown field together/.test(error.message)) return false;
-    throw error;
-  }
+  const status = await askAgent(first.config.paths.runtime, "GET", "/v1/status") as StatusDocument;
+  const { role, store } = status.volumes.find((each) => each.name === first.volume.name) ?? {};
+  const involved = role === "Primary" ? [store] : [store, store?.peer];
+  if (involved.some((each) => each !== undefined && !each.sets)) return false;
+  await tell(first, what, name, { together: namesOf(members) });
   // On the passive node, the reply for one volume can overtake the reports of the others.
-  for (let check = 1;; check++, await pause(INTERVAL)) {
-    const labels = (await Promise.all(members.map(inventoryOf)))
-      .map(({ snapshots }) => snapshots.find((each) => each.name === name));
-    const taken = members.filter((_, index) => labels[0] && labels[index]?.id === labels[0].id);
-    const isLocal = labels.every((label) => label?.nodes.includes(first.node));
-    if (taken.length === members.length && (isLocal || check === CHECKS)) return true;
-    if (check < CHECKS) continue;
-    for (const member of taken) await tell(member, "delete", name);
-    return false;
+  for (let check = 0; check < CHECKS; check++, await pause(INTERVAL)) {
+    const stores = await Promise.all(members.map(storeOf));
+    if (stores.every(({ snapshots }) => snapshots.some((each) => each.name === name))) break;
   }
+  return true;
 }

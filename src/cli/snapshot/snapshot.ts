@@ -80,7 +80,7 @@ async function create(members: readonly Subject[], name = timeName()): Promise<n
   if (!await takeTogether(members, "create", name)) {
     throw new CommandError(
       `snapshot ${name} could not be taken of ${volumesText(namesOf(members))} at one moment, ` +
-        'because an agent has not been upgraded or a store has dropped it. See "bascule health"',
+        "because an agent is too old. Upgrade and restart the agents of both data nodes",
     );
   }
   for (const member of members) await reportCreation(member, name);

@@ -1,0 +1,103 @@
+/** The copies of a group with two volumes, while a client writes to both. */
+import assert from "node:assert/strict";
+import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
+import { e2eTest, must } from "./network.ts";
+import type { Node } from "./node.ts";
+import { PATIENT, refused } from "./snapshots.ts";
+
+const VOLUMES = ["wal", "data"];
+
+const bascule = (node: Node, words: string) => must(node.command(...words.split(" ")));
+const recordIn = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
+const connect = ({ socket }: Node, volume: string) =>
+  NbdConnection.open(socket.replace(/data\.sock$/, `${volume}.sock`), volume);
+
+/** The `before` command succeeds only while the group's address is up. */
+function configure(cluster: Cluster): void {
+  const { alpha, beta, network: { directory } } = cluster;
+  for (const name of ["backups", "offsite", "images"]) Deno.mkdirSync(`${directory}/${name}`);
+  const tables = `${PATIENT}
+    snapshots = { size = "8MiB", before = { command = ["/bin/sh", "-c", "ip a | grep -q 0.10/"] } }
+    backup = { to = "${directory}/backups", keep = 1 }
+    offsite = { to = "${directory}/offsite" }`;
+  cluster.reconfigure(
+    ...[alpha, beta].flatMap(({ disk }) => [disk, `${disk}1`])
+      .map((disk) => [`"${disk}"`, `"${disk}", store = "${disk}.store"`] as const),
+    ...VOLUMES.map((name) => [`[volumes.${name}]`, `[volumes.${name}]\n${tables}`] as const),
+  );
+}
+
+/** Writes each record to the log and then to the data, until `work` has finished. */
+async function underLoad(node: Node, work: () => Promise<void>): Promise<void> {
+  const clients = await Promise.all(VOLUMES.map((volume) => connect(node, volume)));
+  let isOver = false;
+  const write = async () => {
+    for (let record = 1; !isOver; record++) {
+      const block = new Uint8Array(4096);
+      new DataView(block.buffer).setUint32(0, record);
+      for (const client of clients) await client.write(0, block);
+    }
+  };
+  await Promise.all([write(), work().finally(() => isOver = true)])
+    .finally(() => Promise.all(clients.map((client) => client.close())));
+}
+
+function recordsOn(node: Node): Promise<number[]> {
+  return Promise.all(VOLUMES.map(async (volume) => {
+    const client = await connect(node, volume);
+    return recordIn(await client.read(0, 4096).finally(() => client.close()));
+  }));
+}
+
+function expectOneMoment([wal = 0, data = 0]: number[]): void {
+  assert.ok(data > 0 && [0, 1].includes(wal - data), `wal has ${wal}, and data has ${data}`);
+}
+
+e2eTest(
+  "the snapshots, backups and off-site copies of a group are of one moment",
+  [],
+  () =>
+    withCluster({ sizeMiB: 8, second: "wal" }, async (cluster) => {
+      const { alpha, beta, network: { directory } } = cluster;
+      const recordsIn = (name: string) =>
+        VOLUMES.map((volume) => recordIn(Deno.readFileSync(`${directory}/${name}/${volume}.img`)));
+      configure(cluster);
+      await cluster.start();
+      await cluster.until("both volumes are ready", async () =>
+        (await beta.status())!.volumes.every(({ disk, store }) =>
+          disk === "UpToDate" && store?.sizeBytes && store.peer?.sizeBytes
+        ));
+      await underLoad(alpha, async () => {
+        await bascule(beta, "snapshot create data both --group");
+        // On a slow machine, the schedule may hold the lock.
+        await cluster.until(
+          "the off-site copy is updated",
+          async () =>
+            (await beta.bascule("offsite", "run", "wal", "--if-due")).code === 0,
+        );
+        await bascule(beta, "backup run wal --group");
+      });
+      expectOneMoment(recordsIn("offsite"));
+
+      await bascule(alpha, "stop web");
+      const single = await alpha.bascule("backup", "run", "data");
+      assert.equal(single.code, 0, single.stderr);
+      assert.match(single.stderr, /leaves out volume wal/);
+      const from = `--group --from ${directory}/backups`;
+      assert.match(
+        await bascule(beta, `backup list data ${from}`),
+        /1 +1 +complete\n.*2 +- +INCOMPLETE/,
+      );
+      await refused(alpha, "backup restore data 2 --group --yes", /wal has no backup of the same/);
+      await bascule(beta, `backup restore data 1 ${from} --to ${directory}/images`);
+      expectOneMoment(recordsIn("images"));
+
+      await bascule(alpha, "snapshot rollback wal both --group --yes");
+      const rolledBack = await recordsOn(alpha);
+      expectOneMoment(rolledBack);
+      assert.ok(rolledBack[0]! < recordsIn("images")[0]!);
+      await bascule(alpha, "backup restore data 1 --group --yes");
+      assert.deepEqual(await recordsOn(alpha), recordsIn("images"));
+    }),
+);
