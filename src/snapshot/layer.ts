@@ -176,11 +176,9 @@ export class SnapshotLayer implements Volume {
   order(order: VolumeOrder): void {
     if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
     if (order.type === "demote") this.#rollback.restore.revoke();
-    if (order.type !== "snapshot") {
-      // A demotion, for example, must find all requests that have been accepted.
-      this.#requests.release();
-      return this.#volume.order(order);
-    }
+    // A request belongs to the role in which it was accepted.
+    if (order.type === "demote" || order.type === "promote") this.#requests.release();
+    if (order.type !== "snapshot") return this.#volume.order(order);
     this.#provenance.review();
     const { id } = order;
     this.#carryOut(order, (error) => this.#io.ask({ type: "operated", id, error }));

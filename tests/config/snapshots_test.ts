@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { scheduledSet } from "../../src/config/ties/volume_sets.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const withStores = (path: string) =>
@@ -39,4 +40,22 @@ Deno.test("invalid snapshot settings are explained", () => {
     [`${BACKUP}at = "02:30"\nevery = "36h"`, /whole number of days/],
   ];
   for (const [text, problem] of cases) assert.match(problemsOf(text).join("\n"), problem);
+});
+
+Deno.test("a warning names the copies that cannot capture a group at one moment", () => {
+  assert.match(problemsOf(STORES).join(), /warning: the snapshots of group web do not capture/);
+  const both = STORES.replaceAll('{ disk = "/dev/sdc"', '$&, store = "/var/logs.store"');
+  const cases = [
+    ["snapshots", 'every = "1h"', 'every = "1h"\nkeep = 2', true],
+    ["snapshots", 'every = "1h"', "", false],
+    ["backup", 'to = "/a"\nevery = "24h"', 'to = "/b"\nevery = "24h"', true],
+    ["backup", 'to = "/a"\nevery = "24h"', 'to = "/a"\nat = "02:00"', false],
+    ["offsite", 'to = "/a"', 'to = "/a"\nevery = "1h"', true],
+    ["offsite", 'to = "/a"', 'to = "/b"', false],
+  ] as const;
+  for (const [table, data, logs, isSet] of cases) {
+    const text = `${both}[volumes.data.${table}]\n${data}\n[volumes.logs.${table}]\n${logs}`;
+    assert.equal(problemsOf(text).length, isSet ? 0 : 1);
+    assert.equal(scheduledSet(configOf(text), "data", table).length, isSet ? 2 : 1);
+  }
 });

@@ -135,6 +135,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/takeover_test.ts": 14,
   "tests/e2e/update_test.ts": 20,
   "tests/e2e/upgrade_test.ts": 25,
+  "tests/e2e/volume_set_test.ts": 9,
   "tests/e2e/volume_test.ts": 6,
   "tests/e2e/watchdog_test.ts": 26,
   "tests/lab/cluster_test.ts": 120,

@@ -58,7 +58,7 @@ export async function runBackup(options: RunOptions): Promise<number> {
   try {
     await backUpAll(options, names, () => hasBegun = true);
   } catch (error) {
-    const isBusy = error instanceof CommandError && error.code === EXIT_BUSY;
+    const isBusy = error instanceof CommandError && error.exitCode === EXIT_BUSY;
     // Another volume's failure must not leave this one without backups, but it is still reported.
     if (ifDue && names.length > 1 && !hasBegun && !isBusy) await backUpAll(options, [volume]);
     throw error;
