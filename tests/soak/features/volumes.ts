@@ -1,5 +1,6 @@
 /** Volumes with their exports, snapshots and backups, the faults of disks, and their commands. */
 import assert from "node:assert/strict";
+import type { NbdConnection } from "../../../src/demo/nbd_connection.ts";
 import { makeCertificates } from "../../dataplane/certificates.ts";
 import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { blocks, Ledger } from "../../e2e/ledger.ts";
@@ -152,19 +153,28 @@ export const tls: Feature = {
     ]),
 };
 
-/** Overwrites a volume after a snapshot. If the rollback succeeds, the old data must be back. */
+/** Overwrites two volumes after a snapshot. If the rollback succeeds, the old data must be back. */
 async function rollBack({ site, bascule }: Turn): Promise<void> {
-  const [server, ledger] = [site.active("trial"), new Ledger()];
-  const use = (work: Parameters<typeof withExport<void>>[2]) =>
-    withExport(`${server.directory}/run/draft.sock`, "draft", (nbd) => work(nbd).then(() => true));
+  const server = site.active("trial");
+  const ledgers = Object.entries({ draft: new Ledger(), notes: new Ledger() });
+  const use = async (work: (nbd: NbdConnection, ledger: Ledger) => Promise<void>) =>
+    (await Promise.all(
+      ledgers.map(([name, ledger]) =>
+        withExport(
+          `${server.directory}/run/${name}.sock`,
+          name,
+          (nbd) => work(nbd, ledger).then(() => true),
+        )
+      ),
+    )).every(Boolean);
   const prepare = async (words: string) => (await site.run(server, `bascule ${words}`)).code === 0;
-  await prepare("snapshot delete draft good");
-  const isDone = await use((nbd) => ledger.writeAll(nbd, blocks(0, 64))) &&
-    await prepare("snapshot create draft good") &&
+  await prepare("snapshot delete draft good --group");
+  const isDone = await use((nbd, ledger) => ledger.writeAll(nbd, blocks(0, 64))) &&
+    await prepare("snapshot create draft good --group") &&
     await use((nbd) => nbd.write(0, new Uint8Array(1 << 20))) && await prepare("stop trial") &&
-    await bascule("snapshot rollback draft good --no-undo --yes", server);
+    await bascule("snapshot rollback draft good --group --no-undo --yes", server);
   if (!isDone) return;
-  await use((nbd) =>
+  await use((nbd, ledger) =>
     ledger.verify(nbd).then(() => site.report.count("rollbacks checked"), (error) => {
       if (!(error instanceof assert.AssertionError) || site.maySplit) return;
       site.find("snapshots", `after a rollback, ${error.message}`);
@@ -173,11 +183,12 @@ async function rollBack({ site, bascule }: Turn): Promise<void> {
   await bascule("start trial");
 }
 
-/** A volume that is rolled back. */
+/** Two volumes that are rolled back together. */
 export const rollbacks: Feature = {
   configure: (site) =>
     `${toml.volume(site, "draft", 'snapshots = { size = "16MiB" }')}
+    ${toml.volume(site, "notes", 'snapshots = { size = "16MiB" }')}
     [groups.trial]
-    resources = ["volume:draft"]`,
+    resources = ["volume:draft", "volume:notes"]`,
   actions: { rollback: { holds: () => ["draft"], begin: rollBack } },
 };
