@@ -51,6 +51,15 @@ export class Guest {
     this.#machine = null;
   }
 
+  /** Cuts its power, and replaces all its disks with new ones, including that of the system. */
+  async destroy(): Promise<void> {
+    await this.powerCut();
+    const { directory, disks } = this.#hardware;
+    const bytes = disks.length === 0 ? 0 : (await Deno.stat(this.disk)).size;
+    await Deno.remove(directory, { recursive: true });
+    await Guest.create(this.#hardware, bytes, this.#room);
+  }
+
   /** Shuts it down as an operator would; rejects if the power has to be cut. */
   async shutDown(): Promise<void> {
     // The answer may not come any more.

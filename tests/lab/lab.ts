@@ -43,6 +43,7 @@ ip -o address show to ${VIRTUAL_ADDRESS}`;
 export function lackForLab(emulated: boolean, plan?: Plan): string {
   const tools = [
     ...TOOLS,
+    ...plan?.tools ?? [],
     ...emulated ? [EMULATORS.amd64.program, "qemu-img"] : [USER_MODE],
     ...plan?.installed ? ["debootstrap"] : [],
     ...plan?.witness ? [EMULATORS.arm64.program, "qemu-img", "aarch64-linux-gnu-gcc", "npm"] : [],

@@ -15,6 +15,7 @@ import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
 import { DATABASE } from "./trials/database.ts";
+import { DISASTER } from "./trials/disaster.ts";
 import { FILE_SYSTEMS } from "./trials/file_systems.ts";
 import { guidesOn } from "./trials/guides.ts";
 import { cableOn, installationOn } from "./trials/installation.ts";
@@ -36,6 +37,7 @@ const trialsOn = (debian: Debian) => [
   ...FILE_SYSTEMS,
   ...OCFS2,
   ...SNAPSHOTS,
+  DISASTER,
   RESCUE,
   ...STALE_DATA,
   ...STOPS,

@@ -1,7 +1,6 @@
 /**
  * The networks between the guests. Each network is a bridge with a tap device for each guest
- * interface. The bridges are in a separate network namespace, which has no address and no route to
- * the outside.
+ * interface. The bridges are in a separate network namespace, which has no route to the outside.
  *
  * A cable can be made to drop all packets while it keeps its carrier, so that no guest notices.
  * This needs no driver or packet filter in the guest.
@@ -71,6 +70,13 @@ export class Switch {
     await this.#room.ip(`tuntap add ${tap} mode tap`);
     await this.#room.ip(`link set ${tap} up master ${this.#bridge}`);
     return tap;
+  }
+
+  /** Gives the switch an address. Returns the words that run a server of this machine behind it. */
+  async host(address: string): Promise<string[]> {
+    await this.#room.ip("link set lo up");
+    await this.#room.ip(`address replace ${address} dev ${this.#bridge}`);
+    return this.#room.enter;
   }
 
   /** Whether the cable of `name` loses everything, in both directions, without a word to anybody. */

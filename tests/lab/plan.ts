@@ -36,6 +36,8 @@ export interface Plan {
   readonly files: Readonly<Record<string, string>>;
   /** Debian's, beside those of every guest. */
   readonly packages: readonly string[];
+  /** Further programs that the trial runs on the host. */
+  readonly tools?: readonly string[];
   /** Guests are installations of this release by `guest/install.sh`, and `packages` is not used. */
   readonly installed?: Debian;
   /** The witness runs this system under QEMU, whatever the data nodes run. */

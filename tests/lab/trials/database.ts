@@ -10,7 +10,7 @@ export const PSQL = `${BIN}/psql -qAt 'host=${VIRTUAL_ADDRESS} user=nobody dbnam
 export const AS_NOBODY = "setpriv --reuid nobody --regid nogroup --clear-groups";
 const SETTINGS = ["listen_addresses=*", "unix_socket_directories=", "shared_buffers=16MB"]
   .concat(["jit=off", "max_wal_size=32MB", "recovery_init_sync_method=syncfs"]);
-const SERVER = `set -e
+export const SERVER = `set -e
 if [ ! -e /srv/db ]; then
   install -d -o nobody /srv/new
   ${AS_NOBODY} ${BIN}/initdb --no-sync --data-checksums --wal-segsize=1 -A trust /srv/new

@@ -25,12 +25,12 @@ const WITH_STORES: Plan = {
 const PGBENCH = `${BIN}/pgbench 'host=${VIRTUAL_ADDRESS} user=nobody dbname=postgres ` +
   "connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1'";
 /** Each transaction of pgbench adds the same amount to all four tables. */
-const BALANCED = `select 'balanced' from pgbench_history having sum(delta) = all (values
+export const BALANCED = `select 'balanced' from pgbench_history having sum(delta) = all (values
   ((select sum(abalance) from pgbench_accounts)), ((select sum(tbalance) from pgbench_tellers)),
   ((select sum(bbalance) from pgbench_branches)))`;
 
 /** Starts pgbench beside the client that records its commits, and waits until both make progress. */
-async function waitForLoad(lab: Lab): Promise<void> {
+export async function waitForLoad(lab: Lab): Promise<void> {
   await waitForCommits(lab);
   await lab.witness.must(`[ -e /run/pgbench ] || { ${PGBENCH} -i -I dtGp && : >/run/pgbench || exit
     while :; do ${PGBENCH} -n -c 2 -R 50 -T 3600; sleep 1; done &>/run/pgbench & }`);
