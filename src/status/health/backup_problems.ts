@@ -6,8 +6,12 @@ import { problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns the problems that the responsible nodes report. */
-export function backupProblems(survey: Survey, { name }: VolumeStatus): Problem[] {
-  const backUp = (node: string) => run(node, "Make a backup", `bascule backup run ${name}`);
+export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  // Separate backups would clear the problem without giving the group a set of one moment.
+  const volumes = survey.groupOf(volume)?.resources.filter(({ id }) => id.startsWith("volume:"));
+  const scope = (volumes?.length ?? 0) > 1 ? " --group" : "";
+  const backUp = (node: string) => run(node, "Make a backup", `bascule backup run ${name}${scope}`);
   const unless = (code: Code) =>
     code.endsWith("-failed") && survey.reports(code, name).length === 1
       ? ", unless the other data node can copy them"
