@@ -71,6 +71,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/address_test.ts": 14,
   "tests/e2e/agent_death_test.ts": 37,
   "tests/e2e/all_events_test.ts": 12,
+  "tests/backup/s3_test.ts": 12,
   "tests/e2e/backup_kill_test.ts": 8,
   "tests/e2e/backup_schedule_test.ts": 20,
   "tests/e2e/backup_test.ts": 18,

@@ -47,9 +47,8 @@ export class Bucket implements Storage {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const bytes = await this.read(from);
-    if (bytes === null) return;
-    await this.write(to, bytes);
+    // The server makes the copy, because the damage may have occurred only in the download.
+    await this.#client.copy(from, to, this.#locks.assertHeld);
     await this.remove(from);
   }
 

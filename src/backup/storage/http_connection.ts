@@ -64,6 +64,8 @@ export class HttpConnection implements Disposable {
       response.on("data", (part) => parts.push(part)).on("data", progressed).on("error", reject)
         .on("end", () => resolve({ status, headers, body: Buffer.concat(parts) }));
     }).on("error", reject);
+    // If a reused connection breaks, Deno would repeat the request without its body, and then stall.
+    request.on("socket", () => request.reusedSocket = false);
     progressed();
     this.#write(request, body, progressed).then(() => isSent = true, reject);
     try {

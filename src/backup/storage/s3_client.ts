@@ -1,4 +1,4 @@
-/** The four S3 operations that a repository needs, with retries. aws4fetch signs the requests. */
+/** The S3 operations that a repository needs, with retries. aws4fetch signs the requests. */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
@@ -33,6 +33,12 @@ export interface S3Entry {
 /** It runs before each attempt, and throws if the request must no longer be sent. */
 type Guard = () => void;
 
+interface S3Request {
+  readonly body?: Uint8Array;
+  readonly headers?: Record<string, string>;
+  readonly guard?: Guard | undefined;
+}
+
 /** The objects below one prefix of a bucket. Keys are relative to that prefix. */
 export class S3Client implements Disposable {
   readonly #bucket: string;
@@ -64,24 +70,36 @@ export class S3Client implements Disposable {
 
   /** Resolves to null if the object does not exist. */
   get(key: string): Promise<Uint8Array | null> {
-    return this.#request("GET", this.#urlOf(key), NOTHING);
+    return this.#request("GET", this.#urlOf(key));
   }
 
   /** The server stores the object only if it arrives whole and unchanged. */
   async put(key: string, body: Uint8Array, guard?: Guard): Promise<void> {
-    await this.#request("PUT", this.#urlOf(key), body, guard);
+    // MD5 is the one checksum that all servers verify, and Object Lock requires a checksum.
+    const headers = { "content-md5": createHash("md5").update(body).digest("base64") };
+    await this.#request("PUT", this.#urlOf(key), { body, headers, guard });
+  }
+
+  /** Copies an object within the server. */
+  async copy(from: string, to: string, guard: Guard): Promise<void> {
+    const headers = { "x-amz-copy-source": new URL(this.#urlOf(from)).pathname };
+    const result = rootOf(
+      await this.#request("PUT", this.#urlOf(to), { headers, guard }) ?? NOTHING,
+    );
+    // A copy can fail after the server has sent the status 200.
+    if (result?.name !== "CopyObjectResult") throw errorOf(`the copy of ${from}`, 200, result);
   }
 
   /** Deletes the object if it exists. */
   async delete(key: string, guard?: Guard): Promise<void> {
-    await this.#request("DELETE", this.#urlOf(key), NOTHING, guard);
+    await this.#request("DELETE", this.#urlOf(key), { guard });
   }
 
   /** The pages of a listing. An incomplete one is an error, because it could cause deletions. */
   async *list(start: string): AsyncGenerator<S3Entry[]> {
     const query = `${this.#bucket}?list-type=2&prefix=${encodeURIComponent(this.#prefix + start)}`;
     for (let url = query;;) {
-      const page = rootOf(await this.#request("GET", url, NOTHING) ?? NOTHING);
+      const page = rootOf(await this.#request("GET", url) ?? NOTHING);
       const [isLast, token] = [
         textOf(page, "IsTruncated") === "false",
         textOf(page, "NextContinuationToken"),
@@ -106,12 +124,11 @@ export class S3Client implements Disposable {
   async #request(
     method: string,
     url: string,
-    body: Uint8Array,
-    guard?: Guard,
+    { body = NOTHING, headers = {}, guard }: S3Request = {},
   ): Promise<Uint8Array | null> {
     for (let attempt = 1;; attempt++) {
       const [region, clockOffset] = [this.#region, this.#clockOffset];
-      const signed = await this.#signer(method, url, body).sign();
+      const signed = await this.#signer(method, url, headers).sign();
       guard?.();
       const reply = await this.#connection.send(method, signed.url, signed.headers, body)
         .catch((error: Error) => error);
@@ -134,14 +151,12 @@ export class S3Client implements Disposable {
     }
   }
 
-  #signer(method: string, url: string, body: Uint8Array): AwsV4Signer {
+  #signer(method: string, url: string, headers: Record<string, string>): AwsV4Signer {
     const { accessKeyId, secretAccessKey, sessionToken } = this.#credentials;
-    // MD5 is the one checksum that all servers verify, and Object Lock requires a checksum.
-    const md5 = method === "PUT" && createHash("md5").update(body).digest("base64");
     return new AwsV4Signer({
       method,
       url,
-      headers: md5 ? { "content-md5": md5 } : {},
+      headers,
       accessKeyId,
       secretAccessKey,
       ...(sessionToken && { sessionToken }),

@@ -136,7 +136,7 @@ export const backups: CheckerFactory = (site, find) => {
     async inspect() {
       const ids = namesIn(folder).map(Number).filter(Number.isInteger);
       for (const id of ids.filter((id) => id > newest || id === Math.min(...ids))) {
-        // A running backup locks the repository.
+        // The oldest backup may be locked, because it is being deleted.
         if (!await becomes(site.limits.delay, () => restore(id))) {
           find(`cannot restore backup ${id}`);
         }

@@ -10,6 +10,7 @@ import { withExport, Writer } from "../clients.ts";
 import type { Feature, Turn } from "../types.ts";
 import { reversible } from "./groups.ts";
 import * as toml from "./toml.ts";
+import { BackupKey } from "../../../src/backup/encryption.ts";
 
 const RESTORE_TEST = '{ every = "120s", command = ["/bin/sh", "-c", "cksum $BASCULE_IMAGE"] }';
 
@@ -86,13 +87,14 @@ export const volumes: Feature = {
 export const backups: Feature = {
   async configure(site) {
     await sh(site.directory, "mkdir backups offsite");
+    await Deno.writeTextFile(`${site.directory}/backup.key`, BackupKey.generate(), { mode: 0o600 });
     site.clients.push(new Writer("web", "data", [{ hostname: VIRTUAL_ADDRESS, port: 10809 }]));
     return toml.volume(
       site,
       "data",
       `export = { address = "tcp://${VIRTUAL_ADDRESS}:10809", tls = "none", allow = ["10.88.0.0/24"] }
       snapshots = { size = "80MiB", every = "15s", keep = 3 }
-      backup = { to = "${site.directory}/backups", every = "90s", keep = 8, test = ${RESTORE_TEST} }
+      backup = { to = "${site.directory}/backups", every = "90s", keep = 8, keep_daily = 2, key_file = "${site.directory}/backup.key", test = ${RESTORE_TEST} }
       offsite = { to = "${site.directory}/offsite", every = "60s" }`,
     );
   },
@@ -104,6 +106,8 @@ export const backups: Feature = {
     "backup": { begin: ({ bascule, server }) => bascule("backup run data", server) },
     "backup-cancel": { begin: ({ bascule, server }) => bascule("backup cancel data", server) },
     "restore-test": { begin: ({ bascule, server }) => bascule("backup test data", server) },
+    "pin": reversible(() => ["backup pin data 1", "backup unpin data 1"], true),
+    "expire": { begin: ({ bascule, server }) => bascule("backup expire data --yes", server) },
     "offsite": { begin: ({ bascule, server }) => bascule("offsite run data", server) },
   },
   verify({ servers }) {
