@@ -103,7 +103,7 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ["[volumes.NAME]", "volumes data", { shared: "true" }],
   ["replicas", "volumes data replicas node1", {}],
   ["snapshots", "volumes data snapshots", {}],
-  ["backup", "volumes data backup", { to: '"/backup"' }],
+  ["backup", "volumes data backup", { to: '"s3:https://s3/b"', credentials_file: '"/etc/c"' }],
   ["backup.test", "volumes data backup", { to: '"/backup"' }],
   ["offsite", "volumes data offsite", { to: '"/offsite"' }],
   ["export", "volumes data export", EXPORT],
