@@ -3,13 +3,17 @@ import assert from "node:assert/strict";
 import { lackOf } from "../../src/resource/host/prerequisites.ts";
 import { configOf, edited } from "../config/sample.ts";
 
-function lack(...resources: string[]): Promise<string | null> {
+function resourcesOf(...resources: string[]) {
   const { groups } = configOf(edited(
     ['"ip:192.0.2.3/24"', resources.join(", ")],
     ['size = "20GiB"', 'size = "20GiB"\ndevice = "/dev/nbd0"'],
     ['  "volume:logs",\n', ""],
   ));
-  return lackOf(groups[0]!.resources, "a");
+  return groups[0]!.resources;
+}
+
+function lack(...resources: string[]): Promise<string | null> {
+  return lackOf(resourcesOf(...resources), "a");
 }
 
 const APP = '{ kind = "process", name = "app", command = ["/srv/none/app"] }';
@@ -23,5 +27,60 @@ Deno.test("a program or a user that is not there is lacking", async () => {
 Deno.test("a program that a mount or a script before it may bring is not", async () => {
   // Breaks when each standby warns of what lies on the volume.
   const script = '{ kind = "command", name = "fs", start = ["/bin/true"], stop = ["/bin/true"] }';
-  for (const before of ['"mount:/srv/none"', script]) assert.equal(await lack(before, APP), null);
+  for (const before of ['"mount:/srv"', script]) assert.equal(await lack(before, APP), null);
 });
+
+Deno.test("the other refusals of a start are found in advance", async () => {
+  // Breaks when the forecast promises a failover that the passive node then refuses.
+  for (
+    const [resource, why] of [
+      ['"mount:/srv/none"', /directory \/srv\/none does not exist/],
+      ['{ kind = "mount", path = "/srv", bind = "/none" }', /the source \/none does not exist/],
+      ['{ kind = "process", name = "p", command = ["no-such"] }', /the executable no-such/],
+      [
+        '{ kind = "process", name = "p", command = ["true"], directory = "/none" }',
+        /the directory \/none does not exist/,
+      ],
+    ] as const
+  ) assert.match(await lack(resource) ?? "", why);
+});
+
+Deno.test("a mount point that is in use counts only on a passive node", async () => {
+  // Breaks when the active node reports its own mount, or the passive node misses a foreign one.
+  const resources = resourcesOf('"mount:/srv"').map((each) => ({ ...each, path: "/proc" }));
+  assert.equal(await lackOf(resources, "a"), null);
+  const passive = await lackOf(resources, "a", { runsElsewhere: () => true });
+  assert.match(passive ?? "", /is mounted on \/proc/);
+});
+
+/** Runs a test that installs resource agents, each with one further action and a script. */
+async function withAgents(
+  test: (install: (name: string, action: string, script?: string) => void) => Promise<void>,
+): Promise<void> {
+  const root = Deno.makeTempDirSync();
+  const folder = `${root}/resource.d/heartbeat`;
+  Deno.mkdirSync(folder, { recursive: true });
+  Deno.env.set("OCF_ROOT", root);
+  try {
+    await test((name, action, script = "") => {
+      const metadata = `[ $1 = meta-data ] && exec echo '<action name="${action}"/>'`;
+      Deno.writeTextFileSync(`${folder}/${name}`, `#!/bin/sh\n${metadata}\n${script}`, {
+        mode: 0o755,
+      });
+    });
+  } finally {
+    Deno.env.delete("OCF_ROOT");
+    Deno.removeSync(root, { recursive: true });
+  }
+}
+
+Deno.test("an upgrade that makes a resource agent promotable is noticed", () =>
+  withAgents(async (install) => {
+    // Breaks when metadata is cached beyond an upgrade, or portblock 4.17 is refused.
+    install("Thing", "start");
+    assert.equal(await lack('"ocf:heartbeat:Thing"'), null);
+    install("Thing", "promote");
+    assert.match(await lack('"ocf:heartbeat:Thing"') ?? "", /is promotable/);
+    install("portblock", "promote");
+    assert.equal(await lack('"ocf:heartbeat:portblock"'), null);
+  }));

@@ -23,6 +23,7 @@ import type { GroupsPorts } from "./groups_ports.ts";
 import { guardOf } from "./guard_of_group.ts";
 import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
+import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 
 /** A group with what drives it here. */
 export interface RunningGroup {
@@ -329,8 +330,7 @@ export class Groups {
       runtimeDir: this.#runtimeDir,
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
-      backingDisks: this.#volumes.flatMap(({ replicas }) => replicas)
-        .filter((replica) => replica.node === node).map(({ disk }) => disk),
+      backingDisks: backingDisksOf(this.#volumes, node),
       leaseHolds: () => (this.#managed.get(group)?.leaseUntil ?? 0) > boottimeMs(),
       requiresFence: () => this.#managed.get(group)?.config.requiresFence === true,
       log: (level, text, id) => note({ level, rule: "resource", text, ...about(id) }),

@@ -6,15 +6,17 @@
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { volumesOf } from "../../cluster/state/group_state.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { lackOf } from "../../resource/host/prerequisites.ts";
+import { backingDisksOf, lackOf } from "../../resource/host/prerequisites.ts";
 import { unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
+import type { GroupsPorts } from "./groups_ports.ts";
 
 /** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
 
 /** What it tells. */
-export interface ReadinessPorts extends Pick<VolumePorts, "health"> {
+export interface ReadinessPorts
+  extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere"> {
   /** By group: what is lacking. Told when that changes. */
   unready(groups: Readonly<Record<string, string>>): void;
   /** One line for the log and the journal. */
@@ -59,7 +61,11 @@ export class Readiness {
       const taken = await Promise.all(
         volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
       );
-      const lack = unknown ?? taken.find(Boolean) ?? await lackOf(resources, this.#node);
+      const lack = unknown ?? taken.find(Boolean) ?? await lackOf(resources, this.#node, {
+        group: name,
+        backingDisks: backingDisksOf(this.#volumes, this.#node),
+        runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
+      });
       if (this.#closed) return;
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }

@@ -12,10 +12,9 @@ import type {
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
-import { findAccount } from "../process/account.ts";
 import { inspect, whyUnfit } from "../kinds/container_engine.ts";
 import { findHeartbeatScript } from "../kinds/heartbeat.ts";
-import { interfaceOf, namedInterface } from "../kinds/ip.ts";
+import { interfaceOf } from "../kinds/ip.ts";
 import {
   checkBindPath,
   checkMountPoint,
@@ -33,11 +32,13 @@ import { isWithin } from "../mount/mount_table.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
 import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
-import { mayBringAnything, missingPrograms, whyNoUnit } from "./prerequisites.ts";
+import { idleContext, refusalOf } from "./prerequisites.ts";
 import { within } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
 import { strangePlaces } from "../service_address.ts";
-import { showUnit, unitsIn } from "../systemd/systemctl.ts";
+import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
+import { mayBringAnything } from "../preflight.ts";
+import { missingPrograms } from "../process/program_needs.ts";
 
 /** How long a program may take to answer, in milliseconds. */
 const PATIENCE = 10_000;
@@ -55,6 +56,18 @@ export async function findingsOf(
   before: readonly ResourceConfig[] = [],
   node = "",
   storage?: Storage,
+): Promise<readonly string[]> {
+  const refusal = await refusalOf(resource, before, node);
+  const further = await furtherFindings(resource, before, node, storage);
+  return refusal === null || further.includes(refusal) ? further : [refusal, ...further];
+}
+
+/** Unlike the preflight, these checks also give advice, and continue after the first problem. */
+async function furtherFindings(
+  resource: ResourceConfig,
+  before: readonly ResourceConfig[],
+  node: string,
+  storage: Storage | undefined,
 ): Promise<readonly string[]> {
   try {
     switch (resource.kind) {
@@ -81,20 +94,14 @@ export async function findingsOf(
         return await ofMount(resource, before);
       case "ip":
         return ofAddress(resource, node);
-      case "route":
-        if (!before.some(mayBringAnything)) namedInterface(resource, node);
-        return [];
       case "process":
-        if (resource.user !== undefined) await findAccount(resource.user);
-        return await missingPrograms([resource.command, resource.health], before);
+        return await missingPrograms([resource.command, resource.health], before, resource);
       case "command":
-        if (resource.user !== undefined) await findAccount(resource.user);
-        return [
-          ...new Set([
-            ...await missingPrograms([resource.start], before),
-            ...await missingPrograms([resource.stop, resource.status], [...before, resource]),
-          ]),
-        ];
+        return await missingPrograms(
+          [resource.stop, resource.status],
+          [...before, resource],
+          resource,
+        );
       default:
         return [];
     }
@@ -258,15 +265,7 @@ async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): P
 }
 
 async function validate(resource: OcfResource, node: string): Promise<string[]> {
-  const kind = new OcfKind(resource, {
-    node,
-    group: "",
-    log() {},
-    output() {},
-    volumes(name) {
-      throw new Error(`volume ${name} cannot be started during a check`);
-    },
-  });
+  const kind = new OcfKind(resource, idleContext(node));
   const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));
   return why === null ? [] : [why];
 }

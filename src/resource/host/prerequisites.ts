@@ -1,134 +1,68 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
-import type { ContainerResource, ResourceConfig } from "../../config/types.ts";
-import { findAccount } from "../process/account.ts";
-import { findEngine, inspect, whyUnfit } from "../kinds/container_engine.ts";
-import { findHeartbeatScript } from "../kinds/heartbeat.ts";
-import { namedInterface, usableInterface } from "../kinds/ip.ts";
-import { isWithin } from "../mount/mount_table.ts";
-import { checkLibvirt, hasLocalFile, readDefinition } from "../vm/definition.ts";
-import { agentPath } from "../kinds/ocf.ts";
-import { pause, within } from "../process/process_group.ts";
-import { locateProgram } from "../process/program.ts";
-import { showUnit } from "../systemd/systemctl.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
+import type { Config, ResourceConfig } from "../../config/types.ts";
+import type { ResourceContext } from "../kind.ts";
+import type { Earlier } from "../preflight.ts";
+import { pause, within } from "../process/process_group.ts";
+import { createResource } from "../runner/resource.ts";
 
-/** How long systemd may take to answer, in milliseconds. */
+/** How long the checks of one resource may take, in milliseconds. */
 const PATIENCE = 10_000;
-/** Where programs are that no script of a group brings. */
-const SYSTEM = /^\/(usr|bin|sbin|etc|opt)\//;
 
-/** The first thing that `node`, this machine, lacks for these resources, with the mend; null: nothing. */
+/** The parts of a resource's context that the caller knows, and that allow more checks. */
+export type Known = Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere">>;
+
+/** The first reason why `node`, this machine, would refuse to start these resources, or null. */
 export async function lackOf(
   resources: readonly ResourceConfig[],
   node: string,
+  known: Known = {},
 ): Promise<string | null> {
   for (const [index, resource] of resources.entries()) {
-    try {
-      await checkResource(resource, resources.slice(0, index), node);
-    } catch (error) {
-      return `${resource.id}: ${error instanceof Error ? error.message : error}`;
-    }
-    // Heartbeats go on between a hundred addresses.
+    const why = await refusalOf(resource, resources.slice(0, index), node, known);
+    if (why !== null) return `${resource.id}: ${why}`;
+    // Heartbeats must continue while a hundred addresses are checked.
     await pause(0);
   }
   return null;
 }
 
-async function checkResource(
+/** The result of one resource's preflight: the reason and the fix, or null. */
+export function refusalOf(
   resource: ResourceConfig,
-  before: readonly ResourceConfig[],
+  before: Earlier,
   node: string,
-): Promise<void> {
-  switch (resource.kind) {
-    case "ip":
-      if (!before.some(mayBringAnything)) usableInterface(resource, node);
-      return;
-    case "route":
-      if (!before.some(mayBringAnything)) namedInterface(resource, node);
-      return;
-    case "process":
-      if (resource.user !== undefined) await findAccount(resource.user);
-      return await checkPrograms([resource.command, resource.health], before);
-    case "command":
-      if (resource.user !== undefined) await findAccount(resource.user);
-      await checkPrograms([resource.start], before);
-      return await checkPrograms([resource.stop, resource.status], [...before, resource]);
-    case "lsb":
-      return await checkPrograms([[resource.script]], before);
-    case "ocf":
-      return await checkPrograms([[agentPath(resource)]], before);
-    case "heartbeat":
-      return void findHeartbeatScript(resource);
-    case "systemd":
-      return await checkUnit(resource.unit);
-    case "container":
-      return await checkContainer(resource, before);
-    case "vm":
-      if (hasLocalFile(resource, before)) await readDefinition(resource);
-      if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
-      return await within(PATIENCE, (signal) =>
-        checkLibvirt(resource, signal).catch((error) => {
-          // A daemon that is slow to answer may still be able to start the guest.
-          if (!signal.aborted) throw error;
-        }));
-  }
+  known: Known = {},
+): Promise<string | null> {
+  const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
+  const context = { ...idleContext(node), ...known, mounts };
+  return within(PATIENCE, async (signal) => {
+    try {
+      if (providesVolume(resource.kind)) return null;
+      await createResource(resource, context).preflight(before, signal);
+      return null;
+    } catch (error) {
+      if (signal.aborted) return null;
+      return error instanceof Error ? error.message : String(error);
+    }
+  });
 }
 
-/** A service may mount, or make an interface, for those after it. */
-export function mayBringAnything({ kind }: ResourceConfig): boolean {
-  return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
+/** The context of a resource that is checked but never started. */
+export function idleContext(node: string): ResourceContext {
+  return {
+    node,
+    group: "",
+    log() {},
+    output() {},
+    volumes(name) {
+      throw new Error(`volume ${name} cannot be started during a check`);
+    },
+  };
 }
 
-/** Programs of these commands that are not here, and that the resources `before` do not bring. */
-export async function missingPrograms(
-  commands: readonly (readonly string[] | undefined)[],
-  before: readonly ResourceConfig[],
-): Promise<string[]> {
-  const missing: string[] = [];
-  for (const program of new Set(commands.flatMap((command) => command?.[0] ?? []))) {
-    const comes = before.some((one) =>
-      one.kind === "mount"
-        ? isWithin(program, one.path)
-        : mayBringAnything(one) && !SYSTEM.test(program)
-    );
-    if (comes || !program.startsWith("/")) continue;
-    await locateProgram(program, "").catch(() =>
-      missing.push(`cannot find the executable ${program}. Install it or correct its path`)
-    );
-  }
-  return missing;
-}
-
-async function checkPrograms(...asked: Parameters<typeof missingPrograms>): Promise<void> {
-  const [first] = await missingPrograms(...asked);
-  if (first !== undefined) throw new Error(first);
-}
-
-/** Why a unit with this LoadState cannot be started; null: it can. */
-export function whyNoUnit(unit: string, loadState: string): string | null {
-  if (loadState === "not-found") {
-    return `unit ${unit} does not exist. Install the package that provides it`;
-  }
-  return loadState === "masked" ? `${unit} is masked. Run "systemctl unmask ${unit}"` : null;
-}
-
-async function checkUnit(unit: string): Promise<void> {
-  // A systemd that is slow to answer says nothing about the unit.
-  const shown = await within(PATIENCE, (signal) => showUnit(unit, signal)).catch(() => null);
-  const why = whyNoUnit(unit, shown?.LoadState ?? "");
-  if (why !== null) throw new Error(why);
-}
-
-async function checkContainer(
-  resource: ContainerResource,
-  before: readonly ResourceConfig[],
-): Promise<void> {
-  findEngine(resource);
-  // The group may start the engine, which a question would do here, too, by its socket.
-  if (before.some(mayBringAnything)) return;
-  const state = await within(PATIENCE, (signal) => inspect(resource, signal)).catch(() =>
-    undefined
-  );
-  const why = state === undefined ? null : whyUnfit(resource, state);
-  if (why !== null) throw new Error(why);
+/** The disks of a node's replicas, to which only the agent may write. */
+export function backingDisksOf(volumes: Config["volumes"], node: string): string[] {
+  return volumes.flatMap(({ replicas }) => replicas)
+    .filter((replica) => replica.node === node).map(({ disk }) => disk);
 }

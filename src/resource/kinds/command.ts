@@ -14,6 +14,8 @@ import { askMarked, endLeftovers, endMarked, stopOrKill } from "../process/marke
 import { outletsOf } from "../process/output/outlet.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
+import type { Earlier } from "../preflight.ts";
+import { checkPrograms } from "../process/program_needs.ts";
 
 /** Exit codes of `status` that mean "not running": LSB says 3, OCF says 7. */
 const NOT_RUNNING: readonly number[] = [3, 7];
@@ -38,6 +40,12 @@ export class CommandKind implements ResourceKind {
     this.#context = context;
     this.#processes = new OwnProcesses(config.id, context);
     this.#starts = new AskFirst(config, context);
+  }
+
+  async preflight(before: Earlier): Promise<void> {
+    const config = this.#config;
+    await checkPrograms([config.start], before, config);
+    await checkPrograms([config.stop, config.status], [...before, config], config);
   }
 
   async start(signal: AbortSignal): Promise<void> {

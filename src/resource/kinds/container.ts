@@ -25,6 +25,7 @@ import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
 import { hasSystemd } from "../systemd/systemctl.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /** States in which nothing of it runs. */
 const DOWN: readonly string[] = [
@@ -61,6 +62,12 @@ export class ContainerKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new EndWatch(this, config, context);
+  }
+
+  async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    findEngine(this.#config);
+    // The group may start the engine, and a request to its socket would start it on this node too.
+    if (!before.some(mayBringAnything)) await this.ready(signal);
   }
 
   async start(signal: AbortSignal): Promise<void> {

@@ -45,6 +45,10 @@ export class HeartbeatKind extends AskingScriptKind {
     this.#knowsCodes = this.#codesMark.read() !== null;
   }
 
+  preflight(): void {
+    findHeartbeatScript(this.#config);
+  }
+
   protected command(action: string): readonly string[] {
     return [findHeartbeatScript(this.#config), ...this.#config.args, action];
   }

@@ -20,6 +20,7 @@ import { LONGEST_LABEL, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
 import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /**
  * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
@@ -85,6 +86,10 @@ export class IpKind implements ResourceKind {
 
   leave(): void {
     if (!this.#suspended) this.#keeper?.leave();
+  }
+
+  preflight(before: Earlier): void {
+    if (!before.some(mayBringAnything)) this.#findInterface();
   }
 
   async start(signal: AbortSignal): Promise<void> {

@@ -5,6 +5,8 @@ import { AskingScriptKind } from "./asking_script.ts";
 import { DEAD, type Health, type ResourceContext, type StopResult } from "../kind.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
+import { type Earlier, mayAppear } from "../preflight.ts";
+import { checkInstalled } from "../process/program_needs.ts";
 
 /** What the exit codes of `status` mean. */
 const STATUS: Readonly<Record<number, string>> = {
@@ -48,6 +50,11 @@ export class LsbKind extends AskingScriptKind {
   protected override adopted(): void {
     if (this.#processes.epoch === null) this.#processes.starting(this.context.epoch?.());
     this.#processes.started();
+  }
+
+  async preflight(before: Earlier): Promise<void> {
+    const { script } = this.#config;
+    if (!mayAppear(script, before)) await checkInstalled("executable", script);
   }
 
   protected command(action: string): readonly string[] {

@@ -15,6 +15,8 @@ import {
 } from "./ocf_metadata.ts";
 import { within } from "../process/process_group.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
+import { type Earlier, mayAppear } from "../preflight.ts";
+import { checkInstalled } from "../process/program_needs.ts";
 
 export { agentPath };
 
@@ -51,7 +53,6 @@ export class OcfKind extends AskingScriptKind {
   protected readonly confirms = false;
   /** What the last monitor said of a resource that runs: 0, or a code that is worth a line. */
   #lastCode = 0;
-  #metadata: AgentMetadata | undefined;
 
   constructor(config: OcfResource, context: ResourceContext) {
     super(config, context);
@@ -66,14 +67,20 @@ export class OcfKind extends AskingScriptKind {
     return INVALID.includes(code) ? text : null;
   }
 
+  async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    const path = agentPath(this.#config);
+    if (mayAppear(path, before.filter(({ kind }) => kind === "mount"))) return;
+    await checkInstalled("resource agent", path);
+    const why = await this.#whyRefused(signal);
+    if (why !== null) throw new Error(why);
+  }
+
   protected command(action: string): readonly string[] {
     return [agentPath(this.#config), action];
   }
 
   protected async act(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
-    const why = action === "start"
-      ? whyPromotable(this.#config, await this.#describe(signal))
-      : null;
+    const why = action === "start" ? await this.#whyRefused(signal) : null;
     if (why !== null) return { why, refused: true };
     const { code, text } = await this.#agent(action, 0, signal);
     const isVague = action === "start" && code !== 0 && !HARD.includes(code);
@@ -95,10 +102,13 @@ export class OcfKind extends AskingScriptKind {
     return { state: "running" };
   }
 
+  async #whyRefused(signal: AbortSignal): Promise<string | null> {
+    return whyPromotable(this.#config, await this.#describe(signal));
+  }
+
   /** An agent without meta-data runs all the same; `check` tells of it. */
   async #describe(signal: AbortSignal): Promise<AgentMetadata> {
-    this.#metadata ??= await readMetadata(this.#config, signal).catch(() => undefined);
-    return this.#metadata ?? NO_METADATA;
+    return await readMetadata(this.#config, signal).catch(() => NO_METADATA);
   }
 
   /** What the agent advises is the least that it needs: it never gets less than any other script. */

@@ -2,11 +2,14 @@
 
 import type { OcfResource } from "../../config/types.ts";
 import { runCommand } from "../process/child.ts";
+import { stampOfInfo } from "../../os/disk/file_stamp.ts";
 
 /** Where agents are by the practice of all distributions, if the standard's own variable does not say. */
 const DEFAULT_ROOT = "/usr/lib/ocf";
 /** Agents that can promote, and run an ordinary service unless they are told to replicate. */
-const SERVE_UNPROMOTED = ["pgsql", "mysql", "db2", "SAPInstance"];
+const SERVE_UNPROMOTED = ["pgsql", "mysql", "db2", "SAPInstance", "portblock"];
+/** The metadata by the path of the agent, with the state of the file from which it was read. */
+const cache = new Map<string, { readonly stamp: string; readonly xml: string }>();
 
 function ocfRoot(): string {
   return Deno.env.get("OCF_ROOT") || DEFAULT_ROOT;
@@ -44,11 +47,20 @@ export interface AgentMetadata {
   readonly timeouts: Readonly<Record<string, number>>;
 }
 
-/** Asks the agent of a resource. Rejects when it does not answer, with the reason. */
+/** Asks the agent of a resource, and again after each upgrade. Rejects if it does not answer. */
 export async function readMetadata(
   config: OcfResource,
   signal: AbortSignal,
 ): Promise<AgentMetadata> {
+  const path = agentPath(config);
+  const stamp = await Deno.stat(path).then(stampOfInfo, () => "");
+  const known = cache.get(path);
+  const xml = known?.stamp === stamp ? known.xml : await askForMetadata(config, signal);
+  cache.set(path, { stamp, xml });
+  return parseMetadata(xml, config.checkLevel);
+}
+
+async function askForMetadata(config: OcfResource, signal: AbortSignal): Promise<string> {
   const lines: string[] = [];
   const { code, text } = await runCommand({
     command: [agentPath(config), "meta-data"],
@@ -60,7 +72,7 @@ export async function readMetadata(
     },
   }, signal);
   if (code !== 0) throw new Error(text);
-  return parseMetadata(lines.join("\n"), config.checkLevel);
+  return lines.join("\n");
 }
 
 /** Why an agent is refused that would never serve, with the mend; null: it is not. */

@@ -12,6 +12,8 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { outletsOf, readOn } from "../process/output/outlet.ts";
 import { PidNote } from "../process/pid_note.ts";
 import { pause } from "../process/process_group.ts";
+import type { Earlier } from "../preflight.ts";
+import { checkPrograms } from "../process/program_needs.ts";
 
 /** A process without health command has started when it lives for so long, in milliseconds. */
 const SETTLE = 100;
@@ -39,6 +41,10 @@ export class ProcessKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#note = new PidNote(config.id, context);
+  }
+
+  async preflight(before: Earlier): Promise<void> {
+    await checkPrograms([this.#config.command, this.#config.health], before, this.#config);
   }
 
   async start(signal: AbortSignal): Promise<void> {

@@ -4,6 +4,7 @@ import type { RouteResource } from "../../config/resource_types.ts";
 import { addRoute, deleteRoute, routeDeletion } from "../../os/net/routes.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { namedInterface } from "./ip.ts";
+import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /** The kernel drops a route with its source address or its interface, so it is renewed this often. */
 const RENEWAL_MS = 1_000;
@@ -25,6 +26,10 @@ export class RouteKind implements ResourceKind {
     this.#context.guard?.addWithdrawal(this.#config.id, routeDeletion(this.#config));
     this.#isStarted = true;
     this.resume();
+  }
+
+  preflight(before: Earlier): void {
+    if (!before.some(mayBringAnything)) namedInterface(this.#config, this.#context.node);
   }
 
   async start(): Promise<void> {

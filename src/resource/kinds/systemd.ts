@@ -14,8 +14,10 @@ import {
   showUnit,
   systemctl,
   type UnitState,
+  whyNoUnit,
 } from "../systemd/systemctl.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import type { Earlier } from "../preflight.ts";
 
 /** Types of services that systemd does not wait for. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
@@ -44,6 +46,12 @@ export class SystemdKind implements ResourceKind {
     this.#context = context;
     this.#watch = new EndWatch(this, config, context);
     this.#units = new ManagedUnits(config, context);
+  }
+
+  async preflight(_before: Earlier, signal: AbortSignal): Promise<void> {
+    const { unit } = this.#config;
+    const why = whyNoUnit(unit, (await showUnit(unit, signal)).LoadState);
+    if (why !== null) throw new Error(why);
   }
 
   async start(signal: AbortSignal): Promise<void> {

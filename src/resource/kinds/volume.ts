@@ -19,6 +19,9 @@ export class VolumeKind implements ResourceKind {
     this.#control.device?.()?.inherit?.();
   }
 
+  /** The agent checks its volumes itself, in `agent/groups/readiness.ts`. */
+  preflight(): void {}
+
   async start(signal: AbortSignal): Promise<void> {
     // An export that cannot listen ends the data plane, and the stop after that is not clean.
     if (this.#control.takenPort) await orAborted(signal, this.ready());

@@ -8,10 +8,12 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { runCommand } from "../process/child.ts";
 import { pause } from "../process/process_group.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
-import { checkBindPath, whyNotBindable } from "./mount_needs.ts";
+import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withBelow } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import type { Earlier } from "../preflight.ts";
+import { preflightBind } from "./mount_preflight.ts";
 
 /** How long a busy mount is retried in an ordinary stop, and after each signal, in milliseconds. */
 const PATIENCE = { busy: 2_000, signalled: 3_000 } as const;
@@ -39,6 +41,10 @@ export class BindMountKind implements ResourceKind {
     this.#context = context;
   }
 
+  preflight(before: Earlier): Promise<void> {
+    return preflightBind(this.#config, this.#context, before);
+  }
+
   async start(signal: AbortSignal): Promise<void> {
     const { path, device: source, options = "bind" } = this.#config;
     const table = await mountTable();
@@ -49,7 +55,7 @@ export class BindMountKind implements ResourceKind {
     const there = topOn(path, table);
     const { device, root } = this.#bound ?? originOf(source, table) ?? {};
     if (there !== undefined && (there.device !== device || there.root !== root)) {
-      throw new Error(`${nameOf(there)} is mounted on ${path}. Unmount it or use another path`);
+      throw new Error(whyOccupied(nameOf(there), path));
     }
     if (there === undefined) {
       await this.ready();

@@ -10,7 +10,7 @@ import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeDevice } from "../kind.ts";
 import { MountHealth } from "./mount_health.ts";
 import { whenNotHeld } from "./mount_hold.ts";
-import { checkDevice, checkMountPoint, isStillShared } from "./mount_needs.ts";
+import { checkMountNeeds, isStillShared, whyOccupied } from "./mount_needs.ts";
 import {
   blockDeviceNumber,
   deviceOf,
@@ -28,6 +28,8 @@ import { pause } from "../process/process_group.ts";
 import { question } from "../process/question.ts";
 import { patienceWith, whileWorking } from "./while_working.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
+import type { Earlier } from "../preflight.ts";
+import { preflightMount } from "./mount_preflight.ts";
 
 /** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
 const BUSY_PATIENCE = 2_000;
@@ -69,6 +71,10 @@ export class MountKind implements ResourceKind {
     this.#taken = true;
   }
 
+  preflight(before: Earlier, _signal: AbortSignal): Promise<void> {
+    return preflightMount(this.#config, this.#context, before);
+  }
+
   async start(signal: AbortSignal): Promise<void> {
     const { id, path, device, volume } = this.#config;
     const { runtimeDir, log } = this.#context;
@@ -91,9 +97,7 @@ export class MountKind implements ResourceKind {
       throw new Error(`${device} is already mounted on ${home} outside the cluster. ${fix}`);
     }
     if (there !== undefined && isOurs(there)) return this.#mounted(there);
-    if (there !== undefined) {
-      throw new Error(`${there.source} is mounted on ${path}. Unmount it or use another path`);
-    }
+    if (there !== undefined) throw new Error(whyOccupied(there.source, path));
     const elsewhere = table.find(isOurs)?.path;
     if (elsewhere) {
       throw new Error(`${device} is already mounted on ${elsewhere}. Run "umount ${elsewhere}"`);
@@ -127,11 +131,7 @@ export class MountKind implements ResourceKind {
   }
 
   async ready(): Promise<void> {
-    await checkMountPoint(this.#config.path);
-    // A volume's device comes only with the start.
-    if (this.#config.volume === undefined) {
-      await checkDevice(this.#config.device, this.#context.node);
-    }
+    await checkMountNeeds(this.#config, this.#context.node);
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {

@@ -17,8 +17,13 @@ export async function checkMountPoint(path: string): Promise<void> {
   }
 }
 
-/** Rejects with the mend if a device that is no volume's cannot be mounted on `node`. */
-export async function checkDevice(device: string, node: string): Promise<void> {
+/** The message for a mount point on which another file system is mounted. */
+export function whyOccupied(source: string, path: string): string {
+  return `${source} is mounted on ${path}. Unmount it or use another path`;
+}
+
+/** Rejects if `node` has no such block device. */
+export async function checkBlockDevice(device: string, node: string): Promise<void> {
   try {
     const info = await Deno.stat(device);
     if (!info.isBlockDevice) throw new Error(whyNoBlockDevice(device, info));
@@ -29,6 +34,17 @@ export async function checkDevice(device: string, node: string): Promise<void> {
         "device setting",
     );
   }
+}
+
+/** Rejects with the fix if the mount point or the device cannot be used now. */
+export async function checkMountNeeds(
+  { path, device, volume }: MountResource,
+  node: string,
+): Promise<void> {
+  await checkMountPoint(path);
+  // A volume's device comes only with the start.
+  if (volume !== undefined) return;
+  await checkBlockDevice(device, node);
   // The kernel would go on with what it remembers of the file system, whatever was written since.
   if (!await isClaimed(device)) return;
   throw new Lacking(

@@ -6,6 +6,7 @@ import { Lacking } from "../process/lacking.ts";
 import { pause, within } from "../process/process_group.ts";
 import { MountKind } from "./mount.ts";
 import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
+import type { Earlier } from "../preflight.ts";
 
 /** How long a helper program may take, in milliseconds. */
 const PATIENCE = 20_000;
@@ -25,6 +26,11 @@ export class Ocfs2MountKind extends MountKind {
     this.#node = context.node;
     this.#volume = config.volume!;
     this.#device = () => context.volumes(this.#volume).device?.()?.path ?? null;
+  }
+
+  override async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    await super.preflight(before, signal);
+    await checkO2cb(signal);
   }
 
   override async start(signal: AbortSignal): Promise<void> {

@@ -33,9 +33,13 @@ import type { RunnerResource } from "./runner_types.ts";
 import { SystemdKind } from "../kinds/systemd.ts";
 import { VolumeKind } from "../kinds/volume.ts";
 import { RouteKind } from "../kinds/route.ts";
+import type { Preflight } from "../preflight.ts";
 
 /** The resource that a configuration describes. Nothing happens before its first operation. */
-export function createResource(config: ResourceConfig, context: ResourceContext): ResourceKind {
+export function createResource(
+  config: ResourceConfig,
+  context: ResourceContext,
+): ResourceKind & Preflight {
   switch (config.kind) {
     case "volume":
     case "attachment":

@@ -230,3 +230,18 @@ export function hasSystemd(): boolean {
     return false;
   }
 }
+
+/** The reason why a unit with this LoadState cannot be started, or null. */
+export function whyNoUnit(unit: string, loadState: string): string | null {
+  switch (loadState) {
+    case "not-found":
+      return `unit ${unit} does not exist. Install the package that provides it`;
+    case "masked":
+      return `${unit} is masked. Run "systemctl unmask ${unit}"`;
+    case "bad-setting":
+    case "error":
+      return `systemd cannot load ${unit}. For the reason, run "systemctl status ${unit}"`;
+    default:
+      return null;
+  }
+}

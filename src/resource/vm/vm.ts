@@ -12,9 +12,10 @@ import { EndWatch } from "../process/end_watch.ts";
 import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
-import { checkDisks, checkLibvirt } from "./definition.ts";
+import { checkDisks, checkLibvirt, hasLocalFile } from "./definition.ts";
 import { destroy, ensureRunning, qemuOf, stateOf, virsh } from "./domain.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
 const SHUTDOWN_INTERVAL = 5_000;
@@ -55,6 +56,12 @@ export class VmKind implements ResourceKind {
 
   inherit(): void {
     this.#own = qemuOf(this.#config.name);
+  }
+
+  async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    if (hasLocalFile(this.#config, before)) await this.#checkDefinition();
+    if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
+    await checkLibvirt(this.#config, signal);
   }
 
   async start(signal: AbortSignal): Promise<void> {

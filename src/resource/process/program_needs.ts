@@ -1,0 +1,55 @@
+/** Checks in advance whether the programs of a resource can be run on this machine. */
+import { resolve } from "node:path";
+import type { CommandResource } from "../../config/types.ts";
+import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
+import { findAccount } from "./account.ts";
+import { locateProgram } from "./program.ts";
+
+type Commands = readonly (readonly string[] | undefined)[];
+type Setting = Pick<CommandResource, "user" | "directory" | "environment">;
+
+/** The PATH of a systemd service. The shell that runs `check` may have a shorter one. */
+const SERVICE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/** One message for each program that is missing, unless the resources `before` may provide it. */
+export async function missingPrograms(
+  commands: Commands,
+  before: Earlier,
+  { directory = "/", environment }: Setting = {},
+): Promise<string[]> {
+  const search = environment?.["PATH"] ?? `${Deno.env.get("PATH") ?? "/bin"}:${SERVICE_PATH}`;
+  const missing: string[] = [];
+  for (const program of new Set(commands.flatMap((command) => command?.[0] ?? []))) {
+    const folders = program.includes("/") ? [directory] : search.split(":");
+    if (folders.some((folder) => mayAppear(resolve(folder, program), before))) continue;
+    await locateProgram(program, search, directory).catch(() =>
+      missing.push(`cannot find the executable ${program}. Install it or correct its path`)
+    );
+  }
+  return missing;
+}
+
+/** Rejects if the user, the working directory or a program is missing. */
+export async function checkPrograms(
+  commands: Commands,
+  before: Earlier,
+  setting: Setting = {},
+): Promise<void> {
+  const { user, directory } = setting;
+  if (user !== undefined) await findAccount(user);
+  if (directory !== undefined && !mayAppear(directory, before) && !before.some(mayBringAnything)) {
+    await Deno.stat(directory).catch((error) => {
+      if (!(error instanceof Deno.errors.NotFound)) return;
+      throw new Error(`the directory ${directory} does not exist. Create it or correct its path`);
+    });
+  }
+  const [first] = await missingPrograms(commands, before, setting);
+  if (first !== undefined) throw new Error(first);
+}
+
+/** Rejects if a script that a package provides is missing. `noun` names it in the message. */
+export async function checkInstalled(noun: string, path: string): Promise<void> {
+  await locateProgram(path, "").catch(() => {
+    throw new Error(`cannot find the ${noun} ${path}. Install the package that provides it`);
+  });
+}
