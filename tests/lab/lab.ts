@@ -156,7 +156,7 @@ export class Lab {
     await this.until(`the group has moved to ${to.name}`, async () => {
       if (answer !== "") await this.waitInSync();
       answer = await tell({ type: "move", to: to.name });
-      return !answer.includes("another node has since taken over");
+      return !answer.includes("was abandoned");
     });
     // Many services take longer than the agent lets anybody wait for its answer.
     if (answer.includes("still in progress")) await this.waitForOwner(to);

@@ -96,11 +96,24 @@ function awaitTarget(
     const error = departure?.to === target ? migrationError(state, group, pending) : null;
     if (error !== null) return { done: true, error };
     const since = record.wanted === undefined
-      ? `another node has since taken over group ${name}`
+      ? whyWithdrawn(state, group, record, target)
       : `another command has since moved group ${name} to ${record.wanted}`;
     return { done: true, error: `the switchover to ${target} was abandoned: ${since}` };
   }
   return runsAt(state, group) === target ? { done: true } : "waiting";
+}
+
+/** A take by another node removes the target from the record, and so does `unmove`. */
+function whyWithdrawn(
+  state: ClusterState,
+  group: Group,
+  { owner }: GroupRecord,
+  target: string,
+): string {
+  const { against } = rankTargets(state, group).find(({ node }) => node === target) ?? {};
+  const why = against ?? "did not take over in time, or the move was cancelled";
+  const place = owner === null ? "has no active node" : `is on ${owner.node}`;
+  return `${target} ${why}. Group ${group.config.name} ${place}`;
 }
 
 /** Partners go along and rivals make room, but none of them is left without a node for a move. */

@@ -286,7 +286,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   }
   const isOnlyOne = able.length > 0 &&
     Object.values(record.volumes).some(({ upToDate }) => upToDate.length === 1);
-  if (input.booting && record.owner?.node !== self.node && !isOnlyOne) {
+  if (input.booting && !isMeantForSelf(input, record, able) && !isOnlyOne) {
     return wait(
       "booting",
       `Waiting for nodes that have not been reachable since the agent on ${input.self.node} ` +
@@ -296,6 +296,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   }
   const forPart = parts.length > 0;
   const patience = rank * input.delayPerRank + (forPart ? input.settleTime : 0) +
+    startupAllowance(input, record, first) +
     (whyLessConnected(input, self.node, first) ? DISCONNECTED_WAIT * input.settleTime : 0);
   if (input.waitedFor < patience) {
     const waits = rank === 0
@@ -310,6 +311,26 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   }
   const against = ranked.find(({ node }) => node === self.node)?.against ?? null;
   return takeIt(self.node, record, known, parts[rank], against);
+}
+
+/**
+ * Whether a node that has just started need not wait for the nodes that it has not heard. In a
+ * switchover, the wait would leave the group stopped, or return it to the node that has released it.
+ */
+function isMeantForSelf(
+  input: OwnershipInput,
+  { owner, wanted }: GroupRecord,
+  able: readonly string[],
+): boolean {
+  if (owner !== null) return owner.node === input.self.node;
+  return wanted === input.self.node && able.length > 1 ||
+    input.group.candidates.every((node) => factsOf(input, node)?.alive);
+}
+
+/** The target of a move needs time to find its quorum if its agent has just started. */
+function startupAllowance(input: OwnershipInput, record: GroupRecord, first: string): number {
+  if (record.owner !== null || record.wanted !== first || first === input.self.node) return 0;
+  return factsOf(input, first)!.aliveFor < 2 * input.settleTime ? input.settleTime : 0;
 }
 
 /** This node takes the group; `part`: only for a resync, as it cannot run all of it. */
