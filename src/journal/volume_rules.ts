@@ -86,12 +86,12 @@ export const REPLICA_RULES = {
   "verify-end": news("An administrator stopped the verification."),
   "verify-done": soon(
     "The verification has finished. The message reports the result.",
-    "If blocks differ, run `bascule volume verify VOLUME --repair`.",
+    "If blocks differ, run `bascule health`, which shows how to keep the data of either node.",
   ),
   "verify-differs": soon(
     "A block differs between the replicas.",
-    "Run `bascule volume verify VOLUME --repair` to copy the differing blocks. Then check the " +
-      "disks and memory of both nodes.",
+    "Check the disks and memory of both nodes to find the damaged replica. `bascule health` " +
+      "shows how to keep the data of the other one.",
   ),
   "difference-repaired": soon(
     "A resync has overwritten the blocks that a verification found to differ.",

@@ -6,7 +6,7 @@ import type { LayerPort, SnapshotsReport } from "../volume/layer_types.ts";
 import type { VolumeInit } from "../volume/types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { WriteGate } from "./gate.ts";
-import { isCopyKind } from "./names.ts";
+import { BEFORE_REPAIR, isCopyKind } from "./names.ts";
 import { stamped } from "./provenance.ts";
 import { SnapshotReader } from "./reader.ts";
 import { Store, type StoreHost } from "./store.ts";
@@ -173,8 +173,8 @@ export class Keeper implements StoreHost {
       this.#droppedTotal++;
       const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
       this.port.note("warning", "snapshot-dropped", text);
-      // The next backup merely has to read more.
-      if (!isCopyKind(kind)) this.#lastDrop = text;
+      // The next backup merely has to read more, and unreadable blocks cannot be kept from a repair.
+      if (!isCopyKind(kind) && kind !== BEFORE_REPAIR) this.#lastDrop = text;
     }
   }
 

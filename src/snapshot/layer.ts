@@ -265,6 +265,8 @@ export class SnapshotLayer implements Volume {
       layer: {
         bind: (port) => keeper.port = port,
         beforeResync: (discards, proceed) => this.#safeguard.request(discards, proceed),
+        beforeRepair: (proceed) => this.#safeguard.requestForRepair(proceed),
+        peerMayHaveSnapshots: () => this.#coordinator.peer?.snapshots.length !== 0,
       },
       write: (tag, offset, length, buffer, at, durable) => {
         if (!keeper.gate.admits(offset, length)) {

@@ -4,6 +4,8 @@
 export const BEFORE_RESYNC = "before-resync";
 /** The kind of the snapshot that keeps the losing side of a split brain. */
 export const BEFORE_DISCARD = "before-discard";
+/** The kind of the snapshot that keeps the blocks that a repair overwrites. */
+export const BEFORE_REPAIR = "before-repair";
 /** Followed by the id of a snapshot: the NBD metadata context of the changes since that snapshot. */
 export const CHANGED_CONTEXT = "x-bascule:changed:";
 /** Followed by the id of a backup: the mark of an unfinished restore. No snapshot has such a name. */

@@ -1,9 +1,10 @@
 /**
  * Takes a snapshot before a resync makes a replica Inconsistent. If the Primary is lost during that
- * resync, the snapshot is the only consistent state that remains.
+ * resync, the snapshot is the only consistent state that remains. A repair is preceded by a snapshot
+ * too, because the replica that it overwrites may have been the correct one.
  */
 import type { Keeper } from "./keeper.ts";
-import { BEFORE_DISCARD, BEFORE_RESYNC } from "./names.ts";
+import { BEFORE_DISCARD, BEFORE_REPAIR, BEFORE_RESYNC } from "./names.ts";
 
 /** The resync waits for the snapshot for at most so many milliseconds. */
 const PATIENCE = 10_000;
@@ -33,6 +34,12 @@ export class Safeguard {
     this.review();
   }
 
+  /** See `LayerHooks.beforeRepair`. */
+  requestForRepair(proceed: () => void): void {
+    this.#waiting = { kind: BEFORE_REPAIR, since: this.#keeper.clock, proceed, hasBegun: false };
+    this.review();
+  }
+
   /** Takes a requested snapshot once that is possible, and deletes one that is no longer needed. */
   review(): void {
     const { store, port, clock } = this.#keeper;
@@ -47,9 +54,12 @@ export class Safeguard {
   }
 
   #take(waiting: Waiting): void {
-    const { io, port } = this.#keeper;
+    const { io, port, store } = this.#keeper;
     const [{ kind }, id] = [waiting, io.randomId()];
-    const name = kind === BEFORE_RESYNC ? kind : `${kind}-${id.slice(-6)}`;
+    const suffix = kind === BEFORE_REPAIR ? port.history().overwritten : id.slice(-6);
+    const name = kind === BEFORE_RESYNC ? kind : `${kind}-${suffix}`;
+    // An interrupted repair already has its snapshot.
+    if (kind === BEFORE_REPAIR && store.has(name)) return this.#proceed(waiting);
     waiting.hasBegun = this.#isTaking = true;
     const label = { id, name, kind, at: port.wall(), frozen: false, size: port.size() };
     // The resync replaces the replica's mark, which a revert must restore together with the data.

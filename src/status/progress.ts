@@ -36,7 +36,8 @@ function foundBy({ name, peers, verified }: VolumeStatus): string {
   const fix = repaired
     ? ", repaired"
     : open
-    ? `. To repair them, run "bascule volume verify ${name} --repair" on the Primary`
+    ? `. If the Primary's data is correct, run "bascule volume verify ${name} --repair" on the ` +
+      "Primary. Otherwise, move the group to the other node"
     : "";
   const compared = differing === 0
     ? unread === 0 ? "the replicas are identical" : "the compared blocks are identical"

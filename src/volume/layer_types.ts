@@ -27,6 +27,10 @@ export interface LayerHooks {
   bind(port: LayerPort): void;
   /** A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain. */
   beforeResync(discards: boolean, proceed: () => void): void;
+  /** A resync will overwrite the blocks that a verification found to differ. */
+  beforeRepair(proceed: () => void): void;
+  /** Whether a write may use space in the store of the other replica. */
+  peerMayHaveSnapshots(): boolean;
 }
 
 /** What the layer calls in the volume. A callback is never called if the disk fails. */

@@ -93,8 +93,7 @@ e2eTest(
 
       await alpha.powerCut();
       await cluster.waitForOwner(beta);
-      // After a longer run of changes, a slow resync also sends equal blocks, which fill the store.
-      await fill(beta, 2, "1792k 512k");
+      await fill(beta, 2, "1M 2M");
       await alpha.powerOn();
       await cluster.waitInSync(beta);
       if (FULL) {

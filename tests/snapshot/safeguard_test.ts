@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { RequestKind } from "../../src/volume/types.ts";
+import { bytesOf, Replicas } from "../backup/model/replicas.ts";
 import { Story } from "./story.ts";
 
 /** The Secondary misses some writes, and its resync stops just before the end. */
@@ -35,3 +37,45 @@ Deno.test("a resync finishes although the store is too small or hangs", () => {
   const story = new Story();
   finish(nearlyResynced(story, [0], () => story.sites[1].store.hangs = true));
 });
+
+// Breaks when a resync stops comparing after a run of changed blocks, and rewrites the equal ones.
+Deno.test("a resync uses the store only for the blocks that differ", () => {
+  const replicas = new Replicas(1);
+  const { pair, pair: { world } } = replicas;
+  world.request(0, RequestKind.Write, 0, 512);
+  pair.settle(100);
+  // After the crash, the whole extent is dirty.
+  replicas.crash(1);
+  world.request(1, RequestKind.Write, 0, 16);
+  world.filter = (_, message) => !("type" in message && message.type === "JOIN");
+  world.setLink(true);
+  pair.settle(8000);
+  assert.equal(replicas.report(0).store!.usedBytes, 16 * 4096);
+});
+
+/** The ways in which a difference is repaired, and the node whose data each of them keeps. */
+const REPAIRS: Record<string, readonly [number, (replicas: Replicas) => void]> = {
+  "verify --repair": [0, (replicas) => replicas.operate("verify-repair")],
+  "a move": [1, (replicas) => replicas.move()],
+  "a failover": [1, (replicas) => replicas.crash(1)],
+  "a restart of the passive node": [0, ({ pair }) => (pair.fail(1, false), pair.restart(1))],
+};
+
+for (const [way, [kept, repair]] of Object.entries(REPAIRS)) {
+  // Breaks when a side cannot be chosen, or a repair destroys the only correct version of a block.
+  Deno.test(`the data that is overwritten after ${way} remains in a snapshot`, async () => {
+    const replicas = new Replicas(1);
+    const { nodes } = replicas.pair.world;
+    const values = [4711, replicas.write(5)];
+    nodes[0].disk.write(5, 4711, true);
+    replicas.operate("verify");
+    repair(replicas);
+    replicas.synchronize();
+    replicas.pair.settle(2000);
+    for (const { disk } of nodes) assert.equal(disk.get(5), values[kept]);
+    const { snapshots } = replicas.report(1 - kept).store!;
+    assert.deepEqual(snapshots.map(({ kind }) => kind), ["before-repair"]);
+    const block = await replicas.source(1 - kept, snapshots[0]!, undefined).read(5 * 4096, 4096);
+    assert.deepEqual(block, bytesOf([values[1 - kept]!]));
+  });
+}

@@ -1,7 +1,7 @@
 /** The problems that follow when a verification finds that the replicas differ. */
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
-import { manual, problem, remedy, run } from "./problem.ts";
+import { destructive, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns the difference itself, and the copies that have not been renewed since. */
@@ -38,13 +38,19 @@ function unrepaired(survey: Survey, volume: VolumeStatus): Problem[] {
       consequence: "One replica is damaged, and snapshots and backups may contain the damage. " +
         "The next resync keeps the data of the node that is active at that time",
       remedies: [
-        remedy(
+        destructive(
+          other,
           `If the data on ${active} is correct, overwrite the differing blocks on ${other}`,
           run(active, "Repair the replica", `bascule volume verify ${name} --repair`),
         ),
-        remedy(
+        destructive(
+          active,
           `If the data on ${other} is correct, overwrite the differing blocks on ${active}`,
-          manual(active, `Run "bascule move ${group?.name ?? "GROUP"} ${other}"`),
+          run(
+            active,
+            `Make ${other} the active node`,
+            `bascule move ${group?.name ?? "GROUP"} ${other}`,
+          ),
         ),
       ],
     });

@@ -233,8 +233,10 @@ export class Resync extends BlockWalk {
     this.#host.send(op);
   }
 
-  /** Hardly any blocks were equal so far. */
+  /** Hardly any blocks were equal so far, so that comparing is not worth its cost. */
   get #differing(): boolean {
+    // The peer would preserve every equal block that is rewritten, and could lose its snapshots.
+    if (this.context.io.layer?.peerMayHaveSnapshots()) return false;
     return this.#equal !== null && this.#equal < WORTH_ASKING;
   }
 

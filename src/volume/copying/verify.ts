@@ -226,7 +226,7 @@ export class Verify extends BlockWalk {
   }
 
   #finish(): void {
-    const { superblock, bitmap, bitmapWriter, wall, init, node, peerNode } = this.context;
+    const { superblock, bitmap, bitmapWriter, wall, node, peerNode } = this.context;
     const { verify } = superblock.value;
     this.halt();
     this.context.changed = true;
@@ -249,8 +249,8 @@ export class Verify extends BlockWalk {
         : `the replicas on ${node} and ${peerNode} are identical`;
       const left = unread > 0 ? `, not counting ${unread} blocks that ${node} cannot read` : "";
       const fix = differing > 0 && !copying
-        ? `. To overwrite the differing blocks on ${peerNode}, run "bascule volume ` +
-          `verify ${init.name} --repair" on ${node}`
+        ? `. Either replica may be the damaged one, and the next resync keeps the data of the ` +
+          `active node. Run "bascule health" now, which shows how to keep either side`
         : "";
       const text = `verification finished: ${found}${left}${fix}`;
       this.context.note(level, "verify-done", text, { differing, repair });

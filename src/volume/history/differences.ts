@@ -38,13 +38,14 @@ export function learnAudit({ superblock }: VolumeContext, audit: Audit | undefin
   if ((audit?.period ?? 0) > (superblock.value.audit?.period ?? 0)) superblock.update({ audit });
 }
 
-/** Handles SYNC. Any resync overwrites a known difference, because its blocks are dirty. */
-export function expectRepair(context: VolumeContext, told: Audit | undefined): void {
+/** Handles SYNC. Returns whether a difference is known, whose dirty blocks any resync overwrites. */
+export function expectRepair(context: VolumeContext, told: Audit | undefined): boolean {
   learnAudit(context, told);
   const { audit } = context.superblock.value;
-  if (!audit?.differs) return;
+  if (!audit?.differs) return false;
   // An older Primary will not report the repair, but it sends no cut before the resync has ended.
   context.superblock.update({ overwritten: audit.period, audit: told ? audit : repaired(audit) });
+  return true;
 }
 
 /** Called by a connected Primary. A known difference is repaired when no dirty block remains. */
@@ -54,7 +55,9 @@ export function concludeRepair(context: VolumeContext): void {
   if (!audit?.differs || bitmap.count > 0 || failure !== null) return;
   superblock.update({ audit: repaired(audit) });
   const copies = `. The earlier snapshots on ${peerNode} and the backups since the previous ` +
-    `verification may contain the damage. "bascule backup list ${init.name}" names those backups`;
+    `verification may contain the damage. "bascule backup list ${init.name}" names those backups. ` +
+    `If ${peerNode} had the correct data, look for its before-repair snapshot with ` +
+    `"bascule snapshot list ${init.name}"`;
   const text = `the blocks that differed on ${peerNode} were overwritten with the data of ${node}`;
   context.note("warning", "difference-repaired", io.layer ? text + copies : text);
 }

@@ -10,7 +10,7 @@ import { type ControlMessage, FrameKind } from "../../wire/link_frames.ts";
 import { type DataHeader, FLAG_COMPARE } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import { expectRepair, learnAudit } from "../history/differences.ts";
+import { learnAudit } from "../history/differences.ts";
 import { sameList } from "../history/learned.ts";
 import { viewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
@@ -19,6 +19,7 @@ import { sendDirty } from "./dirty_list.ts";
 import { type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
+import { prepareSync, type Sync } from "./sync_preparation.ts";
 import { welcomeOf } from "./welcome.ts";
 
 /** A verify is shown until so long after its last question, milliseconds. */
@@ -175,8 +176,7 @@ export class TargetLink {
       case "SYNC":
         this.#context.parting.settle();
         this.#declined = "";
-        expectRepair(this.#context, message.audit);
-        this.#prepareSync(message.inconsistent, message.blocks);
+        this.#prepareSync(message);
         break;
       case "JOIN":
         this.#join(message);
@@ -358,12 +358,10 @@ export class TargetLink {
   }
 
   /** Consistent data may first be kept as a snapshot. */
-  #prepareSync(inconsistent: boolean, blocks: number): void {
-    const { io: { layer }, superblock: { value: own } } = this.#context;
+  #prepareSync(sync: Sync): void {
     const link = this.#link;
-    const sync = () => link === this.#link && this.#sync(inconsistent, blocks);
-    if (layer === undefined || !inconsistent || own.inconsistent || own.blank !== "no") sync();
-    else layer.beforeResync(own.discard === true, sync);
+    const proceed = () => this.#sync(sync.inconsistent, sync.blocks);
+    prepareSync(this.#context, sync, this.#ready, () => link === this.#link, proceed);
   }
 
   /** The source holds the union of both bitmaps durably: ours has done its duty. */
