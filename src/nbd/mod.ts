@@ -13,6 +13,7 @@
  *   caller's {@link NbdSink}. For anything else, it sends an error or closes the connection, as the
  *   protocol specifies. `handshake.ts` and `options.ts` implement negotiation, and `requests.ts`
  *   validates requests.
+ * - {@link SerialSession} drives a session for the servers of snapshots and attached backups.
  * - `replies.ts` writes replies into the caller's buffers. Basic service needs only
  *   `encodeReadHeader` and `encodeReply`. The chunk encoders are for sparse reads and block status.
  * - {@link NbdClient} is the client side, which the command line and the tests use.
@@ -31,6 +32,7 @@ export {
   NbdRequest,
   type NbdRequestFields,
 } from "./requests.ts";
+export * from "./serial_session.ts";
 export { NbdSession } from "./session.ts";
 export * from "./sink.ts";
 export * from "./types.ts";

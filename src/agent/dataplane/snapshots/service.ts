@@ -1,6 +1,6 @@
 /** The snapshots in a data plane: the store, the layer, and the socket that exports them. */
 import { snapshotSocket } from "../../../config/sections/snapshots.ts";
-import type { ExportTable, NbdExport } from "../../../nbd/mod.ts";
+import { BASIC_EXPORT, type ExportTable, type NbdExport } from "../../../nbd/mod.ts";
 import { closeQuietly } from "../../../os/libc.ts";
 import { listenUnix } from "../../../os/net/sockets.ts";
 import { CHUNK_BYTES } from "../../../snapshot/format.ts";
@@ -17,16 +17,9 @@ const MAX_CLIENTS = 16;
 const MAX_CONTEXTS = 4;
 
 const READ_ONLY = {
+  ...BASIC_EXPORT,
   readOnly: true,
-  rotational: false,
-  flush: false,
-  fua: false,
-  trim: false,
-  writeZeroes: false,
-  fastZero: false,
-  cache: false,
   multiConn: true,
-  minimumBlock: 1,
   preferredBlock: CHUNK_BYTES,
   maximumPayload: MAX_READ,
 } as const;
