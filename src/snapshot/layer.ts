@@ -209,7 +209,7 @@ export class SnapshotLayer implements Volume {
 
   #carryOut(order: SnapshotOrder, done: Outcome): void {
     if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done, order.stage);
-    else if (order.what === "restore") this.#rollback.beginRestore(order.name, done);
+    else if (order.what === "restore") this.#rollback.beginRestore(order, done);
     else if (order.what === "abandon") this.#rollback.abandon(done);
     else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
     else if (order.what === "hold") {

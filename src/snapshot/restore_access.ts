@@ -22,6 +22,8 @@ export type Submit = (
 export interface RestoreGrant {
   readonly id: string;
   readonly mark: string;
+  /** False for the command of version 0.2.0, which writes as an ordinary client. */
+  readonly exclusive: boolean;
   /** The size of the volume in bytes. */
   readonly size: number;
 }
@@ -67,8 +69,9 @@ export class RestoreAccess {
   }
 
   /** Admits the restore that has set this mark, in place of any earlier one. */
-  admit(mark: string): void {
-    this.#grant = { id: this.#keeper.io.randomId(), mark, size: this.#keeper.port.size() };
+  admit(mark: string, exclusive: boolean): void {
+    const { io, port } = this.#keeper;
+    this.#grant = { id: io.randomId(), mark, exclusive, size: port.size() };
   }
 
   /** Refuses all further requests of the present restore. */

@@ -5,7 +5,7 @@
  * From before the first write until the last one is durable, the superblocks of both replicas carry
  * a mark, which keeps the group from being started on a mixture of two states.
  */
-import type { RollbackProgress, RollbackStage } from "../volume/layer_types.ts";
+import type { RollbackProgress, RollbackStage, SnapshotOrder } from "../volume/layer_types.ts";
 import { diskErrorText } from "../volume/disk/disk_error.ts";
 import { RequestKind, type VolumeIo } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -60,7 +60,8 @@ export class Rollback {
 
   /** Whether clients must not write, because a rollback or restore has begun and not finished. */
   get excludesClients(): boolean {
-    return this.#run !== null || this.#keeper.port.rollback() !== undefined;
+    return this.#run !== null ||
+      this.#keeper.port.rollback() !== undefined && this.restore.grant?.exclusive !== false;
   }
 
   /** Whether a rollback is writing to the volume, or is about to. */
@@ -92,16 +93,16 @@ export class Rollback {
   }
 
   /** Marks the volume for a client that restores a backup, even if no store works. */
-  beginRestore(backup: string, done: Outcome): void {
+  beginRestore({ name, exclusive }: SnapshotOrder & { what: "restore" }, done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
     const isIntact = this.#keeper.port.rollback() === undefined;
     const admit = () => {
-      this.restore.admit(RESTORE_MARK + backup);
+      this.restore.admit(RESTORE_MARK + name, exclusive);
       done(null);
     };
     this.restore.revoke();
     // The mark comes first, because the group could be started while the snapshot is taken.
-    this.#coordinator.mark(RESTORE_MARK + backup, () => {
+    this.#coordinator.mark(RESTORE_MARK + name, () => {
       if (!isIntact) return admit();
       this.#answered.push(() => this.#keepPresent("before-restore", admit));
     });

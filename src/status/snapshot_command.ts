@@ -19,6 +19,8 @@ export const snapshotCommand = object(
     name,
     /** All volumes of the group that are cut or rolled back together, including `volume`. */
     together: optional(list(name)),
+    /** The restore writes through its own export, so all other clients can be refused. */
+    exclusive: optional(flag),
     undo: optional(flag),
   },
   "refuse",

@@ -92,7 +92,7 @@ export class Snapshots {
 
   /** Carries out an administrator's command. Resolves to an error or null. */
   async command(
-    { volume, what, name, together, undo = true }: SnapshotCommand,
+    { volume, what, name, together, undo = true, exclusive = false }: SnapshotCommand,
     againstOverwriting: (volume: string) => Promise<string | null>,
   ): Promise<string | null> {
     const members = membersOf(volume, together);
@@ -105,9 +105,8 @@ export class Snapshots {
       if (what !== "rollback") return `${what} applies to one volume at a time`;
       return await rollBackTogether(this.#volumes, { members, name, undo }, obstacle);
     }
-    if (what === "delete" || what === "restore") {
-      return await this.#volumes.operate(volume, { what, name });
-    }
+    if (what === "delete") return await this.#volumes.operate(volume, { what, name });
+    if (what === "restore") return await this.#volumes.operate(volume, { what, name, exclusive });
     if (what === "cancel") return await cancelBackups(this.#cancelParts(), volume);
     if (what === "abandon") return await this.#volumes.operate(volume, { what });
     if (what === "rollback") return await this.#volumes.operate(volume, { what, name, undo });

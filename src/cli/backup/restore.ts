@@ -21,7 +21,7 @@ import {
 import { selectBackups } from "./sets.ts";
 import { serviceName } from "../snapshot/group.ts";
 import { claimDevice, deviceAt } from "./restore_device.ts";
-import { openFile, openMarkedVolume, type Target } from "./restore_target.ts";
+import { markVolume, openFile, openMarkedVolume, type Target } from "./restore_target.ts";
 
 /** The arguments of `backup restore`. */
 export interface RestoreOptions extends PlaceOptions {
@@ -51,9 +51,7 @@ export async function runRestore(options: RestoreOptions): Promise<number> {
       manifests.push(await concerning(each, checked(repositories[index]!, each)));
     }
     // All volumes are marked as in a rollback, so that their group cannot start before the end.
-    for (const each of to === undefined ? selected : []) {
-      await tell(subjectOf(each), "restore", String(each.id));
-    }
+    for (const each of to === undefined ? selected : []) await markVolume(subjectOf(each), each.id);
     for (const [index, each] of selected.entries()) {
       await concerning(each, writeBackup(repositories[index]!, manifests[index]!, each));
     }

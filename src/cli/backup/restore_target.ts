@@ -4,7 +4,7 @@ import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import { NbdConnection } from "../../demo/nbd_connection.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import { CommandError } from "../base/exit.ts";
-import { servedHere, type Subject } from "../snapshot/inventory.ts";
+import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
 
 /** The agent serves one request of each connection at a time, and accepts 16 connections. */
 const CONNECTIONS = 8;
@@ -21,6 +21,13 @@ export async function openFile(path: string): Promise<Target> {
     flush: () => file.sync(),
     close: () => Promise.resolve(file.close()),
   };
+}
+
+/** Marks a volume for the restore of this backup. */
+export async function markVolume(subject: Subject, id: number): Promise<void> {
+  // An agent of version 0.2.0 reports no `sets`, and refuses a command with unknown fields.
+  const { sets } = await storeOf(subject);
+  await tell(subject, "restore", String(id), sets ? { exclusive: true } : {});
 }
 
 /** Opens a volume that has been marked for the restore of this backup. */
