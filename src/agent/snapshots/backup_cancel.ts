@@ -55,6 +55,9 @@ export async function cancelLocally(parts: CancelParts, volume: string): Promise
     const remaining = runs[(await Promise.all(runs.map(endRun))).indexOf(false)];
     for (const name of names) {
       await new BackupRecordFile(paths.state, "backup", name).update({ cancelledAt });
+    }
+    // A manual run can include volumes that the schedule does not.
+    for (const name of new Set(runs.flatMap(({ volumes }) => volumes))) {
       await deleteUnfinished(parts, name, Math.min(...runs.map(({ since }) => since)));
     }
     return remaining
