@@ -116,6 +116,25 @@ withMachines("one node that cannot take the files keeps them from all", async (m
   );
 });
 
+// Breaks when a reinstalled node with a new key overwrites the key of the existing backups.
+withMachines("credentials are replaced and checked, but a backup key is kept", async (machines) => {
+  const [copy, { home }] = [await sender(machines), machines];
+  const table = `[volumes.data.backup]\nto = "s3:https://s3.example/vault"
+    key_file = "${home}/etc/backup.key"\ncredentials_file = "${home}/etc/s3"`;
+  await machines.sh(
+    `cd a/etc; umask 077; sed -i 's|"/disk"|&, store = "/store"|' bascule.toml
+    echo ${shellLine(table)} >>bascule.toml; echo ${"12".repeat(32)} >backup.key
+    printf 'aws_access_key_id=A\naws_secret_access_key=B\n' >s3; cp -a ../etc ../../b
+    echo ca_bundle=/missing.pem >>s3; echo ${"34".repeat(32)} >backup.key`,
+  );
+  const before = await machines.sh(ALL_FILES);
+  assert.match(await copy(), /^1,,b: .*backup.key already holds another backup key/);
+  assert.equal(await machines.sh(ALL_FILES), before);
+  await machines.sh("cp b/etc/backup.key a/etc");
+  assert.match(await copy(), /^0,b: received .*s3.*b cannot make backups: \/missing.pem cannot/s);
+  assert.equal(await machines.sh("ls w/etc"), "bascule.toml\nkey\n");
+});
+
 withMachines("the copy is pushed; what could not be is not copied", async (machines) => {
   const copy = await sender(machines);
   const journal = Journal.open(`${machines.dir}/state`, { node: "a" });

@@ -10,6 +10,7 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { Config, TlsConfig } from "../../config/types.ts";
 import { lackOf } from "../../resource/host/prerequisites.ts";
+import { refuseOtherKey } from "../check/backup_secrets.ts";
 import { hostFindings } from "../check/check_host.ts";
 import type { Command } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -118,6 +119,7 @@ class Receiver {
     const staged = new Map<string, string>();
     for (const parcel of parcels) {
       if (parcel.kind === "key") checkKeys(parcel);
+      if (parcel.kind === "secret") refuseOtherKey(parcel.path, textIn(parcel));
       const draft = this.#files.stage(parcel === sent ? own : parcel);
       if (draft !== undefined) staged.set(parcel.path, draft);
     }
